@@ -1,6 +1,11 @@
-//! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time.
+//! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time, and
+//! the check of generated documents.
+
+mod generated;
 
 use std::time::{Duration, Instant};
+
+pub use generated::assert_generated;
 
 /// Shortest and longest pause between two checks. In between it is four times what a check takes: a check may
 /// start a program, and would slow down scenarios that run side by side.

@@ -55,6 +55,21 @@ impl<S: Store> ChainApplication<S> {
         self.checked.push(checked);
     }
 
+    /// Counts a final block.
+    fn measure(&self, block: &Block, bytes: usize, commit: &Commit, parent_ms: u64, now_ms: u64) {
+        let (metrics, header) = (&self.metrics, &block.header);
+        metrics.blocks.inc();
+        metrics.transactions.inc_by(block.transactions.len() as u64);
+        metrics.block_bytes.observe(bytes as f64);
+        metrics.rounds.inc_by(u64::from(commit.round) + 1);
+        metrics.proposed.inc_by((self.proposer == Some(header.proposer)).into());
+        metrics.finality.observe(seconds_between(header.time_ms, now_ms));
+        // The time of the genesis says nothing about the chain's pace.
+        if commit.height > 1 {
+            metrics.block_interval.observe(seconds_between(parent_ms, header.time_ms));
+        }
+    }
+
     fn next(&self) -> Height {
         self.chain.height() + 1
     }
@@ -86,10 +101,15 @@ impl<S: Store> Application for ChainApplication<S> {
     }
 
     fn check(&mut self, block: &Bytes) -> Result<Verdict, Fatal> {
-        match self.check_block(block, (self.clock)())? {
+        let now_ms = (self.clock)();
+        match self.check_block(block, now_ms)? {
             Ok(checked) => {
                 let id = checked.id();
                 if !self.checked.iter().any(|held| held.id() == id) {
+                    let header = &checked.block().header;
+                    if self.proposer != Some(header.proposer) {
+                        self.metrics.block_propagation.observe(seconds_between(header.time_ms, now_ms));
+                    }
                     self.keep(checked);
                 }
                 Ok(Verdict::Valid { id })
@@ -113,15 +133,15 @@ impl<S: Store> Application for ChainApplication<S> {
         };
         self.checked.clear();
         let block = checked.block().clone();
-        let applied = self.chain.commit(checked, commit).map_err(fatal)?;
+        let parent_ms = self.chain.head().time_ms;
+        let applied = self
+            .metrics
+            .store_commit
+            .observe_closure_duration(|| self.chain.commit(checked, commit))
+            .map_err(fatal)?;
         let now_ms = (self.clock)();
         self.pool.decided(commit.height, &applied.transactions, &block.transactions);
-        self.metrics.height.set(commit.height as i64);
-        self.metrics.blocks.inc();
-        self.metrics.transactions.inc_by(applied.transactions.len() as u64);
-        self.metrics.block_bytes.observe(bytes.len() as f64);
-        let latency_ms = now_ms.saturating_sub(block.header.time_ms);
-        self.metrics.finality.observe(latency_ms as f64 / 1000.0);
+        self.measure(&block, bytes.len(), commit, parent_ms, now_ms);
         let own = Own { final_at_ms: now_ms, executed_root: Some(applied.head.state_root) };
         self.feed.publish(FinalBlock::new(&block, commit, bytes.len(), applied.transactions, own));
         self.chain.prune(self.retention).map_err(fatal)?;
@@ -139,6 +159,10 @@ impl<S: Store> Application for ChainApplication<S> {
     fn sync(&mut self) -> Result<(), Fatal> {
         self.chain.sync().map_err(|error| Fatal::application("sync", self.chain.height(), error))
     }
+}
+
+fn seconds_between(from_ms: u64, to_ms: u64) -> f64 {
+    to_ms.saturating_sub(from_ms) as f64 / 1000.0
 }
 
 /// The error and its causes in one line.

@@ -71,7 +71,8 @@ where
     let thread = std::thread::Builder::new().name("engine".into()).spawn(move || {
         let Links { consensus, bulk, net, metrics } = links;
         let inbox = Inbox::new(controls, consensus, bulk, runtime);
-        let mut driver = Driver { engine: make(), inbox, net, metrics, start: Instant::now(), encoded: None };
+        let (engine, start) = (make(), Instant::now());
+        let mut driver = Driver { engine, inbox, net, metrics, start, step_entered: start, encoded: None };
         let result = driver.run();
         if let Err(fatal) = &result {
             error!(error = %crate::application::chain_of(fatal), "consensus stopped");
@@ -89,6 +90,8 @@ struct Driver<A, L> {
     net: NetHandle,
     metrics: Arc<Metrics>,
     start: Instant,
+    /// When the round entered its current step.
+    step_entered: Instant,
     /// The last message sent: most go to several neighbours.
     encoded: Option<(Message, Bytes)>,
 }
@@ -134,9 +137,15 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
                 self.engine.note_round_trip(&peer, self.net.round_trip(&peer));
                 Ok(())
             }
-            NetEvent::PeerDown(peer) => self.step(Input::PeerDown(peer)),
+            NetEvent::PeerDown(peer) => {
+                self.metrics.sessions_lost.inc();
+                self.step(Input::PeerDown(peer))
+            }
             NetEvent::Frame(frame) => match Message::from_bytes(&frame.bytes) {
-                Ok(message) => self.step(Input::Received { from: frame.peer, message }),
+                Ok(message) => {
+                    self.metrics.messages.with_label_values(&[message.kind()]).inc();
+                    self.step(Input::Received { from: frame.peer, message })
+                }
                 Err(error) => {
                     self.metrics.malformed.inc();
                     debug!(peer = %frame.peer, %error, "frame dropped");
@@ -148,7 +157,12 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
 
     fn step(&mut self, input: Input) -> Result<(), Fatal> {
         let start = Instant::now();
+        let before @ (.., step) = self.engine.position();
         let outputs = self.engine.step(start - self.start, input)?;
+        if self.engine.position() != before {
+            let lasted = start - std::mem::replace(&mut self.step_entered, start);
+            self.metrics.round_step.with_label_values(&[step]).observe(lasted.as_secs_f64());
+        }
         let took = start.elapsed();
         self.metrics.step.observe(took.as_secs_f64());
         if took > SLOW_STEP {
@@ -162,6 +176,9 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
         for output in outputs {
             match output {
                 Output::Send { to, message } => {
+                    if matches!(message, Message::SyncRequest { .. }) {
+                        self.metrics.sync_requests.inc();
+                    }
                     let class = if message.is_bulk() { Class::Bulk } else { Class::Consensus };
                     let bytes = match &self.encoded {
                         Some((last, bytes)) if *last == message => bytes.clone(),

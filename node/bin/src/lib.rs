@@ -25,6 +25,7 @@ mod pool;
 mod priority;
 mod relay;
 mod run;
+mod scrape;
 mod unread;
 mod wal;
 

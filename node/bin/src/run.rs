@@ -11,10 +11,10 @@ use netsplit_bft::wal::file::FileStorage;
 use netsplit_bft::{Engine, EngineConfig, Timeouts};
 use netsplit_config::{ConsensusParams, Genesis, NodeConfig, PeerLimits};
 use netsplit_core::{Hash, SecretKey};
+use netsplit_metrics::Process;
 use netsplit_net::{Limits, Net, NetConfig, StaticPeer, Timing};
 use netsplit_proto::node::node_server::NodeServer;
 use netsplit_store::{Chain, Retention, RocksStore};
-use prometheus::Registry;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -71,7 +71,7 @@ pub async fn run(
     clock: Clock,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let started = Instant::now();
+    let (started, process) = (Instant::now(), Process::started_now());
     let chain_id = genesis.hash();
     let parts = genesis.parts().map_err(|problems| anyhow!("the genesis breaks its rules: {problems:?}"))?;
     let data = &config.data_dir;
@@ -87,11 +87,9 @@ pub async fn run(
     let log = FileStorage::open(&data.join("wal"))
         .with_context(|| format!("cannot open the consensus log in {}", data.display()))?;
 
-    let registry = Registry::new();
-    let metrics = Arc::new(Metrics::new(&registry)?);
+    let metrics = Arc::new(Metrics::new()?);
     let pool = Arc::new(Pool::new(chain_id, config.mempool));
     let feed = Arc::new(Feed::new(chain.height()));
-    metrics.height.set(chain.height() as i64);
     let api_listener = limit::bind(config.api.listen)
         .with_context(|| format!("cannot listen for the API on {}", config.api.listen))?;
     let http_listener = limit::bind(config.http.listen)
@@ -168,7 +166,11 @@ pub async fn run(
         validator,
     });
     let http_context = Arc::new(HttpContext {
-        registry,
+        name: config.name.clone(),
+        chain_name: genesis.chain_name.clone(),
+        validator,
+        data: data.clone(),
+        process,
         metrics,
         chain: chain.clone(),
         pool,

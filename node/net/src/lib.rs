@@ -126,6 +126,13 @@ impl Direction {
     }
 }
 
+/// Bytes of payload of one class, over all peers since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    pub sent: u64,
+    pub received: u64,
+}
+
 /// Why the network cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -200,6 +207,10 @@ impl NetHandle {
     /// All configured peers, by name.
     pub fn peers(&self) -> Vec<PeerStatus> {
         self.0.peers()
+    }
+
+    pub fn traffic(&self, class: Class) -> Traffic {
+        self.0.traffic(class)
     }
 
     /// The address that the listener is bound to (the port is chosen when the configuration says 0).

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use crate::handshake::HandshakeError;
 use crate::log::LogBudget;
 use crate::queue::SendError;
 use crate::session::Session;
-use crate::{Class, Direction, Inbound, NetEvent, PeerStatus};
+use crate::{Class, Direction, Inbound, NetEvent, PeerStatus, Traffic};
 
 /// Log lines a second about unknown peers.
 const STRANGER_LINES: u32 = 5;
@@ -34,6 +34,9 @@ pub(crate) struct Registry {
     pub lines: LogBudget,
     peers: BTreeMap<PublicKey, Peer>,
     sinks: [Sink; 3],
+    /// Bytes by class.
+    sent: [AtomicU64; 3],
+    received: [AtomicU64; 3],
     inbound_sessions: AtomicUsize,
     random: Mutex<SmallRng>,
 }
@@ -84,6 +87,8 @@ impl Registry {
             lines: LogBudget::new(STRANGER_LINES),
             peers,
             sinks: [consensus_sink, relay_sink, bulk_sink],
+            sent: Default::default(),
+            received: Default::default(),
             inbound_sessions: AtomicUsize::new(0),
             random: Mutex::new(SmallRng::seed_from_u64(config.seed)),
             config,
@@ -193,10 +198,15 @@ impl Registry {
 
     pub(crate) fn send(&self, key: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError> {
         let peer = self.peers.get(key).ok_or(SendError::NotConnected)?;
-        match &*lock(&peer.session) {
-            Some(session) => session.queue(class).push(bytes),
-            None => Err(SendError::NotConnected),
-        }
+        let length = bytes.len() as u64;
+        lock(&peer.session).as_ref().ok_or(SendError::NotConnected)?.queue(class).push(bytes)?;
+        self.sent[class as usize].fetch_add(length, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(crate) fn traffic(&self, class: Class) -> Traffic {
+        let read = |counters: &[AtomicU64; 3]| counters[class as usize].load(Ordering::Relaxed);
+        Traffic { sent: read(&self.sent), received: read(&self.received) }
     }
 
     pub(crate) fn connected(&self) -> Vec<PublicKey> {
@@ -212,6 +222,7 @@ impl Registry {
 
     /// Reserves room for a received frame; waits while the node holds as many bytes as allowed.
     pub(crate) async fn admit(&self, class: Class, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        self.received[class as usize].fetch_add(bytes as u64, Ordering::Relaxed);
         let sink = &self.sinks[class as usize];
         let bytes = bytes.clamp(1, sink.max_bytes);
         sink.bytes.clone().acquire_many_owned(bytes as u32).await.ok()

@@ -192,6 +192,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.host.log.storage()
     }
 
+    /// Height, round and step as in [`RoundState`], cheap enough to ask after every input.
+    pub fn position(&self) -> (Height, Option<u32>, &'static str) {
+        (self.height(), self.core.driver.round().as_u32(), step_name(&self.core))
+    }
+
     pub fn round_state(&self) -> RoundState {
         let (driver, host) = (&self.core.driver, &self.host);
         let round = driver.round();
