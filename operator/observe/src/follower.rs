@@ -47,7 +47,8 @@ impl Follower {
         self.event(NodeEventKind::Connected { from: self.next_height });
         while let Some(block) = blocks.next().await {
             let block = block?;
-            self.node.block(&block, now_ms());
+            let final_at_ms = self.node.block(&block, now_ms());
+            self.shared.chain().see(&block, final_at_ms);
             self.next_height = block.height + 1;
             self.backoff = self.shared.config.backoff;
             self.shared.changed();

@@ -7,6 +7,7 @@
 //!
 //! Buffers are bounded, and the observation counts what did not fit.
 
+mod chain;
 mod follower;
 pub mod host;
 mod node;
@@ -14,6 +15,7 @@ mod observer;
 mod ring;
 pub mod timeline;
 
+pub use chain::{ChainBlock, ChainView};
 pub use host::{HostCursor, HostSampler};
 pub use node::{NodeView, ToldTime};
 pub use observer::{EventCursor, Observer, ObserverConfig, ProcessState, Watch, now_ms};

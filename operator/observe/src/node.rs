@@ -180,8 +180,8 @@ impl Node {
     }
 
     /// `now_ms` replaces the node's time of finality if there is none or its clock is not used, and is the
-    /// upper limit otherwise.
-    pub fn block(&self, block: &BlockSeen, now_ms: u64) {
+    /// upper limit otherwise. Returns the time that counts.
+    pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
         let inner = &mut *self.lock();
         let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| claimed_ms.min(now_ms));
@@ -194,6 +194,7 @@ impl Node {
         view.final_id = Some(block.id.to_string());
         view.last_final_at_ms = Some(at_ms);
         view.block_clock = block.final_at_ms.map(|reported_ms| ToldTime::new(now_ms, reported_ms, now_ms));
+        at_ms
     }
 
     pub fn skipped(&self, blocks: u64) {

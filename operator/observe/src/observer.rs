@@ -1,7 +1,7 @@
 //! The observer of one testnet, and the watches that read from it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use netsplit_chains::ChainClient;
@@ -9,6 +9,7 @@ use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observe
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::chain::{ChainLog, ChainView};
 use crate::follower::{follow, poll};
 use crate::host::{HostCursor, HostSampler};
 use crate::node::{Final, Node, NodeCursor, NodeView};
@@ -58,11 +59,16 @@ pub(crate) struct Shared {
     pub config: ObserverConfig,
     pub nodes: Vec<Arc<Node>>,
     events: Mutex<Ring<NodeEvent>>,
+    chain: Mutex<ChainLog>,
     /// Counts changes.
     changed: watch::Sender<u64>,
 }
 
 impl Shared {
+    pub fn chain(&self) -> MutexGuard<'_, ChainLog> {
+        self.chain.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub fn event(&self, event: NodeEvent) {
         self.events.lock().unwrap_or_else(PoisonError::into_inner).push(event);
         self.changed();
@@ -99,6 +105,7 @@ impl Observer {
         let shared = Arc::new(Shared {
             nodes: clients.iter().map(|(name, _)| Arc::new(Node::new(name, config.blocks_kept))).collect(),
             events: Mutex::new(Ring::new(config.events_kept)),
+            chain: Mutex::default(),
             changed,
             config,
         });
@@ -113,6 +120,11 @@ impl Observer {
     /// All nodes as of now, in the order given.
     pub fn nodes(&self) -> Vec<NodeView> {
         self.shared.nodes.iter().map(|node| node.view()).collect()
+    }
+
+    /// The chain over all nodes, with at most so many of its newest blocks.
+    pub fn chain(&self, blocks: usize) -> ChainView {
+        self.shared.chain().view(blocks)
     }
 
     /// From now on the observer's time of receipt counts as the finality of that node's blocks, since a fault

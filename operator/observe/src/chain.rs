@@ -1,0 +1,81 @@
+//! The newest final blocks over all nodes, and the forks among them.
+
+use std::collections::BTreeMap;
+
+use netsplit_chains::{BlockSeen, Id};
+
+/// A node that is further behind is no longer compared with the others.
+const HEIGHTS_KEPT: usize = 4_096;
+
+/// The block that was reported first at its height.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChainBlock {
+    pub height: u64,
+    pub id: Id,
+    pub transactions: u32,
+    /// When the first node finalized it, Unix milliseconds.
+    pub final_at_ms: u64,
+    /// A node has finalized another block at this height.
+    pub is_forked: bool,
+}
+
+/// The chain as of now.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ChainView {
+    /// Newest first.
+    pub blocks: Vec<ChainBlock>,
+    /// Heights at which nodes have finalized different blocks.
+    pub forks: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct ChainLog {
+    blocks: BTreeMap<u64, ChainBlock>,
+    forks: u64,
+}
+
+impl ChainLog {
+    pub fn see(&mut self, block: &BlockSeen, final_at_ms: u64) {
+        let BlockSeen { height, id, transactions, .. } = *block;
+        let new = ChainBlock { height, id, transactions, final_at_ms, is_forked: false };
+        let first = self.blocks.entry(height).or_insert(new);
+        first.final_at_ms = first.final_at_ms.min(final_at_ms);
+        if first.id != id && !first.is_forked {
+            first.is_forked = true;
+            self.forks += 1;
+        }
+        if self.blocks.len() > HEIGHTS_KEPT {
+            self.blocks.pop_first();
+        }
+    }
+
+    pub fn view(&self, blocks: usize) -> ChainView {
+        ChainView { blocks: self.blocks.values().rev().take(blocks).copied().collect(), forks: self.forks }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_height_with_different_blocks_is_one_fork() {
+        let mut log = ChainLog::default();
+        for (height, id, at_ms) in [(1, 1, 12), (1, 1, 10), (2, 2, 20), (2, 3, 21), (2, 4, 22)] {
+            let block = BlockSeen {
+                height,
+                id: Id([id; 32]),
+                time_ms: 0,
+                final_at_ms: None,
+                state_root: None,
+                transactions: 0,
+                transaction_ids: Vec::new(),
+            };
+            log.see(&block, at_ms);
+        }
+        let ChainView { blocks, forks } = log.view(5);
+        let seen: Vec<_> =
+            blocks.iter().map(|block| (block.height, block.final_at_ms, block.is_forked)).collect();
+        assert_eq!((seen, forks), (vec![(2, 20, true), (1, 10, false)], 1));
+    }
+}
