@@ -75,6 +75,8 @@ pub struct Counters {
     pub duplicated: u64,
     pub reordered: u64,
     pub corrupted: u64,
+    /// Packets that wait in the link now, probes included.
+    pub held: u64,
 }
 
 #[derive(Debug)]
@@ -120,7 +122,7 @@ impl Link {
     }
 
     pub fn counters(&self) -> Counters {
-        self.counters
+        Counters { held: self.held as u64, ..self.counters }
     }
 
     /// Changes the state for packets from now on. Held packets leave as decided before.
