@@ -24,7 +24,7 @@ forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,chains,links,observe,node-shim,backend,engine,controller} netsplit; do
+for package in netsplit-{spec,plan,chains,links,observe,node-shim,backend,engine,monitor,web,controller} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-bft netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -47,6 +47,9 @@ for folder in operator/*/; do
 done
 # The engine drives any backend, by the Backend trait.
 forbid_in operator/engine kube k8s-openapi nix tonic netsplit-proto
+# A testnet looks the same on every backend.
+forbid_in operator/monitor kube k8s-openapi axum netsplit-proto
+forbid_in operator/web kube k8s-openapi netsplit-backend netsplit-proto
 # The operator is controlled through the API server, not by the command line's protocol.
 forbid_in operator/controller netsplit-proto
 exit $failed

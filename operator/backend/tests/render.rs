@@ -43,6 +43,7 @@ fn config() -> KubernetesConfig {
             port: 26610,
             ca_pem: "the authority\n".into(),
         },
+        scrape_annotations: false,
         faults: true,
         storage: None,
         fault_lease: Duration::from_secs(30),

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use netsplit_controller::OperatorArgs;
 
-use crate::units::{Bits, Duration, Rate, Share};
+use crate::{
+    observe::Observe,
+    units::{Bits, Duration, Rate, Share},
+};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -50,7 +53,9 @@ pub enum Command {
     ///
     /// A stopped testnet resumes with its chain. A running one gets the links and the load of the file; for
     /// other differences netsplit prints the command that applies them.
-    #[command(after_help = "Example:\n  netsplit up -f quickstart.yaml --detach")]
+    #[command(
+        after_help = "Examples:\n  netsplit up -f quickstart.yaml --detach\n  netsplit up --detach --observe"
+    )]
     Up(UpArgs),
     /// Stop a testnet and keep its data
     #[command(after_help = "Example:\n  netsplit stop quickstart")]
@@ -60,6 +65,14 @@ pub enum Command {
     Start(StartArgs),
     /// Show a testnet's nodes and active faults
     Status(StatusArgs),
+    /// Watch a testnet in the terminal: nodes, heights, peers, CPU, memory, faults, events
+    ///
+    /// Without a terminal it prints once.
+    #[command(after_help = "Examples:\n  netsplit top\n  netsplit top --sort cpu --filter validator | head")]
+    Top(TopArgs),
+    /// Print the addresses of a testnet's live page, Prometheus and Grafana
+    #[command(after_help = "Example:\n  netsplit page -t quickstart")]
+    Page(StatusArgs),
     /// Run an experiment and return its verdict
     #[command(
         after_help = "Exit codes: 0 passed, 1 the chain failed, 2 a mistake or something missing, found before \
@@ -83,6 +96,14 @@ pub enum Command {
                             netsplit heal validator-0 validator-1,full-0"
     )]
     Link(LinkArgs),
+    /// Stop the processes of nodes, as if they hung
+    #[command(after_help = "Examples:\n  netsplit pause validator-0 --for 20s\n  netsplit heal validator-0")]
+    Pause(HoldArgs),
+    /// Kill nodes and keep them down; they start again with their data when healed
+    #[command(
+        after_help = "Examples:\n  netsplit kill validator-0,full-1 --for 20s\n  netsplit heal validator-0,full-1"
+    )]
+    Kill(HoldArgs),
     /// Show what each directed link is configured to do, and what was measured
     #[command(after_help = "Example:\n  netsplit links --json")]
     Links(StatusArgs),
@@ -166,6 +187,8 @@ pub struct UpArgs {
     /// Start a new chain: take down the testnet of this name, and delete its kept data
     #[arg(long)]
     pub fresh: bool,
+    #[command(flatten)]
+    pub observe: Observe,
 }
 
 /// Which testnet is to be stopped or started.
@@ -207,6 +230,31 @@ pub struct StatusArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct TopArgs {
+    #[command(flatten)]
+    pub testnet: TestnetArg,
+    /// The column to sort by, the worst node first
+    #[arg(long, value_name = "COLUMN", default_value = "node")]
+    pub sort: Sort,
+    /// Only nodes with this text in their name, role, region or state
+    #[arg(long, value_name = "TEXT")]
+    pub filter: Option<String>,
+    /// Print everything once, as JSON
+    #[arg(long, conflicts_with_all = ["sort", "filter"])]
+    pub json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Sort {
+    Node,
+    State,
+    Height,
+    Peers,
+    Cpu,
+    Memory,
 }
 
 #[derive(Debug, Args)]
@@ -286,6 +334,17 @@ pub struct LinkArgs {
     pub duration: Option<Duration>,
 }
 
+#[derive(Debug, Args)]
+pub struct HoldArgs {
+    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    pub nodes: String,
+    #[command(flatten)]
+    pub testnet: TestnetArg,
+    /// Heal by itself after this time; without it until `heal`
+    #[arg(long = "for", value_name = "DURATION")]
+    pub duration: Option<Duration>,
+}
+
 /// What links do to packets; what is left out stays as the testnet has it.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct QualityArgs {
@@ -317,7 +376,7 @@ const MADE_WITH: &str = "Options of the fault that make no difference here";
 
 #[derive(Debug, Args)]
 pub struct HealArgs {
-    /// The arguments of the `split`, `cut` or `link` to end; without any, all faults made by hand
+    /// The arguments of the command that made the fault; without any, all faults made by hand
     pub groups: Vec<String>,
     /// The fault was made one-way
     #[arg(long)]

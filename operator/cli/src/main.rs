@@ -7,6 +7,7 @@ mod documents;
 mod lease;
 mod lock;
 mod nearest;
+mod observe;
 mod paths;
 mod pipe;
 mod pod_agent;
@@ -111,9 +112,13 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Stop(args) => commands::stop::run(target, &args).await?,
         Command::Start(args) => commands::start::run(target, &args).await?,
         Command::Status(args) => commands::status::run(target, &args).await?,
+        Command::Top(args) => commands::top::run(target, &args).await?,
+        Command::Page(args) => commands::page::run(target, &args).await?,
         Command::Split(args) => commands::faults::split(target, &args).await?,
         Command::Cut(args) => commands::faults::cut(target, &args).await?,
         Command::Link(args) => commands::faults::link(target, &args).await?,
+        Command::Pause(args) => commands::faults::pause(target, &args).await?,
+        Command::Kill(args) => commands::faults::kill(target, &args).await?,
         Command::Links(args) => commands::links::run(target, &args).await?,
         Command::Heal(args) => commands::faults::heal(target, &args).await?,
         Command::Load(args) => commands::load::run(target, &args).await?,

@@ -89,6 +89,29 @@ impl TestnetDir {
         self.root.join("addresses.json")
     }
 
+    /// The options of `up` that say how the testnet is observed.
+    pub fn observe_file(&self) -> PathBuf {
+        self.root.join("observe.json")
+    }
+
+    /// What Prometheus is to scrape, while the testnet runs.
+    pub fn targets_file(&self) -> PathBuf {
+        self.root.join("targets.json")
+    }
+
+    /// Configuration, data and log of the testnet's own Prometheus.
+    pub fn prometheus(&self) -> PathBuf {
+        self.root.join("prometheus")
+    }
+
+    pub fn grafana(&self) -> PathBuf {
+        self.root.join("grafana")
+    }
+
+    pub fn grafana_settings(&self) -> PathBuf {
+        self.grafana().join("grafana.ini")
+    }
+
     /// What one node has written to its standard output and error.
     pub fn node_log(&self, name: &str) -> PathBuf {
         self.root.join("logs").join(format!("{name}.log"))

@@ -1,68 +1,42 @@
 //! From the names that a person gives to the nodes of a fault.
 
 use netsplit_engine::faults::Shape;
-use netsplit_plan::TestnetPlan;
-use netsplit_proto::control::Selector;
-use netsplit_spec::{Links, Testnet};
+use netsplit_proto::control::{AddFaultRequest, Selector};
+use netsplit_spec::Testnet;
 
-/// Selectors become nodes, in a fixed order: the same nodes always make the same shape. The error is a
-/// sentence.
+use crate::quality;
+
+/// The answer to a `heal` whose arguments match no fault.
+pub const NO_SUCH_FAULT: &str = "no fault with these arguments is active: give all arguments of the command that made it (see `netsplit status`), or none to heal every fault made by hand";
+
+/// The error is a sentence.
 pub fn shape(testnet: &Testnet, selector: &Selector) -> Result<Shape, String> {
-    if let (Some(from), Some(to)) = (&selector.from, &selector.to) {
-        let mut ends = netsplit_spec::select(testnet, &[from.nodes.clone(), to.nodes.clone()])?.into_iter();
-        let (from, to) = (ends.next().unwrap_or_default(), ends.next().unwrap_or_default());
-        if from == to && from.len() == 1 {
-            return Err(format!("{} has no link to itself", from.concat()));
+    match selector {
+        Selector { pause: Some(side), .. } => Shape::pause(testnet, &side.nodes),
+        Selector { kill: Some(side), .. } => Shape::kill(testnet, &side.nodes),
+        Selector { from: Some(from), to: Some(to), one_way, .. } => {
+            Shape::cut(testnet, &from.nodes, &to.nodes, *one_way)
         }
-        return Ok(Shape::Cut { from, to, one_way: selector.one_way });
+        Selector { partition, .. } => {
+            let sides: Vec<Vec<String>> = partition.iter().map(|side| side.nodes.clone()).collect();
+            Shape::partition(testnet, &sides)
+        }
     }
-    let lists: Vec<Vec<String>> = selector.partition.iter().map(|side| side.nodes.clone()).collect();
-    let mut sides = netsplit_spec::select(testnet, &lists)?;
-    if sides.len() < 2 {
-        return Err("a partition needs at least two sides".to_owned());
-    }
-    let mut all: Vec<&String> = sides.iter().flatten().collect();
-    all.sort();
-    if let Some([twice, _]) = all.array_windows().find(|[one, next]| one == next) {
-        return Err(format!("{twice} stands on two sides"));
-    }
-    sides.sort();
-    Ok(Shape::Partition(sides))
 }
 
-/// The same links, changed instead of cut.
-pub fn changed(shape: Shape, links: Links) -> Result<Shape, String> {
-    let Shape::Cut { from, to, one_way } = shape else {
-        return Err("to change links, name the nodes at both of their ends".to_owned());
+/// The fault that a request asks for.
+pub fn requested(testnet: &Testnet, request: &AddFaultRequest) -> Result<Shape, String> {
+    let shape = shape(testnet, &request.selector.clone().unwrap_or_default())?;
+    let shape = match &request.quality {
+        Some(configured) => shape.changed(quality::from_proto(configured))?,
+        None => shape,
     };
-    if links.is_empty() {
-        return Err("nothing would change: give a latency, a loss or another quality".to_owned());
-    }
-    if let Some((field, problem)) = links.problems().first() {
-        return Err(format!("the {field} {problem}"));
-    }
-    Ok(Shape::Link { from, to, one_way, links })
-}
-
-/// Refuses a partition that leaves a node out: it would carry votes between the sides.
-pub fn names_every_node(plan: &TestnetPlan, shape: &Shape) -> Result<(), String> {
-    let Shape::Partition(sides) = shape else { return Ok(()) };
-    let named = |name: &&str| sides.iter().flatten().any(|other| other == name);
-    let missing: Vec<&str> =
-        plan.nodes.iter().map(|node| node.name.as_str()).filter(|name| !named(name)).collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "a split names every node, else the others carry messages across: {} stand on no side (`cut` takes some links \
-         only)",
-        missing.join(", ")
-    ))
+    shape.names_every_node(testnet)?;
+    Ok(shape)
 }
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::plan_testnet;
     use netsplit_proto::control::selector::Side;
     use netsplit_spec::Document;
 
@@ -87,7 +61,7 @@ mod tests {
         let all = ["validator-3", "validator-1", "validator-0", "validator-2"];
         let other = shape(&testnet(), &partition(&[&["full"], &all])).unwrap();
         assert_eq!(one, other);
-        names_every_node(&plan_testnet(&testnet()), &one).unwrap();
+        one.names_every_node(&testnet()).unwrap();
     }
 
     #[test]
@@ -98,7 +72,7 @@ mod tests {
         assert_eq!(twice, "validator-1 stands on two sides");
         let some = shape(&testnet(), &partition(&[&["validator-0"], &["validator-1"]])).unwrap();
         assert!(
-            names_every_node(&plan_testnet(&testnet()), &some)
+            some.names_every_node(&testnet())
                 .unwrap_err()
                 .contains("validator-2, validator-3, full-0, full-1")
         );

@@ -1,4 +1,5 @@
-//! The table server's certificate: made once for an installation, kept in a Secret that all operators share.
+//! The table server's certificate and the live page's token: made once for an installation, kept in a Secret
+//! that all operators share.
 
 use std::collections::BTreeMap;
 
@@ -10,29 +11,32 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, api::PostParams};
 use netsplit_backend::kubernetes::TablesTls;
+use netsplit_web::Token;
 
 const NAME: &str = "netsplit-tables-tls";
 const CA: &str = "ca.crt";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
+const PAGE_TOKEN: &str = "page-token";
 /// The name that the certificate is for.
 const HOST: &str = "netsplit.dev/host";
 
-/// Reads the certificate for that DNS name, or makes it.
+/// Reads the certificate for that DNS name and the token, or makes them.
 pub async fn get_or_make(
     client: &Client,
     namespace: &str,
     dns: &str,
     owner: Option<&OwnerReference>,
-) -> Result<TablesTls> {
+) -> Result<(TablesTls, Token)> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
     loop {
         let found = secrets.get_opt(NAME).await.with_context(|| format!("cannot read the Secret {NAME}"))?;
         let known = found.as_ref().and_then(|found| read(found, dns));
         // A Secret of an earlier release has no owner: it gets one, to be deleted with this release.
         let is_owned = |found: &Secret| owner.is_none() || found.metadata.owner_references.is_some();
-        if let Some(tls) = known.as_ref().filter(|_| found.as_ref().is_some_and(is_owned)) {
-            return Ok(tls.clone());
+        let token = found.as_ref().and_then(read_token);
+        if let (Some(tls), Some(token), true) = (&known, &token, found.as_ref().is_some_and(is_owned)) {
+            return Ok((tls.clone(), token.clone()));
         }
         if found.as_ref().is_some_and(|found| !is_ours(found)) {
             bail!(
@@ -44,7 +48,8 @@ pub async fn get_or_make(
             Some(tls) => tls,
             None => TablesTls::generate(dns).context("cannot make the table server's certificate")?,
         };
-        let mut made = secret(&tls, dns);
+        let token = token.unwrap_or_else(Token::random);
+        let mut made = secret(&tls, dns, &token);
         made.metadata.owner_references = owner.map(|owner| vec![owner.clone()]);
         let written = if let Some(found) = found {
             // Agents could not verify the server by a certificate for another name.
@@ -54,7 +59,7 @@ pub async fn get_or_make(
             secrets.create(&PostParams::default(), &made).await
         };
         match written {
-            Ok(_) => return Ok(tls),
+            Ok(_) => return Ok((tls, token)),
             // Another operator was faster: its certificate is used.
             Err(kube::Error::Api(status)) if status.code == 409 => {}
             Err(error) => return Err(error).with_context(|| format!("cannot write the Secret {NAME}")),
@@ -62,8 +67,19 @@ pub async fn get_or_make(
     }
 }
 
-fn secret(tls: &TablesTls, dns: &str) -> Secret {
-    let data = [(CA, &tls.ca_pem), (CERTIFICATE, &tls.certificate_pem), (KEY, &tls.key_pem)];
+/// The token of the operators in a namespace; `None` if they are of a release without the page.
+pub async fn page_token(client: &Client, namespace: &str) -> kube::Result<Option<Token>> {
+    Ok(read_token(&Api::namespaced(client.clone(), namespace).get(NAME).await?))
+}
+
+fn read_token(secret: &Secret) -> Option<Token> {
+    Token::read(str::from_utf8(&secret.data.as_ref()?.get(PAGE_TOKEN)?.0).ok()?)
+}
+
+fn secret(tls: &TablesTls, dns: &str, token: &Token) -> Secret {
+    let token = token.reveal().to_owned();
+    let data =
+        [(CA, &tls.ca_pem), (CERTIFICATE, &tls.certificate_pem), (KEY, &tls.key_pem), (PAGE_TOKEN, &token)];
     let entry = |(key, pem): (&str, &String)| (key.to_owned(), ByteString(pem.clone().into_bytes()));
     Secret {
         metadata: ObjectMeta {
@@ -100,7 +116,7 @@ mod tests {
     #[test]
     fn a_certificate_is_read_from_its_secret_for_its_own_name_only() {
         let tls = TablesTls::generate("tables.ns.svc").unwrap();
-        let kept = secret(&tls, "tables.ns.svc");
+        let kept = secret(&tls, "tables.ns.svc", &Token::random());
         assert_eq!(read(&kept, "tables.ns.svc"), Some(tls));
         assert_eq!(read(&kept, "tables.other.svc"), None);
         assert!(is_ours(&kept) && !is_ours(&Secret::default()));

@@ -11,7 +11,12 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
     Api, Client, Resource,
     core::{ApiResource, Object},
-    runtime::{controller::Action, events::EventType, watcher},
+    runtime::{
+        controller::Action,
+        events::EventType,
+        reflector::{ObjectRef, Store},
+        watcher,
+    },
 };
 use netsplit_backend::kubernetes::{TableHub, TablesAddress, WATCH_SECONDS};
 use netsplit_spec::crd::{Condition, ConditionStatus};
@@ -84,6 +89,20 @@ impl Context {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
+    /// The objects of a kind that wait for a reconciliation: their newest spec is not observed, or the last
+    /// one failed.
+    pub fn queued<K>(&self, objects: &Store<Guarded<K>>, observed: impl Fn(&K) -> Option<i64>) -> usize
+    where
+        K: Resource<DynamicType = ()> + Clone,
+    {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let waits = |object: &Guarded<K>| {
+            failures.contains_key(&ObjectRef::from_obj(object).to_string())
+                || object.0.as_ref().is_ok_and(|read| observed(read) != read.meta().generation)
+        };
+        objects.state().iter().filter(|object| waits(object)).count()
+    }
+
     /// When to try again what failed.
     pub fn failed(&self, kind: &str, key: &str) -> Action {
         self.metrics.reconciles.with_label_values(&[kind, "error"]).inc();
@@ -92,6 +111,29 @@ impl Context {
         let pause = (BACKOFF.0 * 2_u32.pow((*count).min(8))).min(BACKOFF.1);
         *count += 1;
         Action::requeue(pause.mul_f64(rand::random_range(0.75..1.25)))
+    }
+}
+
+/// This operator's term as the leader, for the servers that run whether it leads or not. Clones are one.
+#[derive(Clone)]
+pub struct Leadership {
+    pub metrics: Metrics,
+    context: Arc<Mutex<Option<Arc<Context>>>>,
+}
+
+impl Leadership {
+    pub fn new(metrics: Metrics) -> Self {
+        Self { metrics, context: Arc::default() }
+    }
+
+    pub fn set(&self, context: Option<Arc<Context>>) {
+        self.metrics.leads(context.is_some());
+        *self.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
+    }
+
+    /// `None` while another operator leads.
+    pub fn context(&self) -> Option<Arc<Context>> {
+        self.context.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 

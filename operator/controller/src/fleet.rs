@@ -12,6 +12,7 @@ use kube::{
 };
 use netsplit_backend::kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
+use netsplit_monitor::Monitor;
 use netsplit_spec::crd::{Experiment, Testnet};
 use tokio::{sync::watch, time::MissedTickBehavior};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -36,6 +37,7 @@ pub struct Followed {
     pub uid: String,
     pub backend: Arc<KubernetesBackend>,
     pub session: Arc<Session>,
+    monitor: Arc<Monitor>,
     /// What the reconciler knows, for the status.
     pub facts: Arc<watch::Sender<Facts>>,
     _status: Arc<AbortOnDropHandle<()>>,
@@ -49,7 +51,8 @@ impl Followed {
         facts: watch::Sender<Facts>,
         status: AbortOnDropHandle<()>,
     ) -> Self {
-        Self { uid, backend, session, facts: Arc::new(facts), _status: Arc::new(status) }
+        let monitor = Monitor::start(Arc::clone(&session));
+        Self { uid, backend, session, monitor, facts: Arc::new(facts), _status: Arc::new(status) }
     }
 }
 
@@ -71,9 +74,9 @@ pub struct Fleet {
 
 /// The objects that exist, by the watches.
 #[derive(Clone)]
-struct Stores {
-    testnets: Store<Guarded<Testnet>>,
-    experiments: Store<Guarded<Experiment>>,
+pub struct Stores {
+    pub testnets: Store<Guarded<Testnet>>,
+    pub experiments: Store<Guarded<Experiment>>,
 }
 
 #[derive(Default)]
@@ -97,6 +100,18 @@ impl Fleet {
 
     pub fn testnet(&self, key: &Key) -> Option<Followed> {
         self.inner().testnets.get(key).cloned()
+    }
+
+    pub fn stores(&self) -> Option<Stores> {
+        self.inner().stores.clone()
+    }
+
+    pub fn monitors(&self) -> Vec<(Key, Arc<Monitor>)> {
+        self.inner()
+            .testnets
+            .iter()
+            .map(|(key, followed)| (key.clone(), Arc::clone(&followed.monitor)))
+            .collect()
     }
 
     pub fn put_testnet(&self, key: Key, followed: Followed) {

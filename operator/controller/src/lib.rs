@@ -16,6 +16,8 @@ mod fleet;
 mod http;
 mod metrics;
 mod owner;
+mod page;
+pub mod plain;
 mod slim;
 mod tenure;
 mod testnet;
@@ -33,9 +35,15 @@ use clap::Args;
 use kube::{Client, Config};
 use netsplit_backend::kubernetes::{Images, TableHub, TablesAddress, TablesTls, tables::ApiReviewer};
 use netsplit_engine::{Shutdown, lease, unix_ms};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::{Identity, Server, ServerTlsConfig};
 
-use self::{context::Context, election::Election, metrics::Metrics};
+pub use self::{certificate::page_token, page::PAGE_PORT};
+use self::{
+    context::{Context, Leadership},
+    election::Election,
+    metrics::Metrics,
+};
 
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]
@@ -67,6 +75,12 @@ pub struct OperatorArgs {
     /// Where /metrics, /live and /ready are served
     #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:8080")]
     pub listen_http: SocketAddr,
+    /// Export each link also above 64 nodes, where links are otherwise summed by region or group
+    #[arg(long)]
+    pub all_link_metrics: bool,
+    /// Put the annotations prometheus.io/scrape, port and path on the Service of each testnet
+    #[arg(long)]
+    pub scrape_annotations: bool,
     /// The Service by which link agents find all operators; a name with a dot is taken as it is
     #[arg(long, value_name = "NAME", default_value = "netsplit-tables")]
     pub tables_service: String,
@@ -125,10 +139,10 @@ pub async fn run(args: OperatorArgs) -> Result<()> {
     // Only the tenure retries a leader's writes, since it checks each time that this operator still leads.
     config.default_retry = false;
     let once = Client::try_from(config).context("cannot speak to the cluster")?;
-    let metrics = Metrics::new()?;
+    let leadership = Leadership::new(Metrics::new()?);
     let hub = TableHub::new(Arc::new(ApiReviewer::new(client.clone())));
     let owner = owner::find(&client, &args.pod_namespace, args.deployment.as_deref()).await;
-    let tls =
+    let (tls, token) =
         certificate::get_or_make(&client, &args.pod_namespace, &args.tables_dns(), owner.as_ref()).await?;
     let tables = TablesAddress {
         service_dns: args.tables_dns(),
@@ -139,10 +153,11 @@ pub async fn run(args: OperatorArgs) -> Result<()> {
     let election = Election::new(once.clone(), &args.pod_namespace, identity, owner);
     let (tables_at, http_at) = (args.listening(args.listen_tables), args.listening(args.listen_http));
     tracing::info!(tables = %tables_at, http = %http_at, "the operator runs");
+    let _page = AbortOnDropHandle::new(tokio::spawn(page::serve(leadership.clone(), token)));
     tokio::select! {
-        ended = http::serve(http_at, metrics.clone()) => ended,
+        ended = http::serve(http_at, leadership.clone()) => ended,
         ended = serve_tables(tables_at, &hub, &tls) => ended,
-        () = lead_when_elected(&args, once, election, &hub, tables, &metrics, &shutdown) => Ok(()),
+        () = lead_when_elected(&args, once, election, &hub, tables, &leadership, &shutdown) => Ok(()),
     }
 }
 
@@ -153,7 +168,7 @@ async fn lead_when_elected(
     mut election: Election,
     hub: &Arc<TableHub>,
     tables: TablesAddress,
-    metrics: &Metrics,
+    leadership: &Leadership,
     shutdown: &Shutdown,
 ) {
     loop {
@@ -163,9 +178,10 @@ async fn lead_when_elected(
         };
         tracing::info!(term, "this operator leads");
         hub.lead(term);
-        metrics.leader.set(1);
         let client = tenure.client(client.clone());
-        let context = Context::new(client, args.clone(), Arc::clone(hub), tables.clone(), metrics.clone());
+        let context =
+            Context::new(client, args.clone(), Arc::clone(hub), tables.clone(), leadership.metrics.clone());
+        leadership.set(Some(Arc::clone(&context)));
         let is_over = tokio::select! {
             () = lead(&context) => false,
             reason = election.keep() => {
@@ -177,7 +193,7 @@ async fn lead_when_elected(
         // This leader's tasks end here. Faults in force expire, unless a successor adopts them.
         context.fleet.abandon();
         hub.resign();
-        metrics.leader.set(0);
+        leadership.set(None);
         if is_over {
             election.resign().await;
             return;

@@ -1,64 +1,82 @@
-//! The operator's metrics for Prometheus.
+//! The operator's own metrics.
 
-use anyhow::{Context as _, Result};
-use prometheus::{
-    Encoder as _, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, Opts, Registry, TextEncoder,
-};
+use netsplit_metrics::{MetricFamily, Process, Registry};
+use prometheus::{DEFAULT_BUCKETS, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Result};
 
-/// Cheap to clone; all clones are one.
+/// All clones are one.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     registry: Registry,
-    /// 1 while this operator leads.
-    pub leader: IntGauge,
-    /// Testnets that are followed.
+    process: Process,
+    leader: IntGauge,
+    terms: IntCounter,
     pub testnets: IntGauge,
-    /// Experiments that run or wait for their turn.
     pub experiments: IntGauge,
-    /// By kind and result.
+    pub queue: IntGaugeVec,
     pub reconciles: IntCounterVec,
-    /// Seconds, by kind.
     pub reconcile_seconds: HistogramVec,
-    /// By phase.
     pub verdicts: IntCounterVec,
 }
 
 impl Metrics {
     pub fn new() -> Result<Self> {
-        let registry = Registry::new();
-        let counter = |name, help, labels: &[&str]| IntCounterVec::new(Opts::new(name, help), labels);
+        let mut all = Registry::default();
         let metrics = Self {
-            leader: IntGauge::new("netsplit_operator_leader", "1 while this operator leads")?,
-            testnets: IntGauge::new("netsplit_operator_testnets", "Testnets that are followed")?,
-            experiments: IntGauge::new("netsplit_operator_experiments", "Experiments that run or wait")?,
-            reconciles: counter(
-                "netsplit_operator_reconciles_total",
-                "Reconciliations by kind and result",
-                &["kind", "result"],
-            )?,
-            reconcile_seconds: HistogramVec::new(
-                HistogramOpts::new(
-                    "netsplit_operator_reconcile_duration_seconds",
-                    "Time that a reconciliation took",
-                ),
+            leader: all.gauge("netsplit_operator_leader", "1 while this operator leads.")?,
+            terms: all
+                .counter("netsplit_operator_terms_total", "Times that this operator became the leader.")?,
+            testnets: all.gauge("netsplit_operator_testnets", "Testnets that are followed.")?,
+            experiments: all.gauge("netsplit_operator_experiments", "Experiments that run or wait.")?,
+            queue: all.gauges(
+                "netsplit_operator_queue_depth",
                 &["kind"],
+                "Objects whose newest spec is not reconciled yet, or whose last reconciliation failed.",
             )?,
-            verdicts: counter("netsplit_operator_verdicts_total", "Experiments that ended", &["phase"])?,
-            registry: registry.clone(),
+            reconciles: all.counters(
+                "netsplit_operator_reconciles_total",
+                &["kind", "result"],
+                "Reconciliations, ok or error.",
+            )?,
+            reconcile_seconds: all.histograms(
+                "netsplit_operator_reconcile_duration_seconds",
+                &["kind"],
+                DEFAULT_BUCKETS,
+                "Time that a reconciliation took.",
+            )?,
+            verdicts: all.counters(
+                "netsplit_operator_verdicts_total",
+                &["phase"],
+                "Experiments that ended.",
+            )?,
+            process: Process::started_now(),
+            registry: all,
         };
-        registry.register(Box::new(metrics.leader.clone()))?;
-        registry.register(Box::new(metrics.testnets.clone()))?;
-        registry.register(Box::new(metrics.experiments.clone()))?;
-        registry.register(Box::new(metrics.reconciles.clone()))?;
-        registry.register(Box::new(metrics.reconcile_seconds.clone()))?;
-        registry.register(Box::new(metrics.verdicts.clone()))?;
+        // `rate` misses the first increase of a series that did not exist before.
+        for kind in ["testnet", "experiment"] {
+            metrics.reconciles.with_label_values(&[kind, "error"]);
+        }
         Ok(metrics)
     }
 
-    /// In Prometheus' text format.
-    pub fn text(&self) -> Result<String> {
-        let mut text = Vec::new();
-        TextEncoder::new().encode(&self.registry.gather(), &mut text).context("cannot write the metrics")?;
-        String::from_utf8(text).context("the metrics are not text")
+    /// A term begins or ends, and with it all work.
+    pub fn leads(&self, leads: bool) {
+        self.leader.set(leads.into());
+        self.terms.inc_by(leads.into());
+        self.testnets.set(0);
+        self.experiments.set(0);
+        self.queue.reset();
+    }
+
+    pub fn gather(&self) -> Result<Vec<MetricFamily>> {
+        Ok([self.registry.gather(&[]), self.process.read()?.gather(&[])].concat())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_generated_docs_list_every_metric() {
+        let reference = super::Metrics::new().unwrap().registry.reference();
+        netsplit_testkit::assert_generated("docs/metrics.md", "operator", &reference);
     }
 }

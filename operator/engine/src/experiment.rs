@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use crate::{
-    Session,
+    RunView, Session,
     faults::{Adopted, Fault},
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
@@ -82,10 +82,14 @@ pub async fn run(
         session.faults.forget(&valid.name).await;
         experiment::start(&valid, unix_ms())
     };
+    if is_alone {
+        session.show_run(RunView::new(&valid, &state));
+    }
     let mut runner = ActionRunner::default();
     let ended = drive(&session, &valid, (state, watch), &mut journal, &events, &mut runner).await;
     runner.finish().await;
     if is_alone {
+        session.update_run(RunView::end);
         session.set_experiment("").await;
     }
     // Also after an error.
@@ -138,6 +142,9 @@ async fn drive(
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
         let stored = next == state || journal.save(&next, actions.iter().any(acts)).await?;
         state = next;
+        if !valid.expect.is_empty() {
+            session.update_run(|run| run.follow(&state));
+        }
         for action in actions {
             match action {
                 // Both are repeated until their effect is observed, so a busy runner may skip one. A fault

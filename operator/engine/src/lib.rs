@@ -18,11 +18,13 @@ pub mod links;
 mod load;
 pub mod outcome;
 mod record;
+mod run_view;
 mod session;
 mod shutdown;
 pub mod table;
 
 pub use clock::unix_ms;
 pub use load::{LoadProgress, LoadSlot};
+pub use run_view::RunView;
 pub use session::{Phase, Session, State, family, for_backend};
 pub use shutdown::Shutdown;

@@ -1,10 +1,13 @@
 //! The testnet's load. One generator runs at a time, since two would use the same nonces.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex as SyncMutex, PoisonError},
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result};
 use netsplit_chains::{ChainClient, LoadConfig, LoadGenerator, LoadReport, Wallet};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, mpsc, watch};
 
 /// How often a load by hand reports its progress.
 const REPORT_EVERY: Duration = Duration::from_millis(250);
@@ -24,6 +27,8 @@ pub struct LoadSlot {
     background: Mutex<Option<(u32, LoadGenerator)>>,
     /// Locked while a load by hand runs.
     by_hand: Mutex<()>,
+    /// The reports of the load that was started last.
+    newest: SyncMutex<Option<watch::Receiver<LoadReport>>>,
 }
 
 impl std::fmt::Debug for LoadSlot {
@@ -34,7 +39,13 @@ impl std::fmt::Debug for LoadSlot {
 
 impl LoadSlot {
     pub fn new(wallet: Arc<dyn Wallet>, clients: Vec<Arc<dyn ChainClient>>) -> Self {
-        Self { wallet, clients, background: Mutex::new(None), by_hand: Mutex::new(()) }
+        Self {
+            wallet,
+            clients,
+            background: Mutex::new(None),
+            by_hand: Mutex::new(()),
+            newest: SyncMutex::default(),
+        }
     }
 
     /// Starts the spec's load at `rate` transfers a second, unless it runs.
@@ -104,11 +115,19 @@ impl LoadSlot {
         background.as_ref().map(|(_, generator)| generator.live().borrow().clone())
     }
 
+    /// The progress of the load that was started last, by the spec or by hand. Never waits.
+    pub fn newest_report(&self) -> Option<LoadReport> {
+        let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        newest.as_ref().map(|reports| reports.borrow().clone())
+    }
+
     pub async fn end(&self) {
         drop(self.background.lock().await.take());
     }
 
     fn generator(&self, config: LoadConfig) -> Result<LoadGenerator> {
-        Ok(LoadGenerator::start(config, Arc::clone(&self.wallet), self.clients.clone())?)
+        let generator = LoadGenerator::start(config, Arc::clone(&self.wallet), self.clients.clone())?;
+        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(generator.live());
+        Ok(generator)
     }
 }

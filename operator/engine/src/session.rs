@@ -21,7 +21,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot};
+use crate::{RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot};
 
 /// How often the backend's nodes are read.
 const NODES_EVERY: Duration = Duration::from_millis(200);
@@ -72,6 +72,7 @@ pub struct Session {
     /// Locked by the running experiment, whose name is in the state.
     turn: Mutex<()>,
     state: RwLock<State>,
+    last_run: SyncMutex<Option<RunView>>,
     /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
     refreshing: Mutex<()>,
     tasks: SyncMutex<JoinSet<()>>,
@@ -116,6 +117,7 @@ impl Session {
                 experiment: String::new(),
                 nodes: Vec::new(),
             }),
+            last_run: SyncMutex::default(),
             refreshing: Mutex::default(),
             tasks: SyncMutex::default(),
         }))
@@ -203,6 +205,26 @@ impl Session {
     /// The nodes as last observed.
     pub fn views(&self) -> Vec<NodeView> {
         self.observer.get().map(|observer| observer.nodes()).unwrap_or_default()
+    }
+
+    /// `None` until the nodes are followed.
+    pub fn observer(&self) -> Option<&Observer> {
+        self.observer.get().map(Arc::as_ref)
+    }
+
+    /// The experiment with expectations that runs, or else the last one.
+    pub fn last_run(&self) -> Option<RunView> {
+        self.last_run.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn show_run(&self, run: RunView) {
+        *self.last_run.lock().unwrap_or_else(PoisonError::into_inner) = Some(run);
+    }
+
+    pub(crate) fn update_run(&self, update: impl FnOnce(&mut RunView)) {
+        if let Some(run) = &mut *self.last_run.lock().unwrap_or_else(PoisonError::into_inner) {
+            update(run);
+        }
     }
 
     /// Starts observing the nodes for an experiment; with `left`, from the state that another process left.

@@ -39,24 +39,27 @@ impl Links {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+
+    /// The fields that are given, each with its value as a user writes it.
+    pub fn fields(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
+        let share = |value: Option<Share>| value.map(|share| share.to_string());
+        let all = [
+            ("latency", self.latency.map(units::format_duration)),
+            ("jitter", self.jitter.map(units::format_duration)),
+            ("loss", share(self.loss)),
+            ("rate", self.rate.map(units::format_bits)),
+            ("duplicate", share(self.duplicate)),
+            ("reorder", share(self.reorder)),
+            ("corrupt", share(self.corrupt)),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?)))
+    }
 }
 
 impl std::fmt::Display for Links {
     /// `latency 80ms, loss 2%`, in the units that are read back; `as they are` when nothing is given.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let duration =
-            |name, value: Option<Duration>| Some(format!("{name} {}", units::format_duration(value?)));
-        let share = |name, value: Option<Share>| Some(format!("{name} {}", value?));
-        let parts = [
-            duration("latency", self.latency),
-            duration("jitter", self.jitter),
-            share("loss", self.loss),
-            self.rate.map(|rate| format!("rate {}", units::format_bits(rate))),
-            share("duplicate", self.duplicate),
-            share("reorder", self.reorder),
-            share("corrupt", self.corrupt),
-        ];
-        let given: Vec<String> = parts.into_iter().flatten().collect();
+        let given: Vec<String> = self.fields().map(|(name, value)| format!("{name} {value}")).collect();
         f.write_str(if given.is_empty() { "as they are" } else { "" })?;
         f.write_str(&given.join(", "))
     }

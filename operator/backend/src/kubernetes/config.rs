@@ -51,6 +51,8 @@ pub struct KubernetesConfig {
     pub ports: NodePorts,
     /// Where agents get their tables.
     pub tables: TablesAddress,
+    /// Whether the Service asks Prometheus to scrape the nodes.
+    pub scrape_annotations: bool,
     /// Whether links can be cut, nodes held and clocks set off. Without it pods have no agent, and satisfy
     /// the restricted Pod Security Standard.
     pub faults: bool,

@@ -220,8 +220,13 @@ fn service(config: &KubernetesConfig) -> Service {
         port: port.into(),
         ..ServicePort::default()
     };
+    // Not on the pods, which a change of their annotations would replace.
+    let scrape =
+        [("scrape", "true"), ("port", &config.ports.http.to_string()), ("path", "/metrics/labelled")];
+    let scrape = scrape.map(|(name, value)| (format!("prometheus.io/{name}"), value.to_owned()));
+    let annotations = config.scrape_annotations.then(|| scrape.into());
     Service {
-        metadata: meta(config, config.testnet.clone(), None),
+        metadata: ObjectMeta { annotations, ..meta(config, config.testnet.clone(), None) },
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             // Nodes connect to each other before they are ready, and while a fault keeps them from becoming

@@ -1,11 +1,11 @@
-//! `netsplit split`, `cut`, `link` and `heal`: faults by hand.
+//! `netsplit split`, `cut`, `link`, `pause`, `kill` and `heal`: faults by hand.
 
 use anyhow::Result;
 use netsplit_proto::control::{AddFaultRequest, HealRequest, Quality, Selector, selector::Side};
 use netsplit_spec::Links;
 
 use crate::{
-    cli::{CutArgs, HealArgs, LinkArgs, QualityArgs, SplitArgs, TestnetArg},
+    cli::{CutArgs, HealArgs, HoldArgs, LinkArgs, QualityArgs, SplitArgs, TestnetArg},
     problem::Usage,
     quality,
     targets::{self, Target},
@@ -38,6 +38,16 @@ pub async fn link(target: &dyn Target, args: &LinkArgs) -> Result<()> {
     add(target, &args.testnet, selector, Some(quality::to_proto(links(args.quality))), args.duration).await
 }
 
+pub async fn pause(target: &dyn Target, args: &HoldArgs) -> Result<()> {
+    let selector = Selector { pause: Some(side(&args.nodes)), ..Selector::default() };
+    add(target, &args.testnet, selector, None, args.duration).await
+}
+
+pub async fn kill(target: &dyn Target, args: &HoldArgs) -> Result<()> {
+    let selector = Selector { kill: Some(side(&args.nodes)), ..Selector::default() };
+    add(target, &args.testnet, selector, None, args.duration).await
+}
+
 fn links(args: QualityArgs) -> Links {
     Links {
         latency: args.latency.map(|latency| latency.0),
@@ -63,7 +73,10 @@ async fn add(
     let request = AddFaultRequest { selector: Some(selector), for_ms, quality };
     let fault = found.handle.add_fault(request).await?;
     println!("{}: {}", fault.id, fault.description);
-    println!("{} directed links {done}, {}: {}", fault.links, fault.state, fault.evidence);
+    match fault.links {
+        0 => println!("{}: {}", fault.state, fault.evidence),
+        links => println!("{links} directed links {done}, {}: {}", fault.state, fault.evidence),
+    }
     match lasts {
         Some(_) => println!("heals by itself in {} s", for_ms.div_ceil(1000)),
         None => println!("lasts until `netsplit heal`"),
@@ -80,8 +93,8 @@ pub async fn heal(target: &dyn Target, args: &HealArgs) -> Result<()> {
     }
     for fault in healed {
         let dropped = match fault.quality {
-            Some(_) => String::new(),
-            None => format!(" ({} packets had been dropped)", fault.dropped),
+            None if fault.links > 0 => format!(" ({} packets had been dropped)", fault.dropped),
+            _ => String::new(),
         };
         println!("healed {}: {}{dropped}", fault.id, fault.description);
     }
@@ -97,9 +110,7 @@ fn meant(args: &HealArgs) -> Result<Option<Selector>, Usage> {
             "say which fault, as it was made: `netsplit heal FROM TO --one-way`; without any argument all are healed",
         ),
         [] => Ok(None),
-        [_] => wrong(
-            "give all arguments of the `split`, `cut` or `link` to heal, or none to heal every fault made by hand",
-        ),
+        [nodes] if !args.one_way => Ok(Some(Selector { pause: Some(side(nodes)), ..Selector::default() })),
         [from, to] if args.one_way => Ok(Some(Selector {
             from: Some(side(from)),
             to: Some(side(to)),
@@ -139,6 +150,7 @@ mod tests {
     fn the_line_that_made_a_fault_heals_it() {
         for (line, short) in [
             ("a,b c,d --for 20s", "a,b c,d"),
+            ("a,b --for 20s", "a,b"),
             ("a b --one-way -t net --for 20s", "a b --one-way"),
             ("a b --latency 80ms --jitter 1ms --loss 2% --rate 10mbit --for 30s", "a b"),
             ("a b --duplicate 1% --reorder 1% --corrupt 1%", "a b"),
@@ -155,7 +167,6 @@ mod tests {
         for line in ["--one-way", "--for 20s", "--latency 80ms"] {
             assert!(healed(line).unwrap_err().contains("say which fault"), "{line}");
         }
-        assert!(healed("a").unwrap_err().contains("give all arguments"));
         assert!(healed("a b c --one-way").unwrap_err().contains("two arguments"));
     }
 

@@ -10,7 +10,7 @@ use netsplit_plan::experiment::{ExitCode, Phase, Problem, Reason};
 use netsplit_proto::control::{ExperimentEvent, Testnet as State};
 use netsplit_spec::Testnet;
 
-use super::{agree, start, story::Story};
+use super::{agree, page, start, story::Story};
 use crate::{
     cli::RunArgs,
     documents,
@@ -122,6 +122,7 @@ impl Run<'_> {
     /// Runs the experiment and prints its timeline as it happens.
     async fn follow(&mut self, handle: &dyn Handle) -> Result<Ended> {
         self.is_up = true;
+        say(&page::for_run(handle).await);
         let mut events = handle.run(self.asked).await?;
         let Self { story, args, interrupt, .. } = self;
         let judged = tokio::select! {

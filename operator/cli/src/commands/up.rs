@@ -7,10 +7,12 @@ use futures::TryStreamExt as _;
 use netsplit_proto::control::Testnet as State;
 use netsplit_spec::Testnet;
 
-use super::{agree, screen, start, status};
+use super::{agree, page, screen, start, status};
 use crate::{
     cli::UpArgs,
     documents,
+    observe::Observe,
+    problem::Usage,
     targets::{Found, Launched, Target},
     units,
 };
@@ -21,6 +23,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let file = documents::name(&args.file);
     let testnet = documents::testnet(documents::read(&args.file)?, &file, args.testnet.as_deref())?;
+    target.check_observe(args.observe)?;
     if let Some(found) = target.get(&testnet.name).await?.filter(Found::is_alive) {
         let name = &testnet.name;
         if found.belongs_to_run {
@@ -29,11 +32,18 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
             );
         }
         if !args.fresh {
+            if args.observe.is_given() && args.observe != found.handle.observed()? {
+                let why = format!(
+                    "testnet `{name}` runs already, and {} apply when it starts: `netsplit stop {name}`, then repeat this command",
+                    Observe::OPTIONS
+                );
+                return Err(Usage(why).into());
+            }
             return change(&found, &file, &testnet).await;
         }
         target.take_down(name, false).await?;
     }
-    let launched = target.up(&testnet, !args.detach, args.fresh).await?;
+    let launched = target.up(&testnet, !args.detach, args.fresh, args.observe).await?;
     bring_up(target, launched, args.timeout, args.detach).await
 }
 
@@ -72,6 +82,7 @@ pub async fn bring_up(
     };
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
+    println!("{}", page::for_up(&*launched.handle).await);
     if detached {
         print!("{}", status::text(&state));
         println!("\nnext: {}", next(&state.name));

@@ -21,6 +21,9 @@ pub struct Addresses {
     /// Loopback ports, by `NODE/SERVICE`.
     #[serde(default)]
     ports: BTreeMap<String, u16>,
+    /// Ports that the user has fixed, and that no other service may take.
+    #[serde(skip)]
+    pub reserved: Vec<u16>,
 }
 
 impl Addresses {
@@ -45,12 +48,24 @@ impl Addresses {
         self.block.unwrap_or(derived)
     }
 
-    /// Listens on the loopback port of a node's service, and remembers it.
-    pub async fn listen(&mut self, testnet: &str, node: &str, service: &str) -> Result<TcpListener> {
+    /// Listens on the loopback port of a node's service, and remembers it. A `fixed` port is never replaced by
+    /// another one.
+    pub async fn listen(
+        &mut self,
+        testnet: &str,
+        node: &str,
+        service: &str,
+        fixed: Option<u16>,
+    ) -> Result<TcpListener> {
+        if let Some(port) = fixed {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+            return listener.with_context(|| format!("cannot listen on port {port} (--metrics-port)"));
+        }
         let key = format!("{node}/{service}");
         let known = self.ports.get(&key).copied();
         let any = 0;
-        for port in known.into_iter().chain(derived(testnet, &key)).chain([any]) {
+        let ports = known.into_iter().chain(derived(testnet, &key)).chain([any]);
+        for port in ports.filter(|port| !self.reserved.contains(port)) {
             match TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
                 Ok(listener) => {
                     let port = listener.local_addr().context("cannot tell the loopback port")?.port();
@@ -84,7 +99,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_has_the_same_port_each_time_unless_it_is_taken() {
         let listen = async |addresses: &mut Addresses| {
-            let listener = addresses.listen("ports-of-a-test", "validator-0", "http").await.unwrap();
+            let listener = addresses.listen("ports-of-a-test", "validator-0", "http", None).await.unwrap();
             let port = listener.local_addr().unwrap().port();
             (listener, port)
         };
@@ -104,7 +119,7 @@ mod tests {
         let file = folder.path().join("addresses.json");
         assert_eq!(Addresses::read(&file).unwrap(), Addresses::default());
         let ports = BTreeMap::from([("validator-0/api".to_owned(), 20_123)]);
-        let known = Addresses { block: Some(7), ports };
+        let known = Addresses { block: Some(7), ports, reserved: Vec::new() };
         known.write(&file).unwrap();
         let read = Addresses::read(&file).unwrap();
         assert_eq!((read.block_of("any"), read), (7, known));

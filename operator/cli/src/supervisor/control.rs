@@ -4,15 +4,12 @@ use std::{os::unix::fs::PermissionsExt as _, pin::Pin, sync::Arc, time::Duration
 
 use anyhow::{Context as _, Result};
 use futures::Stream;
-use netsplit_engine::{
-    LoadProgress, Shutdown,
-    faults::{self, Shape},
-};
+use netsplit_engine::{LoadProgress, Shutdown, faults::Shape};
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, ChangeResponse, DownRequest, DownResponse, EndExperimentRequest,
-    EndExperimentResponse, ExperimentEvent, Fault, GetLinksRequest, GetTestnetRequest, HealRequest,
-    HealResponse, Links, LoadProgress as ControlLoadProgress, RestartRequest, RestartResponse,
-    RunExperimentRequest, RunLoadRequest, Testnet as TestnetState, WatchTestnetRequest,
+    EndExperimentResponse, ExperimentEvent, Fault, GetLinksRequest, GetPageRequest, GetTestnetRequest,
+    HealRequest, HealResponse, Links, LoadProgress as ControlLoadProgress, Page, RestartRequest,
+    RestartResponse, RunExperimentRequest, RunLoadRequest, Testnet as TestnetState, WatchTestnetRequest,
     control_server::{Control, ControlServer},
 };
 use netsplit_spec::Document;
@@ -24,12 +21,10 @@ use super::{
     experiment::{self, Runs},
     testnet::{self, Testnet},
 };
-use crate::{documents, nearest, progress, quality, selector};
+use crate::{documents, nearest, progress, selector};
 
 /// How often watchers get a changed state.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
-/// Longest wait for the proof of a fault, or of its end.
-const PROOF_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Events that may wait for a slow reader.
 const PENDING_EVENTS: usize = 64;
@@ -72,6 +67,11 @@ impl Control for Service {
         Ok(Response::new(self.testnet.state().await))
     }
 
+    async fn get_page(&self, _: Request<GetPageRequest>) -> Result<Response<Page>, Status> {
+        let page = self.testnet.page.get().cloned().map(Response::new);
+        page.ok_or_else(|| Status::failed_precondition("the testnet has not started yet"))
+    }
+
     type WatchTestnetStream = Events<TestnetState>;
 
     async fn watch_testnet(
@@ -105,39 +105,11 @@ impl Control for Service {
     async fn add_fault(&self, request: Request<AddFaultRequest>) -> Result<Response<Fault>, Status> {
         self.ready().await?;
         let request = request.into_inner();
-        let shape = selector::shape(&self.testnet.session.spec, &request.selector.unwrap_or_default())
-            .map_err(Status::invalid_argument)?;
-        let shape = match request.quality {
-            Some(configured) => selector::changed(shape, quality::from_proto(&configured))
-                .map_err(Status::invalid_argument)?,
-            None => shape,
-        };
-        selector::names_every_node(&self.testnet.session.plan, &shape).map_err(Status::invalid_argument)?;
+        let session = &self.testnet.session;
+        let shape = selector::requested(&session.spec, &request).map_err(Status::invalid_argument)?;
         let lasts = (request.for_ms > 0).then(|| Duration::from_millis(request.for_ms));
-        // Probes take as long as the links that they measure.
-        let deadline = match &shape {
-            Shape::Link { links, .. } => {
-                PROOF_DEADLINE + links.latency.unwrap_or_default() + links.jitter.unwrap_or_default()
-            }
-            Shape::Partition(_) | Shape::Cut { .. } => PROOF_DEADLINE,
-        };
-        let table = &self.testnet.session.faults;
-        let mut seen = table.watch();
-        let id = table.add(shape, lasts).await.map_err(failed)?;
-        let judged = |all: &Vec<faults::Fault>| {
-            all.iter().any(|fault| fault.id == id && (fault.is_proven() || !fault.violations.is_empty()))
-        };
-        let in_time = tokio::time::timeout(deadline, seen.wait_for(judged)).await.is_ok();
-        let found = table.watch().borrow().iter().find(|fault| fault.id == id).cloned();
-        let Some(found) = found else { return Err(Status::internal(format!("fault {id} is gone"))) };
-        if !in_time || !found.is_proven() {
-            let why = found.evidence_text();
-            table.heal(|fault| fault.id == id).await.map_err(failed)?;
-            return Err(Status::failed_precondition(format!(
-                "the fault could not be proven, so it was healed: {why}"
-            )));
-        }
-        Ok(Response::new(testnet::fault(&found)))
+        let fault = session.faults.add_by_hand(shape, lasts).await.map_err(failed)?;
+        Ok(Response::new(testnet::fault(&fault)))
     }
 
     async fn heal(&self, request: Request<HealRequest>) -> Result<Response<HealResponse>, Status> {
@@ -150,25 +122,10 @@ impl Control for Service {
             }
             None => None,
         };
-        let table = &self.testnet.session.faults;
-        let mut seen = table.watch();
-        let meant = |fault: &faults::Fault| {
-            fault.owner == faults::USER
-                && sides
-                    .as_ref()
-                    .is_none_or(|wanted| fault.shape.as_ref().is_some_and(|shape| shape.sides() == *wanted))
-        };
-        let healed = table.heal(meant).await.map_err(failed)?;
+        let meant = |shape: &Shape| sides.as_ref().is_none_or(|wanted| shape.sides() == *wanted);
+        let healed = self.testnet.session.faults.heal_by_hand(meant).await.map_err(failed)?;
         if healed.is_empty() && sides.is_some() {
-            return Err(Status::not_found("no fault with these arguments is active: see `netsplit status`"));
-        }
-        let open = |all: &Vec<faults::Fault>| {
-            healed.iter().all(|fault| all.iter().any(|seen| seen.id == fault.id && seen.is_open()))
-        };
-        if tokio::time::timeout(PROOF_DEADLINE, seen.wait_for(open)).await.is_err() {
-            return Err(Status::failed_precondition(
-                "the rules are gone, but not every link was seen to carry packets again",
-            ));
+            return Err(Status::not_found(selector::NO_SUCH_FAULT));
         }
         Ok(Response::new(HealResponse { healed: healed.iter().map(testnet::fault).collect() }))
     }

@@ -7,7 +7,9 @@ mod control;
 mod exec;
 mod experiment;
 mod forward;
+mod observe;
 mod testnet;
+mod web;
 
 use std::{path::Path, sync::Arc};
 
@@ -32,8 +34,14 @@ pub async fn run(root: &Path) -> Result<()> {
 
     let control = tokio::spawn(control::serve(Arc::clone(&testnet), shutdown.clone()));
     exec::serve(&testnet)?;
+    let mut prometheus = None;
+    let start = async {
+        testnet.listen_for_nodes().await?;
+        prometheus = web::start(&testnet).await?;
+        testnet.start().await
+    };
     tokio::select! {
-        started = testnet.start() => match started {
+        started = start => match started {
             Ok(()) => {
                 let lost = testnet.session.watch_backend();
                 tokio::select! {
@@ -54,7 +62,11 @@ pub async fn run(root: &Path) -> Result<()> {
         },
         () = shutdown.asked() => {}
     }
+    observe::targets::remove(&testnet.dir);
     let stopped = testnet.session.stop().await;
+    if let Some(prometheus) = prometheus {
+        prometheus.stop().await?;
+    }
     control.abort();
     stopped
 }

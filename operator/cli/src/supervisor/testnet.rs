@@ -24,10 +24,10 @@ use netsplit_links::PeerPorts;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{net::TcpListener, sync::Mutex, time::Instant};
 
 use super::{addresses::Addresses, forward::forward};
-use crate::{disk, lease, paths::TestnetDir, programs, progress, quality};
+use crate::{disk, lease, observe::Observe, paths::TestnetDir, programs, progress, quality};
 
 /// How long a failed testnet stays, so that the reason can be read, before it removes itself.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
@@ -43,6 +43,9 @@ const HEIGHTS_BACK: u64 = 1_000;
 pub struct Testnet {
     pub dir: TestnetDir,
     pub session: Arc<Session>,
+    pub observe: Observe,
+    /// Set once it is served.
+    pub page: OnceLock<control::Page>,
     /// The current spec; the session has the one that it began with.
     spec: Mutex<Spec>,
     places: Vec<NodePlace>,
@@ -68,6 +71,12 @@ impl Testnet {
         let chain = netsplit_chains::of(plan.chain);
         let config = LocalConfig::new(dir.root.clone()).context("cannot tell where netsplit itself is")?;
         let mut addresses = Addresses::read(&dir.addresses_file())?;
+        let observe = Observe::read(&dir)?;
+        addresses.reserved = observe
+            .metrics_port
+            .into_iter()
+            .chain((0..plan.nodes.len()).filter_map(|node| observe.node_port(node)))
+            .collect();
         let config = LocalConfig {
             family: spec.ip_family.map(family).unwrap_or_default(),
             block: addresses.block_of(&dir.name),
@@ -82,6 +91,8 @@ impl Testnet {
         let places = backend.places(&names)?;
         let session = Session::new(spec.clone(), plan, chain, backend, lease::here()?)?;
         Ok(Arc::new(Self {
+            observe,
+            page: OnceLock::new(),
             dir,
             session,
             spec: Mutex::new(spec),
@@ -107,34 +118,47 @@ impl Testnet {
                 found.clone_into(first);
             }
         }
-        let ports = chain.ports();
-        ensure_faults_reach(&ports)?;
+        ensure_faults_reach(&chain.ports())?;
         // Before the nodes' first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
         self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
-        self.forward(&ports).await?;
         self.session.run().await?;
         self.session.start_load().await
     }
 
     /// Opens the loopback ports that lead to the nodes.
-    async fn forward(&self, ports: &Ports) -> Result<()> {
-        let Session { plan, backend, .. } = &*self.session;
+    pub async fn listen_for_nodes(&self) -> Result<()> {
+        let Session { plan, backend, chain, .. } = &*self.session;
+        let ports = chain.ports();
         let mut addresses = self.addresses.lock().await;
         let mut forwards = Vec::with_capacity(plan.nodes.len());
         for node in &plan.nodes {
-            let mut to = async |service: &str, port: u16| -> Result<String> {
-                let listener = addresses.listen(&self.dir.name, &node.name, service).await?;
+            let mut to = async |service: &str, port: u16, fixed| -> Result<String> {
+                let listener = addresses.listen(&self.dir.name, &node.name, service, fixed).await?;
                 Ok(forward(listener, Arc::clone(backend), node.name.clone(), port)?.to_string())
             };
-            let (api, http) = (to("api", ports.api).await?, to("http", ports.http).await?);
+            let api = to("api", ports.api, None).await?;
+            let http = to("http", ports.http, self.observe.node_port(node.index)).await?;
             forwards.push(Forwards { api, http });
         }
         addresses.write(&self.dir.addresses_file())?;
         self.forwards.set(forwards).ok().context("a testnet starts once")
+    }
+
+    /// Opens a loopback port of the testnet as a whole.
+    pub async fn listen(&self, service: &str, fixed: Option<u16>) -> Result<TcpListener> {
+        let mut addresses = self.addresses.lock().await;
+        let listener = addresses.listen(&self.dir.name, "", service, fixed).await?;
+        addresses.write(&self.dir.addresses_file())?;
+        Ok(listener)
+    }
+
+    /// The loopback address of each node's metrics.
+    pub fn metrics_addresses(&self) -> impl Iterator<Item = &str> {
+        self.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str())
     }
 
     /// The newest height of the nodes that report one in time.

@@ -13,14 +13,16 @@ use anyhow::Result;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use netsplit_backend::local::Check;
+use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, RestartRequest, RunLoadRequest,
     Testnet as State,
 };
 use netsplit_spec::{Experiment, Testnet};
+use serde::Serialize;
 
-use crate::problem::Usage;
+use crate::{observe::Observe, problem::Usage};
 
 pub use self::{cluster::Kubernetes, local::Local};
 
@@ -56,7 +58,10 @@ pub trait Target {
     async fn launch(&self, testnet: &Testnet, own: bool) -> Result<Launched>;
 
     /// Starts a testnet for its user. A stopped one resumes with its data, unless `fresh`.
-    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool) -> Result<Launched>;
+    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched>;
+
+    /// Refuses options that cannot work here, before anything is started or removed.
+    fn check_observe(&self, observe: Observe) -> Result<()>;
 
     /// Resumes a stopped testnet.
     async fn resume(&self, name: &str) -> Result<Launched>;
@@ -86,6 +91,13 @@ pub trait Handle {
 
     /// The spec that was applied last.
     async fn current_spec(&self) -> Result<Testnet>;
+
+    /// The options that it was started with.
+    fn observed(&self) -> Result<Observe> {
+        Ok(Observe::default())
+    }
+
+    async fn page(&self) -> Result<Page>;
 
     /// Applies these differences of a file. If they cannot be applied, changes nothing and fails with the
     /// command to use.
@@ -117,6 +129,44 @@ pub trait Handle {
 
     /// Runs a command on the caller's own terminal; gives its exit code.
     async fn exec(&self, node: &str, command: &[String]) -> Result<ExitCode>;
+}
+
+/// Where a testnet can be watched. The keys are those of `netsplit page --json`: add, never rename.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Page {
+    pub url: String,
+    /// Allows changes; `None` if the caller may not read it.
+    pub token: Option<String>,
+    /// The testnet's id in the page's API.
+    pub testnet: String,
+    /// The command that makes `url` reachable.
+    pub forward: Option<String>,
+    /// For `file_sd_configs`.
+    pub targets_file: Option<String>,
+    pub prometheus: Option<String>,
+    pub grafana: Option<String>,
+    /// Starts that Grafana.
+    pub grafana_command: Option<String>,
+    /// Reaches the page's server without `forward`.
+    #[serde(skip)]
+    pub connect: Connector,
+}
+
+impl Page {
+    fn new(url: String, token: Option<String>, testnet: String, connect: Connector) -> Self {
+        Self {
+            url,
+            token,
+            testnet,
+            forward: None,
+            targets_file: None,
+            prometheus: None,
+            grafana: None,
+            grafana_command: None,
+            connect,
+        }
+    }
 }
 
 /// The directed links of a testnet: all of them, or the worst of very many.

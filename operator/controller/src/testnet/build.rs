@@ -58,6 +58,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
             http: ports.http,
         },
         tables: context.tables.clone(),
+        scrape_annotations: context.args.scrape_annotations,
         faults: valid.spec.faults,
         storage: valid.spec.storage.clone(),
         fault_lease: context.args.fault_lease,

@@ -4,6 +4,7 @@
 //! overwrites another. Only this process renews leases: when it dies or hangs, every fault expires.
 
 mod adopt;
+mod by_hand;
 mod evidence;
 mod fault;
 mod nodes;
@@ -27,7 +28,7 @@ use tokio::sync::{Mutex, watch};
 
 use self::{evidence::take_cuts, nodes::take_nodes};
 use crate::{
-    links::{LinkBook, Review, SeenLink},
+    links::{LinkBook, LinksNow, Review, SeenLink},
     unix_ms,
 };
 
@@ -125,7 +126,7 @@ impl FaultTable {
         Ok(())
     }
 
-    fn book(&self) -> Arc<LinkBook> {
+    pub fn book(&self) -> Arc<LinkBook> {
         Arc::clone(&self.book.read().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -267,8 +268,7 @@ impl FaultTable {
 
     /// Every directed link, as configured and as measured.
     pub async fn links(&self) -> Vec<SeenLink> {
-        let entries = self.entries.lock().await;
-        self.book().links(&changes(&entries.active), &self.cuts(&entries), &entries.links)
+        self.links_now().await.each().collect()
     }
 
     /// The same without waiting: `None` during a change and until links are measured after it. Empty if no
@@ -281,6 +281,13 @@ impl FaultTable {
         }
         (!entries.shaped || entries.measured_generation == entries.generation)
             .then(|| self.book().links(&changes(&entries.active), &cuts, &entries.links))
+    }
+
+    /// Waits while a change is applied.
+    pub async fn links_now(&self) -> LinksNow {
+        let entries = self.entries.lock().await;
+        let (active, cuts) = (changes(&entries.active), self.cuts(&entries));
+        LinksNow { book: self.book(), active, cuts, seen: entries.links.clone() }
     }
 
     /// The links that active faults cut.

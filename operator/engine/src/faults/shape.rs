@@ -1,8 +1,8 @@
 //! Faults by hand, as a user requests them.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
-use netsplit_spec::{Cut, FaultKind, LinkChange, Links};
+use netsplit_spec::{Cut, FaultKind, LinkChange, Links, Testnet, node_names, select};
 
 /// The kind of a fault, and the nodes on its sides.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,13 +13,111 @@ pub enum Shape {
     Cut { from: Vec<String>, to: Vec<String>, one_way: bool },
     /// Changes the same links.
     Link { from: Vec<String>, to: Vec<String>, one_way: bool, links: Links },
+    /// Stops the processes of these nodes.
+    Pause(Vec<String>),
+    /// Kills these nodes, and keeps them down.
+    Kill(Vec<String>),
 }
 
+/// Selectors become nodes in a fixed order, so that the same nodes always make the same shape. Errors are
+/// sentences.
 impl Shape {
+    pub fn partition(testnet: &Testnet, sides: &[Vec<String>]) -> Result<Self, String> {
+        let mut sides = select(testnet, sides)?;
+        if sides.len() < 2 {
+            return Err("a partition needs at least two sides".to_owned());
+        }
+        let mut all: Vec<&String> = sides.iter().flatten().collect();
+        all.sort();
+        if let Some([twice, _]) = all.array_windows().find(|[one, next]| one == next) {
+            return Err(format!("{twice} stands on two sides"));
+        }
+        sides.sort();
+        Ok(Self::Partition(sides))
+    }
+
+    pub fn cut(testnet: &Testnet, from: &[String], to: &[String], one_way: bool) -> Result<Self, String> {
+        let mut ends = select(testnet, &[from.to_vec(), to.to_vec()])?.into_iter();
+        let (from, to) = (ends.next().unwrap_or_default(), ends.next().unwrap_or_default());
+        if from == to && from.len() == 1 {
+            return Err(format!("{} has no link to itself", from.concat()));
+        }
+        Ok(Self::Cut { from, to, one_way })
+    }
+
+    pub fn pause(testnet: &Testnet, nodes: &[String]) -> Result<Self, String> {
+        Ok(Self::Pause(select(testnet, &[nodes.to_vec()])?.concat()))
+    }
+
+    pub fn kill(testnet: &Testnet, nodes: &[String]) -> Result<Self, String> {
+        Ok(Self::Kill(select(testnet, &[nodes.to_vec()])?.concat()))
+    }
+
+    /// The same links, changed instead of cut.
+    pub fn changed(self, links: Links) -> Result<Self, String> {
+        let Self::Cut { from, to, one_way } = self else {
+            return Err("to change links, name the nodes at both of their ends".to_owned());
+        };
+        if links.is_empty() {
+            return Err("nothing would change: give a latency, a loss or another quality".to_owned());
+        }
+        if let Some((field, problem)) = links.problems().first() {
+            return Err(format!("the {field} {problem}"));
+        }
+        Ok(Self::Link { from, to, one_way, links })
+    }
+
+    /// The shape of a fault as an experiment has it, if a command makes such faults.
+    pub fn of(testnet: &Testnet, kind: &FaultKind) -> Result<Self, String> {
+        match kind {
+            FaultKind::Partition { partition, rest: None } => Self::partition(testnet, partition),
+            FaultKind::Cut { cut } => Self::cut(testnet, &cut.from, &cut.to, cut.one_way),
+            FaultKind::Link { link } => {
+                Self::cut(testnet, &link.from, &link.to, link.one_way)?.changed(link.links)
+            }
+            FaultKind::Pause { pause } => Self::pause(testnet, pause),
+            FaultKind::Kill { kill } => Self::kill(testnet, kill),
+            _ => Err("this fault cannot be made by hand: write it into an experiment".to_owned()),
+        }
+    }
+
+    /// Refuses a partition that leaves a node out: it would carry votes between the sides.
+    pub fn names_every_node(&self, testnet: &Testnet) -> Result<(), String> {
+        let Self::Partition(sides) = self else { return Ok(()) };
+        let mut missing = node_names(testnet);
+        missing.retain(|name| !sides.iter().any(|side| side.contains(name)));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "a split names every node, else the others carry messages across: {} stand on no side (`cut` takes some links \
+             only)",
+            missing.join(", ")
+        ))
+    }
+
+    /// The command that makes it.
+    pub fn verb(&self) -> &'static str {
+        match self {
+            Self::Partition(_) => "split",
+            Self::Cut { .. } => "cut",
+            Self::Link { .. } => "link",
+            Self::Pause(_) => "pause",
+            Self::Kill(_) => "kill",
+        }
+    }
+
+    /// What its proof takes longer: probes are as slow as the links that they measure.
+    pub fn probe_time(&self) -> Duration {
+        let Self::Link { links, .. } = self else { return Duration::ZERO };
+        links.latency.unwrap_or_default() + links.jitter.unwrap_or_default()
+    }
+
     /// The sides, and whether one direction alone is affected. `heal` finds a fault by these.
     pub fn sides(&self) -> (Vec<Vec<String>>, bool) {
         match self {
             Self::Partition(sides) => (sides.clone(), false),
+            Self::Pause(nodes) | Self::Kill(nodes) => (vec![nodes.clone()], false),
             Self::Cut { from, to, one_way: true } | Self::Link { from, to, one_way: true, .. } => {
                 (vec![from.clone(), to.clone()], true)
             }
@@ -35,6 +133,8 @@ impl Shape {
     pub fn kind(&self) -> FaultKind {
         match self.clone() {
             Self::Partition(partition) => FaultKind::Partition { partition, rest: None },
+            Self::Pause(pause) => FaultKind::Pause { pause },
+            Self::Kill(kill) => FaultKind::Kill { kill },
             Self::Cut { from, to, one_way } => FaultKind::Cut { cut: Cut { from, to, one_way } },
             Self::Link { from, to, one_way, links } => {
                 FaultKind::Link { link: LinkChange { from, to, one_way, links } }
@@ -50,6 +150,7 @@ impl fmt::Display for Shape {
                 let sides: Vec<String> = sides.iter().map(|side| side.join(",")).collect();
                 f.write_str(&sides.join(" | "))
             }
+            Self::Pause(nodes) | Self::Kill(nodes) => write!(f, "{} {}", self.verb(), nodes.join(", ")),
             Self::Cut { from, to, one_way } => {
                 let arrow = if *one_way { "->" } else { "<->" };
                 write!(f, "{} {arrow} {}", from.join(","), to.join(","))

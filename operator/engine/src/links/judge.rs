@@ -7,7 +7,8 @@ use netsplit_plan::{
     LinkFault,
     expected::{self, Shares},
 };
-use netsplit_spec::format_bits;
+use netsplit_spec::{NodeIndex, format_bits};
+use serde::{Deserialize, Serialize};
 
 use super::{LinkBook, Pair, by_name, covers, pairs};
 
@@ -23,6 +24,8 @@ pub(super) const DOUBT: f64 = 1e-4;
 const ALARM: f64 = 1e-9;
 /// Measured shares per link.
 const SHARES: usize = 3;
+/// Links that a review names, at most.
+const MAX_NAMED: usize = 20;
 
 /// How many links of a testnet are as configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +35,17 @@ pub struct Review {
     pub measured: usize,
     /// Measured links that do not contradict their configuration.
     pub as_configured: usize,
+    /// The first of the others.
+    pub off: Vec<OffLink>,
+}
+
+/// A link that is not as configured.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OffLink {
+    pub from: NodeIndex,
+    pub to: NodeIndex,
+    /// How it differs, as one sentence.
+    pub problem: String,
 }
 
 impl LinkBook {
@@ -68,9 +82,16 @@ impl LinkBook {
         let mut review = Review { measured: seen.links.len(), ..Review::default() };
         for link in &seen.links {
             let Some(pair) = self.pair(link) else { continue };
-            if covers(cuts, pair) || self.contradiction(pair, active, link, DOUBT).is_none() {
+            let problem =
+                if covers(cuts, pair) { None } else { self.contradiction(pair, active, link, DOUBT) };
+            let Some(problem) = problem else {
                 review.as_configured += 1;
-            } else if review.base_problem.is_none() && !touched.contains(&pair) {
+                continue;
+            };
+            if review.off.len() < MAX_NAMED {
+                review.off.push(OffLink { from: pair.0, to: pair.1, problem });
+            }
+            if review.base_problem.is_none() && !touched.contains(&pair) {
                 review.base_problem = self.contradiction(pair, active, link, chance);
             }
         }

@@ -18,7 +18,7 @@ use netsplit_plan::{Base, LinkFault, LinkRow, LinkSet, base_links, expected::Exp
 use netsplit_spec::{Links, NodeIndex, Testnet};
 
 pub use self::{
-    judge::{Review, emulation_fault},
+    judge::{OffLink, Review, emulation_fault},
     summary::LinkSummary,
 };
 
@@ -75,6 +75,11 @@ impl LinkBook {
         !self.base.is_empty()
     }
 
+    /// The configured state of a link without faults.
+    pub fn base(&self, from: NodeIndex, to: NodeIndex) -> Links {
+        self.base.link(from, to)
+    }
+
     /// Converts a fault of links from node names to indices.
     pub fn fault(&self, link_sets: &[LinkSet<String>], links: Links) -> Result<LinkFault> {
         let indices = |names: &[String]| -> Result<Vec<NodeIndex>> {
@@ -117,32 +122,54 @@ impl LinkBook {
 
     /// Every directed link, as configured and as measured.
     pub fn links(&self, active: &[LinkFault], cuts: &[LinkFault], seen: &LinksEvidence) -> Vec<SeenLink> {
+        self.each_link(active, cuts, seen).collect()
+    }
+
+    fn each_link(
+        &self,
+        active: &[LinkFault],
+        cuts: &[LinkFault],
+        seen: &LinksEvidence,
+    ) -> impl Iterator<Item = SeenLink> {
         let by_name = by_name(seen);
         let faulted: BTreeMap<Pair, Links> = faulted_links(&self.base, active)
             .into_iter()
             .map(|LinkRow { from, to, links }| ((from, to), links))
             .collect();
         let count = self.names.len();
-        let ends = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-        ends.filter(|(from, to)| from != to)
-            .map(|(from, to)| {
-                let (a, b) = (&self.names[from], &self.names[to]);
-                let measured = by_name.get(&(a.as_str(), b.as_str())).copied();
-                let cut = covers(cuts, (from, to));
-                let judged = measured.filter(|_| !cut);
-                SeenLink {
-                    from: a.clone(),
-                    to: b.clone(),
-                    configured: faulted.get(&(from, to)).copied().unwrap_or_else(|| self.base.link(from, to)),
-                    changed: faulted.contains_key(&(from, to)),
-                    cut,
-                    problem: judged
-                        .and_then(|link| self.contradiction((from, to), active, link, judge::DOUBT)),
-                    awaited: judged.and_then(|link| self.missing_measure((from, to), active, link)),
-                    measured: measured.cloned(),
-                }
-            })
-            .collect()
+        let ends = (0..count).flat_map(move |from| (0..count).map(move |to| (from, to)));
+        ends.filter(|(from, to)| from != to).map(move |(from, to)| {
+            let (a, b) = (&self.names[from], &self.names[to]);
+            let measured = by_name.get(&(a.as_str(), b.as_str())).copied();
+            let cut = covers(cuts, (from, to));
+            let judged = measured.filter(|_| !cut);
+            SeenLink {
+                from: a.clone(),
+                to: b.clone(),
+                configured: faulted.get(&(from, to)).copied().unwrap_or_else(|| self.base.link(from, to)),
+                changed: faulted.contains_key(&(from, to)),
+                cut,
+                problem: judged.and_then(|link| self.contradiction((from, to), active, link, judge::DOUBT)),
+                awaited: judged.and_then(|link| self.missing_measure((from, to), active, link)),
+                measured: measured.cloned(),
+            }
+        })
+    }
+}
+
+/// The links at one moment. It holds no lock: N nodes have N * (N - 1) links, which take a while to judge.
+#[derive(Debug)]
+pub struct LinksNow {
+    pub(crate) book: Arc<LinkBook>,
+    pub(crate) active: Vec<LinkFault>,
+    pub(crate) cuts: Vec<LinkFault>,
+    pub(crate) seen: LinksEvidence,
+}
+
+impl LinksNow {
+    /// Every directed link, as configured and as measured.
+    pub fn each(&self) -> impl Iterator<Item = SeenLink> {
+        self.book.each_link(&self.active, &self.cuts, &self.seen)
     }
 }
 

@@ -119,6 +119,17 @@ impl<N> Effect<N> {
         }
     }
 
+    /// One word for its kind, from a closed set.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Cut(_) => "cut",
+            Self::Link(_) => "link",
+            Self::Disk(_) | Self::Process(ProcessFault { what: NodeFault::FullDisk, .. }) => "disk",
+            Self::Process(process) => process.what.as_str(),
+            Self::Clock(_) => "clock",
+        }
+    }
+
     /// The same effect with its nodes named in another way. `rename` may leave out nodes without such a name.
     pub fn rename<M>(&self, rename: impl Fn(&[N]) -> Vec<M>) -> Effect<M> {
         let link_sets = |link_sets: &[LinkSet<N>]| -> Vec<LinkSet<M>> {

@@ -1,6 +1,6 @@
 //! Requests to the API server, and its errors in words for people.
 
-use std::{fmt::Debug, time::Duration};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
 use futures::{AsyncBufReadExt as _, TryStreamExt as _};
@@ -19,6 +19,8 @@ use netsplit_backend::{
     NodeState,
     kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state},
 };
+use netsplit_chains::{Connector, Io};
+use netsplit_controller::plain::MADE_BY;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
@@ -26,9 +28,6 @@ use tokio::time::{Instant, sleep};
 
 use super::{node_faults::node_faults, operator};
 use crate::{nearest, pipe::Output, problem::Usage, targets::Logs};
-
-/// Says that the command line made an object, and what for: `run` or `hand`.
-pub const MADE_BY: &str = "netsplit.dev/made-by";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait until a deleted object is gone: pods have their grace period.
@@ -54,6 +53,19 @@ pub fn minor(version: &Info) -> Option<u32> {
 /// The pod of a node.
 pub fn pod_name(testnet: &str, node: &str) -> String {
     format!("{testnet}-{node}")
+}
+
+/// Connections to a port of a pod, through the API server.
+pub fn forwarded(pods: Api<Pod>, pod: String, port: u16) -> Connector {
+    Arc::new(move || {
+        let (pods, pod) = (pods.clone(), pod.clone());
+        Box::pin(async move {
+            let mut forwarder = pods.portforward(&pod, &[port]).await.map_err(std::io::Error::other)?;
+            let stream = forwarder.take_stream(port).ok_or(std::io::ErrorKind::NotConnected)?;
+            // The forwarder runs on without its handle until either end closes; an error closes the stream.
+            Ok(Box::new(stream) as Box<dyn Io>)
+        })
+    })
 }
 
 impl Cluster {

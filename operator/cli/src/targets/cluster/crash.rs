@@ -6,20 +6,19 @@ use std::{pin::pin, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
-use netsplit_spec::{Experiment, FaultKind, Testnet};
+use netsplit_controller::plain;
+use netsplit_spec::Testnet;
 use tokio::time::timeout;
 
-use super::{api::Cluster, faults::one_fault, run::object};
+use super::{api::Cluster, run::object};
 use crate::problem::Usage;
 
-/// The shortest time that a fault can have.
-const DOWN_FOR: Duration = Duration::from_secs(1);
 /// Longest wait for the node.
 const BACK_DEADLINE: Duration = Duration::from_mins(1);
 
 /// Has a plain Experiment kill the node, and waits until it runs again.
 pub async fn crash(cluster: &Cluster, testnet: &Testnet, node: &str) -> Result<()> {
-    let experiment = kill(testnet, node);
+    let experiment = plain::crash(testnet, node);
     netsplit_spec::validate(&experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
     let made = cluster.create(&cluster.experiments(), &object(&experiment, "restart")?).await?;
     let uid = made.metadata.uid.context("an object of the API server has a UID")?;
@@ -33,10 +32,6 @@ pub async fn crash(cluster: &Cluster, testnet: &Testnet, node: &str) -> Result<(
             cluster.namespace
         ),
     }
-}
-
-fn kill(testnet: &Testnet, node: &str) -> Experiment {
-    one_fault(testnet, "restart", DOWN_FOR, FaultKind::Kill { kill: vec![node.to_owned()] })
 }
 
 /// Waits until the fault is healed and the node runs; fails with the operator's reasons.
@@ -74,6 +69,6 @@ mod tests {
         else {
             panic!("quickstart.yaml starts with its testnet")
         };
-        netsplit_spec::validate(&kill(&testnet, "validator-2"), &testnet).unwrap();
+        netsplit_spec::validate(&plain::crash(&testnet, "validator-2"), &testnet).unwrap();
     }
 }

@@ -28,8 +28,8 @@ const RIGHTS: [(&str, &str, &str, &str, &str); 12] = [
     ("", "pods", "proxy", "get", "each node's height in `status`"),
     ("netsplit.dev", "testnets", "", "patch", "`load`"),
     // Streaming connections are opened by GET; API servers from 1.35 on require `create` for them, too.
-    ("", "pods", "portforward", "get", "`load`"),
-    ("", "pods", "portforward", "create", "`load`"),
+    ("", "pods", "portforward", "get", "`load` and `top`"),
+    ("", "pods", "portforward", "create", "`load` and `top`"),
     ("", "pods", "exec", "get", "`exec`"),
     ("", "pods", "exec", "create", "`exec`"),
 ];

@@ -10,35 +10,22 @@ use kube::{
     api::ListParams,
     runtime::{WatchStreamExt as _, watcher::watch_object},
 };
+use netsplit_controller::plain::{UNTIL_HEALED, is_over, made_by_hand, of_shape, shape_of};
 use netsplit_engine::faults::Shape;
-use netsplit_plan::{Effect, plan_testnet};
-use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest, Selector, selector::Side};
-use netsplit_spec::{Cut, Experiment, FaultKind, LinkChange, Testnet, crd};
+use netsplit_plan::Effect;
+use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest};
+use netsplit_spec::{Cut, FaultKind, LinkChange, Testnet, crd};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    api::{Cluster, MADE_BY},
-    operator,
-    run::object,
-    state::faults_of,
-};
-use crate::{problem::Usage, quality, selector};
-
-/// A fault without an end of its own lasts for the longest time that a fault can: a day.
-pub const UNTIL_HEALED: Duration = Experiment::LONGEST_FAULT;
+use super::{api::Cluster, operator, run::object, state::faults_of};
+use crate::{problem::Usage, selector};
 
 /// Longest wait for the proof of a fault, or for the confirmation that its links are open.
 const PROOF_DEADLINE: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 
 pub async fn add(cluster: &Cluster, testnet: &Testnet, request: AddFaultRequest) -> Result<Fault> {
-    let plan = plan_testnet(testnet);
-    let shape = selector::shape(testnet, &request.selector.unwrap_or_default()).map_err(Usage)?;
-    let shape = match request.quality {
-        Some(configured) => selector::changed(shape, quality::from_proto(&configured)).map_err(Usage)?,
-        None => shape,
-    };
-    selector::names_every_node(&plan, &shape).map_err(Usage)?;
+    let shape = selector::requested(testnet, &request).map_err(Usage)?;
     for object in by_hand(cluster, &testnet.name).await? {
         let name = object.metadata.name.clone().unwrap_or_default();
         if is_over(&object) {
@@ -49,7 +36,7 @@ pub async fn add(cluster: &Cluster, testnet: &Testnet, request: AddFaultRequest)
         }
     }
     let lasts = if request.for_ms == 0 { UNTIL_HEALED } else { Duration::from_millis(request.for_ms) };
-    let experiment = plain(testnet, &shape, lasts);
+    let experiment = of_shape(testnet, &shape, lasts);
     netsplit_spec::validate(&experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
     let made = object(&experiment, "hand")?;
     let made = cluster.create(&cluster.experiments(), &made).await?;
@@ -118,8 +105,7 @@ pub async fn heal(cluster: &Cluster, testnet: &Testnet, request: HealRequest) ->
         deleted.push(uid);
     }
     if healed.is_empty() && wanted.is_some() {
-        let text = "no fault with these arguments is active: see `netsplit status`";
-        return Err(Usage(text.to_owned()).into());
+        return Err(Usage(selector::NO_SUCH_FAULT.to_owned()).into());
     }
     for uid in deleted {
         until_open(cluster, &uid).await?;
@@ -146,75 +132,9 @@ async fn until_open(cluster: &Cluster, uid: &str) -> Result<()> {
     }
 }
 
-/// The Experiments that `split`, `cut` and `link` have made on a testnet.
 async fn by_hand(cluster: &Cluster, testnet: &str) -> Result<Vec<crd::Experiment>> {
-    let ours = ListParams::default().labels(&format!("{MADE_BY}=hand"));
-    let found = cluster.experiments().list(&ours).await;
-    let mut all = found.map_err(|error| cluster.explain(error, "cannot list the faults"))?.items;
-    all.retain(|object| object.spec.testnet == testnet);
-    Ok(all)
-}
-
-fn is_over(object: &crd::Experiment) -> bool {
-    object.status.as_ref().is_some_and(|status| status.finished_at.is_some())
-}
-
-/// An experiment of this fault alone, from now on.
-fn plain(testnet: &Testnet, shape: &Shape, lasts: Duration) -> Experiment {
-    let word = match shape {
-        Shape::Partition(_) => "split",
-        Shape::Cut { .. } => "cut",
-        Shape::Link { .. } => "link",
-    };
-    one_fault(testnet, word, lasts, shape.kind())
-}
-
-/// An experiment of one fault that begins at once, without expectations. `word` names the fault and, with a
-/// random number, the object.
-pub fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) -> Experiment {
-    Experiment {
-        name: format!("{word}-{:06x}", rand::random_range(0..1_u32 << 24)),
-        testnet: testnet.name.clone(),
-        faults: vec![netsplit_spec::Fault {
-            name: Some(word.to_owned()),
-            at: Duration::ZERO,
-            lasts,
-            every: None,
-            repeat: None,
-            ramp: None,
-            kind,
-        }],
-        expect: Vec::new(),
-        baseline: None,
-        settle: None,
-        abort: None,
-        ttl_seconds_after_finished: None,
-        origin: netsplit_spec::Origin::default(),
-    }
-}
-
-/// The shape of a fault that was made by hand.
-fn shape_of(testnet: &Testnet, object: &crd::Experiment) -> Option<Shape> {
-    let fault = object.read().ok()?.faults.into_iter().next()?;
-    let side = |nodes: Vec<String>| Side { nodes };
-    let between = |from, to, one_way| Selector {
-        from: Some(side(from)),
-        to: Some(side(to)),
-        one_way,
-        ..Selector::default()
-    };
-    let (selector, links) = match fault.kind {
-        FaultKind::Partition { partition, .. } => {
-            let partition = partition.into_iter().map(side).collect();
-            (Selector { partition, ..Selector::default() }, None)
-        }
-        FaultKind::Cut { cut } => (between(cut.from, cut.to, cut.one_way), None),
-        FaultKind::Link { link } => (between(link.from, link.to, link.one_way), Some(link.links)),
-        // No command makes the others.
-        _ => return None,
-    };
-    let shape = selector::shape(testnet, &selector).ok()?;
-    links.map_or(Some(shape.clone()), |links| selector::changed(shape, links).ok())
+    let found = made_by_hand(&cluster.experiments(), testnet).await;
+    found.map_err(|error| cluster.explain(error, "cannot list the faults"))
 }
 
 /// What a fault does, in words.
@@ -256,8 +176,15 @@ mod tests {
         let cut = |one_way| Shape::Cut { from: one.clone(), to: other.clone(), one_way };
         let links = Links { latency: Some(Duration::from_millis(80)), ..Links::default() };
         let link = Shape::Link { from: one.clone(), to: other.clone(), one_way: true, links };
-        for shape in [Shape::Partition(vec![one.clone(), other.clone()]), cut(true), cut(false), link] {
-            let experiment = plain(&testnet, &shape, UNTIL_HEALED);
+        for shape in [
+            Shape::Partition(vec![one.clone(), other.clone()]),
+            cut(true),
+            cut(false),
+            link,
+            Shape::Pause(one.clone()),
+            Shape::Kill(one.clone()),
+        ] {
+            let experiment = of_shape(&testnet, &shape, UNTIL_HEALED);
             netsplit_spec::validate(&experiment, &testnet).unwrap();
             assert_eq!(describe(&experiment.faults[0].kind), shape.to_string());
             let object = object(&experiment, "hand").unwrap();

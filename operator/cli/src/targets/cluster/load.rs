@@ -1,16 +1,12 @@
 //! Transfers by hand. They are sent from here, each over a connection that the API server forwards to its
 //! node's port, as `kubectl port-forward` does.
 
-use std::{io, sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use futures::StreamExt as _;
-use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
-use netsplit_chains::{Connector, Io};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Patch, PatchParams};
 use netsplit_controller::by_hand::{LEASE, LOAD_MADE_WAY, MARK, Mark};
 use netsplit_engine::LoadSlot;
 use netsplit_plan::plan_testnet;
@@ -23,7 +19,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    api::{Cluster, pod_name},
+    api::{Cluster, forwarded, pod_name},
     operator,
 };
 use crate::{problem::Usage, progress::to_progress, targets::Updates};
@@ -108,19 +104,6 @@ async fn may_forward(cluster: &Cluster, pod: &str, port: u16) -> Result<()> {
         Err(kube::Error::Api(status)) if status.code != 403 => Ok(()),
         Err(error) => Err(cluster.explain(error, &format!("cannot reach port {port} of pod {pod}"))),
     }
-}
-
-/// Connections to a port of a pod, through the API server.
-fn forwarded(pods: Api<Pod>, pod: String, port: u16) -> Connector {
-    Arc::new(move || {
-        let (pods, pod) = (pods.clone(), pod.clone());
-        Box::pin(async move {
-            let mut forwarder = pods.portforward(&pod, &[port]).await.map_err(io::Error::other)?;
-            let stream = forwarder.take_stream(port).ok_or(io::ErrorKind::NotConnected)?;
-            // The forwarder runs on without its handle until either end closes; an error closes the stream.
-            Ok(Box::new(stream) as Box<dyn Io>)
-        })
-    })
 }
 
 /// The name of this sender in a mark.

@@ -10,6 +10,7 @@ mod links;
 mod load;
 mod node_faults;
 mod operator;
+mod page;
 mod run;
 mod state;
 
@@ -31,8 +32,8 @@ use netsplit_proto::control::{
 use netsplit_spec::{Testnet, crd};
 
 use self::{api::Cluster, operator::FirstReconcile};
-use super::{Found, Handle, Launched, Links, Logs, RequestedExperiment, Target, Updates};
-use crate::problem::Usage;
+use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates};
+use crate::{observe::Observe, problem::Usage};
 
 /// How often the state is read of a testnet that starts, and of one that runs.
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -130,9 +131,17 @@ impl Target for Kubernetes {
         })
     }
 
-    async fn up(&self, testnet: &Testnet, own: bool, _fresh: bool) -> Result<Launched> {
+    async fn up(&self, testnet: &Testnet, own: bool, _fresh: bool, _: Observe) -> Result<Launched> {
         // No data of an earlier testnet is kept here.
         self.launch(testnet, own).await
+    }
+
+    fn check_observe(&self, observe: Observe) -> Result<()> {
+        let why = format!(
+            "{} are for one machine: on Kubernetes the chart's values `podMonitor`, `dashboards` and `metrics` do this",
+            Observe::OPTIONS
+        );
+        if observe.is_given() { Err(Usage(why).into()) } else { Ok(()) }
     }
 
     async fn resume(&self, name: &str) -> Result<Launched> {
@@ -244,6 +253,10 @@ impl Handle for Applied {
 
     async fn current_spec(&self) -> Result<Testnet> {
         self.spec().cloned()
+    }
+
+    async fn page(&self) -> Result<Page> {
+        page::find(&self.cluster, &self.name).await
     }
 
     async fn change(&self, _file: &str, wanted: &Testnet, _differences: &[Difference]) -> Result<()> {

@@ -5,13 +5,14 @@ use std::{collections::BTreeMap, pin::pin, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
+use netsplit_controller::plain::MADE_BY;
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::{Testnet, crd};
 use tokio::{sync::mpsc, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    api::{Cluster, MADE_BY},
+    api::Cluster,
     follow::Follower,
     operator::{self, FirstReconcile},
 };

@@ -9,14 +9,14 @@ use netsplit_backend::{
     NodeState,
     kubernetes::{pod_address, pod_restarts, pod_state},
 };
+use netsplit_controller::plain::{MADE_BY, UNTIL_HEALED};
 use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet as State};
 use netsplit_spec::{FaultKind, crd};
 
 use super::{
-    api::{Cluster, MADE_BY, pod_name},
-    faults::UNTIL_HEALED,
+    api::{Cluster, pod_name},
     node_faults::node_faults,
 };
 use crate::quality;
@@ -170,10 +170,7 @@ async fn metrics(cluster: &Cluster, pod: &str, port: u16) -> Option<Metrics> {
 }
 
 fn read_metrics(text: &str) -> Metrics {
-    let gauge = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        line.and_then(|value| value.trim().parse::<u64>().ok()).unwrap_or_default()
-    };
+    let gauge = |name| netsplit_metrics::value_in(text, name).unwrap_or_default() as u64;
     Metrics {
         height: gauge("netsplit_consensus_height"),
         final_height: gauge("netsplit_chain_height"),

@@ -15,7 +15,7 @@ use netsplit_engine::{
     family,
 };
 use netsplit_proto::control::WatchTestnetRequest;
-use netsplit_spec::Testnet;
+use netsplit_spec::{Testnet, node_names};
 
 use super::{
     Started, Supervised, client,
@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     lock::{self, DirectoryLock},
+    observe::Observe,
     paths::{self, TestnetDir},
     preflight,
     problem::Usage,
@@ -51,22 +52,28 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Launched> {
         eprintln!("{why}: this run starts its own testnet `{}`", dir.name);
     }
     down::remove(&dir)?;
-    begin(dir, testnet, Start { since, lock, resumes: false, ends_with: own.then_some(RUN) }).await
+    begin(
+        dir,
+        testnet,
+        Start { since, lock, resumes: false, ends_with: own.then_some(RUN), observe: Observe::default() },
+    )
+    .await
 }
 
 /// Starts a testnet for its user. Kept data is resumed, unless `fresh`.
-pub async fn up(testnet: &Testnet, own: bool, fresh: bool) -> Result<Launched> {
+pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched> {
     let since = Instant::now();
     check(testnet).await?;
     let dir = TestnetDir::of(&testnet.name)?;
     let (lock, contents) = unused_directory(&dir).await?;
+    observe.check_ports(node_names(testnet).len())?;
     let resumes = contents == Contents::Kept && !fresh;
     if resumes {
         ensure_same_chain(&dir, &kept_spec(&dir)?, testnet)?;
     } else {
         down::remove(&dir)?;
     }
-    begin(dir, testnet, Start { since, lock, resumes, ends_with: own.then_some(UP) }).await
+    begin(dir, testnet, Start { since, lock, resumes, ends_with: own.then_some(UP), observe }).await
 }
 
 /// Resumes a stopped testnet as it was.
@@ -81,7 +88,10 @@ pub async fn resume(name: &str) -> Result<Launched> {
     }
     let testnet = kept_spec(&dir)?;
     check(&testnet).await?;
-    begin(dir, &testnet, Start { since, lock, resumes: true, ends_with: None }).await
+    let observe = Observe::read(&dir)?;
+    observe.check_program()?;
+    observe.check_ports(node_names(&testnet).len())?;
+    begin(dir, &testnet, Start { since, lock, resumes: true, ends_with: None, observe }).await
 }
 
 /// Waits until nothing runs in a directory; returns its lock and its contents.
@@ -146,6 +156,7 @@ struct Start {
     resumes: bool,
     /// The command that the testnet ends with; none if it stays.
     ends_with: Option<&'static str>,
+    observe: Observe,
 }
 
 async fn begin(dir: TestnetDir, testnet: &Testnet, start: Start) -> Result<Launched> {
@@ -160,6 +171,7 @@ async fn begin(dir: TestnetDir, testnet: &Testnet, start: Start) -> Result<Launc
     let spec = serde_json::to_vec_pretty(testnet).context("cannot write the testnet as JSON")?;
     std::fs::write(dir.spec_file(), spec)
         .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
+    start.observe.write(&dir)?;
     for socket in [dir.control_socket(), dir.exec_socket()] {
         match std::fs::remove_file(&socket) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -184,7 +196,7 @@ async fn begin(dir: TestnetDir, testnet: &Testnet, start: Start) -> Result<Launc
 async fn check(testnet: &Testnet) -> Result<()> {
     preflight::check(testnet)?;
     let demand = Demand {
-        nodes: netsplit_spec::node_names(testnet).len(),
+        nodes: node_names(testnet).len(),
         family: testnet.ip_family.map(family).unwrap_or_default(),
         links: testnet.links.is_some(),
     };

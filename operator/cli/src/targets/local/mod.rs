@@ -6,6 +6,7 @@ mod down;
 mod exec;
 mod launch;
 mod logs;
+mod page;
 
 use std::{
     fs::File,
@@ -27,9 +28,10 @@ use netsplit_spec::Testnet;
 use tonic::{Response, Streaming};
 
 use self::client::Client;
-use super::{Found, Handle, Launched, Links, Logs, RequestedExperiment, Target, Updates};
+use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates};
 use crate::{
     lock,
+    observe::Observe,
     paths::{self, TestnetDir},
     problem::{self, Usage},
     programs, tail,
@@ -94,8 +96,12 @@ impl Target for Local {
         launch::for_run(testnet, own).await
     }
 
-    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool) -> Result<Launched> {
-        launch::up(testnet, own, fresh).await
+    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched> {
+        launch::up(testnet, own, fresh, observe).await
+    }
+
+    fn check_observe(&self, observe: Observe) -> Result<()> {
+        observe.check_program()
     }
 
     async fn resume(&self, name: &str) -> Result<Launched> {
@@ -182,7 +188,7 @@ impl Supervised {
         );
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        launch::up(wanted, false, false).await?;
+        launch::up(wanted, false, false, self.observed()?).await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
         Self { dir: self.dir.clone(), client, started: None }.wait_for_start().await
     }
@@ -209,6 +215,14 @@ impl Handle for Supervised {
         let file = self.dir.spec_file();
         let text = std::fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
         serde_json::from_slice(&text).with_context(|| format!("{} is malformed", file.display()))
+    }
+
+    fn observed(&self) -> Result<Observe> {
+        Observe::read(&self.dir)
+    }
+
+    async fn page(&self) -> Result<Page> {
+        page::find(&self.dir, self.client.clone()).await
     }
 
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()> {

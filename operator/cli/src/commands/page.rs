@@ -1,0 +1,56 @@
+//! `netsplit page`, and the addresses that `up` and `run` print.
+
+use std::fmt::Write as _;
+
+use anyhow::Result;
+
+use crate::{
+    cli::StatusArgs,
+    targets::{self, Handle, Page, Target},
+};
+
+pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
+    let page = targets::find(target, args.testnet.testnet.as_deref()).await?.handle.page().await?;
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&page)?);
+    } else {
+        print!("{}", text(&page));
+    }
+    Ok(())
+}
+
+/// All addresses. A testnet is of use without its page, so a problem is one line and no error.
+pub async fn for_up(handle: &dyn Handle) -> String {
+    handle.page().await.map_or_else(|error| format!("no live page: {error:#}\n"), |page| text(&page))
+}
+
+/// Without the token, since a run's output often goes into a pipeline's log.
+pub async fn for_run(handle: &dyn Handle) -> String {
+    match handle.page().await {
+        Ok(Page { url, forward: Some(command), .. }) => format!("live page: {url}, after `{command}`"),
+        Ok(Page { url, .. }) => format!("live page: {url}"),
+        Err(error) => format!("no live page: {error:#}"),
+    }
+}
+
+fn text(page: &Page) -> String {
+    let access = page.token.as_ref().map_or_else(
+        || " (read-only: you may not read its token)".to_owned(),
+        |token| format!("#token={token}"),
+    );
+    let lines = [
+        ("live page:", &Some(format!("{}{access}", page.url))),
+        ("  after", &page.forward),
+        ("targets:", &page.targets_file),
+        ("Prometheus:", &page.prometheus),
+        ("Grafana:", &page.grafana),
+        ("  after", &page.grafana_command),
+    ];
+    let mut text = String::new();
+    for (name, value) in lines {
+        if let Some(value) = value {
+            writeln!(text, "{name:<12}{value}").expect("a String takes it all");
+        }
+    }
+    text
+}

@@ -1,0 +1,105 @@
+//! `netsplit top`: the snapshots of the live page, in a terminal.
+
+mod draw;
+mod view;
+
+use std::{
+    io::{self, IsTerminal as _},
+    ops::ControlFlow,
+    pin::pin,
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result};
+use futures::{StreamExt as _, stream};
+use netsplit_engine::table;
+use netsplit_monitor::snapshot::Snapshot;
+use ratatui::{
+    DefaultTerminal,
+    crossterm::event::{self, Event},
+};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::mpsc,
+    time::{Instant, sleep, timeout},
+};
+
+use self::view::View;
+use crate::{
+    cli::TopArgs,
+    targets::{self, Handle, Page, Target},
+};
+
+const REFRESH: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Processor use needs two samples. Output that is printed once waits this long for them.
+const USAGE_DEADLINE: Duration = Duration::from_secs(4);
+/// Keys that may wait while the screen is drawn.
+const PENDING_KEYS: usize = 64;
+
+pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
+    let handle = targets::find(target, args.testnet.testnet.as_deref()).await?.handle;
+    let page = handle.page().await?;
+    let view = View::new(fetch(&page).await?, args.sort, args.filter.clone().unwrap_or_default());
+    if args.json || !io::stdout().is_terminal() || !io::stdin().is_terminal() {
+        return print_once(&page, view, args.json).await;
+    }
+    let mut terminal = ratatui::try_init().context("cannot set up the terminal")?;
+    let ended = show(&mut terminal, &*handle, page, view).await;
+    ratatui::try_restore().context("cannot restore the terminal: `reset` does")?;
+    ended
+}
+
+async fn fetch(page: &Page) -> Result<Snapshot> {
+    let path = format!("/api/testnets/{}", page.testnet);
+    let text = async { netsplit_monitor::http::get((page.connect)().await?, &path).await };
+    let text = timeout(ANSWER_TIMEOUT, text).await.context("the testnet does not answer")?;
+    serde_json::from_str(&text.context("cannot read the testnet")?)
+        .context("the testnet is run by another version of netsplit")
+}
+
+async fn print_once(page: &Page, mut view: View, json: bool) -> Result<()> {
+    let deadline = Instant::now() + USAGE_DEADLINE;
+    while view.snapshot.usage.iter().all(Option::is_none) && Instant::now() < deadline {
+        sleep(REFRESH / 2).await;
+        view.snapshot = fetch(page).await?;
+    }
+    if json {
+        println!("{}", serde_json::to_string_pretty(&view.snapshot)?);
+        return Ok(());
+    }
+    let rows: Vec<_> = view.shown().into_iter().map(|node| view.cells(node)).collect();
+    println!("{}{}", view.health().1, view.summary());
+    print!("{}", table::render(&view::COLUMNS.map(|(title, _)| title), &rows));
+    for (_, line) in view.troubles() {
+        println!("{line}");
+    }
+    Ok(())
+}
+
+async fn show(terminal: &mut DefaultTerminal, handle: &dyn Handle, page: Page, mut view: View) -> Result<()> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (keys, mut typed) = mpsc::channel(PENDING_KEYS);
+    // It ends with the process.
+    std::thread::spawn(move || while keys.blocking_send(event::read()).is_ok() {});
+    let mut snapshots = pin!(stream::unfold(page, |page| async move {
+        sleep(REFRESH).await;
+        let fetched = fetch(&page).await;
+        // Another operator may lead by now.
+        let moved = if fetched.is_err() { timeout(REFRESH, handle.page()).await.ok() } else { None };
+        Some((fetched, moved.and_then(Result::ok).unwrap_or(page)))
+    }));
+    loop {
+        terminal.draw(|frame| draw::all(frame, &mut view))?;
+        tokio::select! {
+            Some(fetched) = snapshots.next() => view.update(fetched),
+            Some(event) = typed.recv() => {
+                if let Event::Key(key) = event? && view.press(key) == ControlFlow::Break(()) {
+                    return Ok(());
+                }
+            }
+            _ = terminate.recv() => return Ok(()),
+            _ = interrupt.recv() => return Ok(()),
+        }
+    }
+}

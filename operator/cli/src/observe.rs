@@ -1,0 +1,95 @@
+//! How a testnet on this machine is observed: options of `up`, which its folder keeps for the supervisor and
+//! for `start`.
+
+use std::{
+    io::ErrorKind,
+    net::{Ipv4Addr, TcpListener},
+    path::PathBuf,
+};
+
+use anyhow::{Context as _, Result};
+use clap::Args;
+use netsplit_backend::local::LocalConfig;
+use netsplit_chains::Program;
+use serde::{Deserialize, Serialize};
+
+use crate::{paths::TestnetDir, problem::Usage, programs};
+
+const PROMETHEUS: Program = Program {
+    name: "prometheus",
+    variable: Some("NETSPLIT_PROMETHEUS"),
+    remedy: "install it with `apt-get install prometheus`, or from https://prometheus.io/download. The live page and \
+             `netsplit top` need no `--observe`",
+};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Observe {
+    /// Start a Prometheus for this testnet, and prepare Grafana's dashboards
+    #[arg(long = "observe")]
+    pub prometheus: bool,
+    /// Serve the live page and the testnet's metrics on this loopback port, the nodes' metrics on the next ones
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub metrics_port: Option<u16>,
+    /// Export each link also above 64 nodes, where links are otherwise summed by region or group
+    #[arg(long)]
+    pub all_link_metrics: bool,
+}
+
+impl Observe {
+    /// The names of the options, for messages.
+    pub const OPTIONS: &str = "--observe, --metrics-port and --all-link-metrics";
+
+    pub fn is_given(self) -> bool {
+        self != Self::default()
+    }
+
+    pub fn read(dir: &TestnetDir) -> Result<Self> {
+        let file = dir.observe_file();
+        match std::fs::read(&file) {
+            Ok(text) => {
+                serde_json::from_slice(&text).with_context(|| format!("{} is malformed", file.display()))
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
+            Err(error) => Err(error).with_context(|| format!("cannot read {}", file.display())),
+        }
+    }
+
+    pub fn write(self, dir: &TestnetDir) -> Result<()> {
+        let file = dir.observe_file();
+        std::fs::write(&file, serde_json::to_vec_pretty(&self)?)
+            .with_context(|| format!("cannot write {}", file.display()))
+    }
+
+    /// Finds what is missing before anything is started or removed.
+    pub fn check_program(self) -> Result<()> {
+        if self.prometheus {
+            find_prometheus().map_err(|error| Usage(format!("--observe: {error:#}")))?;
+        }
+        Ok(())
+    }
+
+    /// Refuses fixed ports that are taken.
+    pub fn check_ports(self, nodes: usize) -> Result<(), Usage> {
+        let Some(first) = self.metrics_port else { return Ok(()) };
+        let last = usize::from(first) + nodes;
+        let refused = |why| {
+            Usage(format!("--metrics-port needs the ports {first} to {last}, but {why}: choose another"))
+        };
+        let last = u16::try_from(last).map_err(|_| refused("ports end at 65535".to_owned()))?;
+        for port in first..=last {
+            TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+                .map_err(|error| refused(format!("{port} cannot be used ({})", error.kind())))?;
+        }
+        Ok(())
+    }
+
+    /// The fixed port of the metrics of the node with this index.
+    pub fn node_port(self, index: usize) -> Option<u16> {
+        u16::try_from(usize::from(self.metrics_port?) + 1 + index).ok()
+    }
+}
+
+pub fn find_prometheus() -> Result<PathBuf> {
+    programs::find(PROMETHEUS, &LocalConfig::new(PathBuf::new())?)
+}

@@ -1,0 +1,30 @@
+//! A testnet's files for Prometheus and Grafana, and its own Prometheus.
+
+mod grafana;
+mod prometheus;
+pub mod targets;
+
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+
+pub use self::{grafana::provision as provision_grafana, prometheus::Prometheus};
+use crate::disk;
+
+/// Seconds between scrapes: often enough to show a short fault, while the scrapes of many nodes and links
+/// must not disturb the testnet.
+fn scrape_seconds(nodes: usize) -> u32 {
+    if nodes <= 16 { 1 } else { 5 }
+}
+
+/// Files that are read as YAML are written as JSON, which is YAML and quotes any path.
+fn write_json(file: &Path, value: &serde_json::Value) -> Result<()> {
+    write(file, &format!("{value:#}\n"))
+}
+
+fn write(file: &Path, text: &str) -> Result<()> {
+    let folder = file.parent().map_or(Ok(()), std::fs::create_dir_all);
+    folder
+        .and_then(|()| disk::replace(file, text.as_bytes()))
+        .map_err(|error| anyhow!(disk::cannot_write(file, &error)))
+}

@@ -1,0 +1,32 @@
+//! What Prometheus is to scrape, in the format of `file_sd_configs` and `http_sd_configs`.
+
+use anyhow::Result;
+use netsplit_plan::PlannedNode;
+use serde_json::{Value, json};
+
+use crate::paths::TestnetDir;
+
+/// The supervisor at its loopback port, and each node at its address.
+pub fn list<'a>(testnet: &str, port: u16, nodes: impl Iterator<Item = (&'a PlannedNode, &'a str)>) -> Value {
+    let whole = json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "testnet": testnet } });
+    let nodes = nodes.map(|(node, address)| {
+        let region = node.region.as_deref().unwrap_or_default();
+        let labels = json!({ "testnet": testnet, "node": node.name, "group": node.group, "role": node.role.as_str(), "region": region });
+        json!({ "targets": [address], "labels": labels })
+    });
+    std::iter::once(whole).chain(nodes).collect()
+}
+
+pub fn write(dir: &TestnetDir, list: &Value) -> Result<()> {
+    super::write_json(&dir.targets_file(), list)
+}
+
+/// The ports of a testnet that has ended may become another one's. Needs no free disk space.
+pub fn remove(dir: &TestnetDir) {
+    match std::fs::remove_file(dir.targets_file()) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            tracing::warn!(%error, "cannot remove the list of targets");
+        }
+        _ => {}
+    }
+}

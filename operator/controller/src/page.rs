@@ -1,0 +1,142 @@
+//! The live page on a cluster. A click makes the same objects as the command line does, so `netsplit status`
+//! shows its fault, `netsplit heal` ends it, and another leader adopts it.
+
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result, bail};
+use async_trait::async_trait;
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, PostParams},
+};
+use netsplit_engine::{Session, faults::Shape};
+use netsplit_monitor::Monitor;
+use netsplit_spec::{Experiment, crd};
+use netsplit_web::{Action, Host, TestnetId, Token};
+use tokio::net::TcpListener;
+
+use crate::{
+    context::{Context, Leadership},
+    plain::{self, MADE_BY, UNTIL_HEALED},
+};
+
+/// On the pod's loopback, which `kubectl port-forward` reaches and no other pod does.
+pub const PAGE_PORT: u16 = 26_611;
+/// Longest wait for the proof of a fault, or of its end.
+const PROOF_DEADLINE: Duration = Duration::from_secs(15);
+
+/// Serves until the task is aborted. The operator's work does not depend on its page.
+pub async fn serve(leadership: Leadership, token: Token) {
+    match TcpListener::bind((Ipv4Addr::LOCALHOST, PAGE_PORT)).await {
+        Ok(listener) => {
+            tracing::info!(
+                "the live page is at http://127.0.0.1:{PAGE_PORT}/, through `kubectl port-forward`"
+            );
+            netsplit_web::serve(listener, netsplit_web::router(Arc::new(Site(leadership)), token)).await;
+        }
+        Err(error) => tracing::warn!(%error, port = PAGE_PORT, "cannot serve the live page"),
+    }
+}
+
+struct Site(Leadership);
+
+impl Site {
+    fn context(&self) -> Result<Arc<Context>> {
+        self.0
+            .context()
+            .context("this operator does not lead: `netsplit --on kubernetes page` names the pod that does")
+    }
+}
+
+#[async_trait]
+impl Host for Site {
+    fn testnets(&self) -> Result<Vec<(TestnetId, Arc<Monitor>)>> {
+        let named = |((namespace, name), monitor)| (TestnetId { namespace: Some(namespace), name }, monitor);
+        Ok(self.context()?.fleet.monitors().into_iter().map(named).collect())
+    }
+
+    async fn act(&self, id: &TestnetId, action: Action) -> Result<()> {
+        let context = self.context()?;
+        let key = (id.namespace.clone().unwrap_or_default(), id.name.clone());
+        let session = context.fleet.testnet(&key).with_context(|| format!("testnet `{id}` is gone"))?.session;
+        let faults = Faults { api: Api::namespaced(context.client.clone(), &key.0), session };
+        match action {
+            Action::Fault(shape) => faults.add(&shape).await,
+            Action::Restart(node) => faults.restart(&node).await,
+            Action::Heal => faults.heal().await,
+        }
+    }
+}
+
+/// The faults by hand of one testnet.
+struct Faults {
+    api: Api<crd::Experiment>,
+    session: Arc<Session>,
+}
+
+impl Faults {
+    async fn add(&self, shape: &Shape) -> Result<()> {
+        let spec = &self.session.spec;
+        let is_same = |object: &crd::Experiment| {
+            !plain::is_over(object) && plain::shape_of(spec, object).as_ref() == Some(shape)
+        };
+        if let Some(same) = self.list().await?.into_iter().find(is_same) {
+            bail!("this fault is active already ({}): heal it first", same.name_any());
+        }
+        self.begin(plain::of_shape(spec, shape, UNTIL_HEALED), "hand", shape.probe_time()).await.map(drop)
+    }
+
+    async fn restart(&self, node: &str) -> Result<()> {
+        let table = &self.session.faults;
+        let is_held = table.watch().borrow().iter().any(|fault| {
+            !fault.is_open()
+                && fault.effect.process().is_some()
+                && fault.nodes().iter().any(|held| held == node)
+        });
+        anyhow::ensure!(!is_held, "a fault holds {node}: heal it first");
+        // Held until the kill is proven, and no longer.
+        let kill = plain::of_shape(&self.session.spec, &Shape::Kill(vec![node.to_owned()]), PROOF_DEADLINE);
+        let name = self.begin(kill, "restart", Duration::ZERO).await?;
+        self.end(&[name]).await
+    }
+
+    async fn heal(&self) -> Result<()> {
+        self.end(&self.list().await?.iter().map(kube::ResourceExt::name_any).collect::<Vec<_>>()).await
+    }
+
+    async fn list(&self) -> Result<Vec<crd::Experiment>> {
+        plain::made_by_hand(&self.api, &self.session.plan.name).await.context("cannot list the faults")
+    }
+
+    /// Makes the object, and returns its name once its fault is proven.
+    async fn begin(&self, experiment: Experiment, by: &str, longer: Duration) -> Result<String> {
+        netsplit_spec::validate(&experiment, &self.session.spec)?;
+        let mut object = crd::Experiment::of(&experiment)?;
+        object.labels_mut().insert(MADE_BY.to_owned(), by.to_owned());
+        self.api
+            .create(&PostParams::default(), &object)
+            .await
+            .context("the operator cannot create an Experiment")?;
+        let name = experiment.name;
+        if let Err(why) =
+            self.session.faults.until_proven(|fault| fault.owner == name, PROOF_DEADLINE + longer).await
+        {
+            self.end(&[name]).await?;
+            return Err(why.context("the fault could not be proven, so it was healed"));
+        }
+        Ok(name)
+    }
+
+    async fn end(&self, names: &[String]) -> Result<()> {
+        for name in names {
+            match self.api.delete(name, &DeleteParams::default()).await {
+                Ok(_) => {}
+                Err(kube::Error::Api(status)) if status.code == 404 => {}
+                Err(error) => {
+                    return Err(error).with_context(|| format!("cannot delete experiment `{name}`"));
+                }
+            }
+        }
+        self.session.faults.until_open(|fault| names.contains(&fault.owner), PROOF_DEADLINE).await
+    }
+}

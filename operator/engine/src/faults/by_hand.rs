@@ -1,0 +1,53 @@
+//! Faults by hand: their caller waits for the proof of the fault, and for that of its end.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use tokio::time::timeout;
+
+use super::{Fault, FaultTable, Shape, USER};
+
+/// Longest wait for the proof of a fault, or of its end.
+const PROOF_DEADLINE: Duration = Duration::from_secs(5);
+
+impl FaultTable {
+    /// Applies a fault and waits for its proof. One that cannot be proven is healed.
+    pub async fn add_by_hand(&self, shape: Shape, lasts: Option<Duration>) -> Result<Fault> {
+        let deadline = PROOF_DEADLINE + shape.probe_time();
+        let id = self.add(shape, lasts).await?;
+        let proven = self.until_proven(|fault| fault.id == id, deadline).await;
+        if proven.is_err() {
+            self.heal(|fault| fault.id == id).await?;
+        }
+        proven.map_err(|why| why.context("the fault could not be proven, so it was healed"))
+    }
+
+    /// Heals the faults by hand that `which` selects, and waits until their ends are confirmed.
+    pub async fn heal_by_hand(&self, which: impl Fn(&Shape) -> bool) -> Result<Vec<Fault>> {
+        let healed =
+            self.heal(|fault| fault.owner == USER && fault.shape.as_ref().is_some_and(&which)).await?;
+        self.until_open(|fault| healed.iter().any(|one| one.id == fault.id), PROOF_DEADLINE).await?;
+        Ok(healed)
+    }
+
+    /// Waits for the proof of the fault that `which` selects; fails with its evidence.
+    pub async fn until_proven(&self, which: impl Fn(&Fault) -> bool, deadline: Duration) -> Result<Fault> {
+        let mut seen = self.watch();
+        let is_judged = |fault: &Fault| which(fault) && (fault.is_proven() || !fault.violations.is_empty());
+        let in_time = timeout(deadline, seen.wait_for(|all| all.iter().any(is_judged))).await.is_ok();
+        match seen.borrow().iter().find(|fault| which(fault)) {
+            Some(fault) if in_time && fault.is_proven() => Ok(fault.clone()),
+            Some(fault) => bail!(fault.evidence_text()),
+            None => bail!("it was not applied within {} s", deadline.as_secs()),
+        }
+    }
+
+    /// Waits until the end of every fault that `which` selects is confirmed.
+    pub async fn until_open(&self, which: impl Fn(&Fault) -> bool, deadline: Duration) -> Result<()> {
+        let are_open = |all: &Vec<Fault>| all.iter().filter(|fault| which(fault)).all(Fault::is_open);
+        if timeout(deadline, self.watch().wait_for(are_open)).await.is_err() {
+            bail!("the faults are removed, but not every link and node was seen to work again");
+        }
+        Ok(())
+    }
+}

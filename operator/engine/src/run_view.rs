@@ -1,0 +1,51 @@
+//! The newest experiment with expectations, for those that watch a testnet and do not run it.
+
+use netsplit_plan::{
+    PlannedFault,
+    experiment::{Phase, State, TimelineEvent, Verdict},
+};
+use netsplit_spec::ValidExperiment;
+
+/// Times are Unix milliseconds.
+#[derive(Clone, Debug)]
+pub struct RunView {
+    pub name: String,
+    pub phase: Phase,
+    pub started_ms: u64,
+    /// The time from which faults are timed, once the baseline has begun.
+    pub zero_ms: Option<u64>,
+    /// Also those that have not begun.
+    pub faults: Vec<PlannedFault>,
+    pub timeline: Vec<TimelineEvent>,
+    /// `None` while it runs, and if it broke off.
+    pub verdict: Option<Verdict>,
+}
+
+impl RunView {
+    pub(crate) fn new(valid: &ValidExperiment, state: &State) -> Self {
+        Self {
+            name: valid.name.clone(),
+            phase: state.phase(),
+            started_ms: state.started_ms(),
+            zero_ms: None,
+            faults: valid.faults.iter().map(PlannedFault::of).collect(),
+            timeline: Vec::new(),
+            verdict: None,
+        }
+    }
+
+    pub(crate) fn follow(&mut self, state: &State) {
+        self.verdict = state.verdict().cloned();
+        self.phase = self.verdict.as_ref().map_or(state.phase(), |verdict| verdict.phase);
+        self.zero_ms = state.zero_ms();
+        let known = self.timeline.len();
+        self.timeline.extend(state.timeline().iter().skip(known).cloned());
+    }
+
+    /// A run that ends without a verdict proves nothing.
+    pub(crate) fn end(&mut self) {
+        if self.verdict.is_none() {
+            self.phase = Phase::Invalid;
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Events: the differences between one look at a testnet and the next. Pure.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use netsplit_engine::RunView;
+use netsplit_plan::experiment::{Phase, TimelineKind};
+
+use crate::{
+    read::some_of,
+    snapshot::{Chain, Event, Fault, Health, Node, NodeState, Place, Tone},
+};
+
+const EVENTS_KEPT: usize = 60;
+
+#[derive(Debug, Default)]
+pub(crate) struct Look {
+    pub chain: Chain,
+    pub nodes: Vec<Node>,
+    pub faults: Vec<Fault>,
+    pub run: Option<RunView>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct EventLog {
+    last: Look,
+    events: VecDeque<Event>,
+}
+
+type News = Vec<(Tone, String)>;
+
+impl EventLog {
+    pub fn see(&mut self, layout: &[Place], now: Look) {
+        let last = &self.last;
+        let news = [
+            of_faults(&last.faults, &now.faults),
+            of_nodes(layout, &last.nodes, &now.nodes),
+            of_chain(&last.chain, &now.chain).into_iter().collect(),
+            now.run.as_ref().map(|run| of_run(last.run.as_ref(), run)).unwrap_or_default(),
+        ];
+        let at_ms = now.chain.now_ms;
+        self.events.extend(news.into_iter().flatten().map(|(tone, text)| Event { at_ms, tone, text }));
+        self.events.drain(..self.events.len().saturating_sub(EVENTS_KEPT));
+        self.last = now;
+    }
+
+    pub fn events(&self) -> Vec<Event> {
+        self.events.iter().cloned().collect()
+    }
+}
+
+fn of_faults(last: &[Fault], now: &[Fault]) -> News {
+    let ended = last.iter().filter(|old| now.iter().all(|fault| fault.id != old.id));
+    let changed =
+        now.iter().filter(|fault| !last.iter().any(|old| old.id == fault.id && old.state == fault.state));
+    let tone = |fault: &Fault| if fault.state == "violated" { Tone::Bad } else { Tone::Fault };
+    let changed = changed.map(|fault| (tone(fault), format!("{}: {}", fault.state, fault.title)));
+    ended.map(|fault| (Tone::Good, format!("healed: {}", fault.title))).chain(changed).collect()
+}
+
+/// Nodes that change together share one event.
+fn of_nodes(layout: &[Place], last: &[Node], now: &[Node]) -> News {
+    let mut changed: BTreeMap<&str, (Tone, Vec<String>)> = BTreeMap::new();
+    for ((place, old), node) in layout.iter().zip(last).zip(now) {
+        let (word, tone) = match node.state {
+            _ if node.restarts > old.restarts => ("restarted", Tone::Plain),
+            state if state == old.state => continue,
+            NodeState::Running => ("running", Tone::Good),
+            state => (state.as_str(), Tone::Bad),
+        };
+        changed.entry(word).or_insert((tone, Vec::new())).1.push(place.name.clone());
+    }
+    changed.into_iter().map(|(word, (tone, names))| (tone, format!("{word}: {}", some_of(&names)))).collect()
+}
+
+fn of_chain(last: &Chain, now: &Chain) -> Option<(Tone, String)> {
+    let height = now.blocks.first().filter(|_| last.health != now.health)?.height;
+    match now.health {
+        Health::Starting => None,
+        Health::Live => Some((Tone::Good, format!("the chain is live at height {height}"))),
+        Health::Stalled => Some((Tone::Bad, format!("the chain has stalled at height {height}"))),
+        Health::Forked => {
+            Some((Tone::Bad, "the chain has forked: nodes have finalized different blocks".to_owned()))
+        }
+    }
+}
+
+/// Only what the testnet itself does not show.
+fn of_run(last: Option<&RunView>, run: &RunView) -> News {
+    let known = last.filter(|last| last.started_ms == run.started_ms).map_or(0, |last| last.timeline.len());
+    let tone = |kind| match kind {
+        TimelineKind::Phase | TimelineKind::Expectation => Some(Tone::Plain),
+        TimelineKind::Verdict if run.phase == Phase::Passed => Some(Tone::Good),
+        TimelineKind::Verdict | TimelineKind::HostOverloaded => Some(Tone::Bad),
+        _ => None,
+    };
+    let new = run.timeline.iter().skip(known);
+    new.filter_map(|event| Some((tone(event.kind)?, format!("{}: {}", run.name, event.text)))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hundred_nodes_that_go_down_are_one_event_and_the_log_is_bounded() {
+        let layout: Vec<Place> =
+            (0..100).map(|n| Place { name: format!("n-{n}"), ..Place::default() }).collect();
+        let all = |state| Look { nodes: vec![Node { state, ..Node::default() }; 100], ..Look::default() };
+        let mut log = EventLog::default();
+        for state in [NodeState::Running, NodeState::Down, NodeState::Down] {
+            log.see(&layout, all(state));
+        }
+        let text = "down: n-0, n-1 and 98 more".to_owned();
+        assert_eq!(log.events(), [Event { at_ms: 0, tone: Tone::Bad, text }]);
+        for state in [NodeState::Running, NodeState::Paused].repeat(EVENTS_KEPT) {
+            log.see(&layout, all(state));
+        }
+        assert_eq!(log.events().len(), EVENTS_KEPT);
+    }
+}

@@ -1,0 +1,194 @@
+//! Directed links: what is configured, beside what the link agents have measured and counted.
+
+use std::collections::{BTreeMap, HashMap};
+
+use netsplit_backend::Counters;
+use netsplit_engine::links::SeenLink;
+use netsplit_metrics::Registry;
+use netsplit_plan::PlannedNode;
+use prometheus::Result;
+
+/// Up to this many nodes each link has its own series: 4,032 links.
+const MAX_SINGLE_NODES: usize = 64;
+const ENDS: &[&str] = &["from", "to"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkDetail {
+    /// In a large testnet, links are summed by the region of their ends, or else by their group.
+    Bounded,
+    All,
+}
+
+impl LinkDetail {
+    pub fn all_if(requested: bool) -> Self {
+        if requested { Self::All } else { Self::Bounded }
+    }
+}
+
+/// A gauge that is averaged over the links that have a value.
+struct Mean {
+    name: &'static str,
+    help: &'static str,
+    of: fn(&SeenLink) -> Option<f64>,
+}
+
+const MEANS: [Mean; 8] = [
+    Mean {
+        name: "netsplit_link_cut_ratio",
+        help: "1 while a fault cuts the link.",
+        of: |link| Some(link.cut.into()),
+    },
+    Mean {
+        name: "netsplit_link_off_ratio",
+        help: "1 while measurements contradict the link's configuration.",
+        of: |link| link.measured.as_ref().map(|_| link.problem.is_some().into()),
+    },
+    Mean {
+        name: "netsplit_link_configured_latency_seconds",
+        help: "One way, with the faults in force.",
+        of: |link| {
+            (!link.configured.is_empty()).then(|| link.configured.latency.unwrap_or_default().as_secs_f64())
+        },
+    },
+    Mean {
+        name: "netsplit_link_measured_latency_seconds",
+        help: "One way, by probes, without jitter.",
+        of: |link| Some(link.measured.as_ref().filter(|_| !link.cut)?.latency_us? as f64 / 1e6),
+    },
+    Mean {
+        name: "netsplit_link_configured_loss_ratio",
+        help: "Share of packets to be lost.",
+        of: |link| {
+            let millionths = link.configured.loss.map_or(0, netsplit_spec::Share::as_millionths);
+            (!link.configured.is_empty()).then(|| f64::from(millionths) / 1e6)
+        },
+    },
+    Mean {
+        name: "netsplit_link_measured_loss_ratio",
+        help: "Share of the latest probes that were lost.",
+        of: |link| {
+            let seen = link.measured.as_ref().filter(|seen| !link.cut && seen.sent > 0)?;
+            Some(seen.sent.saturating_sub(seen.received) as f64 / seen.sent as f64)
+        },
+    },
+    Mean {
+        name: "netsplit_link_configured_rate_bytes_per_second",
+        help: "The rate, where one is configured.",
+        of: |link| Some(link.configured.rate? as f64 / 8.0),
+    },
+    Mean {
+        name: "netsplit_link_measured_rate_bytes_per_second",
+        help: "The rate by trains of probes, where one is configured.",
+        of: |link| Some(link.measured.as_ref().filter(|_| !link.cut)?.rate? as f64 / 8.0),
+    },
+];
+
+pub(super) fn register(
+    all: &mut Registry,
+    nodes: &[PlannedNode],
+    links: impl Iterator<Item = SeenLink>,
+    detail: LinkDetail,
+) -> Result<()> {
+    let packets = all.counters(
+        "netsplit_link_packets_total",
+        ENDS,
+        "Packets of nodes that entered the link; a burst may count as one.",
+    )?;
+    let bytes = all.counters("netsplit_link_bytes_total", ENDS, "Bytes of those packets.")?;
+    let dropped = all.counters(
+        "netsplit_link_dropped_packets_total",
+        &["from", "to", "cause"],
+        "Packets dropped by the link's loss, beyond its rate, or in flight when a cut began.",
+    )?;
+    let held =
+        all.gauges("netsplit_link_held_packets", ENDS, "Packets that wait in the link, probes included.")?;
+    let count = |[from, to]: [&str; 2], seen: Counters| {
+        packets.with_label_values(&[from, to]).inc_by(seen.packets);
+        bytes.with_label_values(&[from, to]).inc_by(seen.bytes);
+        held.with_label_values(&[from, to]).add(seen.held as i64);
+        for (cause, packets) in [("loss", seen.lost), ("rate", seen.overflowed), ("cut", seen.cut)] {
+            dropped.with_label_values(&[from, to, cause]).inc_by(packets);
+        }
+    };
+    let labels = labels(nodes, detail);
+    let mut sums: BTreeMap<[&str; 2], [(f64, u32); MEANS.len()]> = BTreeMap::new();
+    for link in links {
+        let ends = [labels[link.from.as_str()], labels[link.to.as_str()]];
+        for ((sum, links), mean) in sums.entry(ends).or_default().iter_mut().zip(&MEANS) {
+            if let Some(value) = (mean.of)(&link) {
+                *sum += value;
+                *links += 1;
+            }
+        }
+        if let Some(seen) = link.measured {
+            count(ends, seen.counters);
+        }
+    }
+    for (place, mean) in MEANS.iter().enumerate() {
+        let gauges = all.float_gauges(mean.name, ENDS, mean.help)?;
+        for (ends, sums) in &sums {
+            if let (sum, links @ 1..) = sums[place] {
+                gauges.with_label_values(ends).set(sum / f64::from(links));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What `from` and `to` say for each node.
+fn labels(nodes: &[PlannedNode], detail: LinkDetail) -> HashMap<&str, &str> {
+    let is_summed = detail == LinkDetail::Bounded && nodes.len() > MAX_SINGLE_NODES;
+    let labels = nodes.iter().map(|node| {
+        let label = if is_summed { node.region.as_ref().unwrap_or(&node.group) } else { &node.name };
+        (node.name.as_str(), label.as_str())
+    });
+    labels.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_backend::LinksEvidence;
+    use netsplit_engine::links::LinkBook;
+    use netsplit_plan::{LinkSet, plan_testnet};
+    use netsplit_spec::Document;
+
+    use super::*;
+
+    /// The series of cuts in a testnet of four validators, of which one cannot reach the other three.
+    fn cuts(full: u32, detail: LinkDetail) -> Vec<String> {
+        let text = include_str!("../../../../examples/quickstart.yaml");
+        let Document::Testnet(mut testnet) = netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0)
+        else {
+            panic!("quickstart.yaml starts with its testnet")
+        };
+        testnet.nodes[1].count = full;
+        let book = LinkBook::new(&testnet);
+        let cut = [LinkSet {
+            from: vec!["validator-0".to_owned()],
+            to: ["validator-1", "validator-2", "validator-3"].map(str::to_owned).to_vec(),
+        }];
+        let links = book.links(&[], &book.cuts([&cut[..]].into_iter()), &LinksEvidence::default());
+        let mut all = Registry::default();
+        register(&mut all, &plan_testnet(&testnet).nodes, links.into_iter(), detail).unwrap();
+        let text = netsplit_metrics::text(all.gather(&[])).unwrap();
+        text.lines()
+            .filter_map(|line| line.strip_prefix("netsplit_link_cut_ratio"))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    #[test]
+    fn above_64_nodes_links_are_summed_unless_all_are_requested() {
+        assert_eq!(cuts(60, LinkDetail::Bounded).len(), 64 * 63);
+        assert_eq!(cuts(61, LinkDetail::All).len(), 65 * 64);
+        assert_eq!(
+            cuts(61, LinkDetail::Bounded),
+            [
+                r#"{from="full",to="full"} 0"#,
+                r#"{from="full",to="validator"} 0"#,
+                r#"{from="validator",to="full"} 0"#,
+                r#"{from="validator",to="validator"} 0.25"#,
+            ]
+        );
+    }
+}

@@ -1,0 +1,47 @@
+//! The load that was started last. Its counters begin at 0 with each load.
+
+use netsplit_chains::LoadReport;
+use netsplit_metrics::{CountedHistogram, Registry};
+use prometheus::Result;
+
+/// Each is also a bound of the report's bars, so the counts are exact.
+const BOUNDS_MS: [u32; 16] =
+    [20, 40, 60, 100, 150, 200, 300, 400, 600, 800, 1_000, 2_000, 4_000, 10_000, 30_000, 100_000];
+
+pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
+    let passed = all.counters(
+        "netsplit_load_transfers_total",
+        &["stage"],
+        "Transfers that were offered by the rate, accepted by a node, and final.",
+    )?;
+    for (stage, count) in [("offered", load.offered), ("accepted", load.accepted), ("final", load.committed)]
+    {
+        passed.with_label_values(&[stage]).inc_by(count);
+    }
+    let failed = all.counters(
+        "netsplit_load_failed_transfers_total",
+        &["cause"],
+        "Transfers that were refused, unanswered, or dropped since the load could not keep its rate.",
+    )?;
+    for (cause, count) in [
+        ("refused", load.refused_total()),
+        ("unanswered", load.unanswered),
+        ("dropped", load.dropped_total()),
+    ] {
+        failed.with_label_values(&[cause]).inc_by(count);
+    }
+    let bucket = |bound_ms: f64| {
+        let bars = load.latency_histogram.iter().take_while(|bar| bar.up_to_ms <= bound_ms);
+        (bound_ms / 1e3, bars.map(|bar| bar.count).sum())
+    };
+    let latency = CountedHistogram {
+        buckets: BOUNDS_MS.map(f64::from).map(bucket).to_vec(),
+        count: load.latency.samples,
+        sum: load.latency.mean_ms / 1e3 * load.latency.samples as f64,
+    };
+    all.counted_histogram(
+        "netsplit_load_latency_seconds",
+        &latency,
+        "From submitting a transfer to its final block.",
+    )
+}

@@ -1,0 +1,111 @@
+//! The monitor of one testnet.
+
+use std::{sync::Arc, time::Duration};
+
+use netsplit_engine::{Session, faults::Fault};
+use tokio::{
+    sync::{Notify, watch},
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    events::{EventLog, Look},
+    read,
+    snapshot::{Chain, Place, Snapshot, Usage},
+    usage::{self, Sample},
+};
+
+/// Events are this late at most.
+const LOOK_EVERY: Duration = Duration::from_millis(400);
+/// The pause between two samples of all nodes: at least the first, and the second for each node.
+const SAMPLE_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(40));
+/// Sampling ends this long after the last snapshot.
+const VIEWER_GONE: Duration = Duration::from_secs(3);
+
+/// Records events until it is dropped. It asks nodes for their usage only while snapshots are taken.
+#[derive(Debug)]
+pub struct Monitor {
+    pub session: Arc<Session>,
+    layout: Vec<Place>,
+    log: watch::Receiver<EventLog>,
+    usage: watch::Receiver<Vec<Option<Usage>>>,
+    viewed: Arc<Notify>,
+    _tasks: JoinSet<()>,
+}
+
+impl Monitor {
+    pub fn start(session: Arc<Session>) -> Arc<Self> {
+        let layout = read::layout(&session.plan);
+        let (record, log) = watch::channel(EventLog::default());
+        let (publish, usage) = watch::channel(vec![None; layout.len()]);
+        let viewed = Arc::new(Notify::new());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(record_events(Arc::clone(&session), layout.clone(), record));
+        tasks.spawn(sample_usage(Arc::clone(&session), Arc::clone(&viewed), publish));
+        Arc::new(Self { session, layout, log, usage, viewed, _tasks: tasks })
+    }
+
+    /// The part of a snapshot that changes with every block.
+    pub fn chain(&self) -> Chain {
+        read::chain(&self.session)
+    }
+
+    /// Returns once a block above this height is final at some node.
+    pub async fn until_above(&self, height: u64) {
+        let Some(observer) = self.session.observer() else { return std::future::pending().await };
+        let mut changes = observer.changes();
+        let is_above = || observer.chain(1).blocks.first().is_some_and(|newest| newest.height > height);
+        while !is_above() && changes.changed().await.is_ok() {}
+    }
+
+    pub async fn snapshot(&self) -> Snapshot {
+        self.viewed.notify_one();
+        let session = &self.session;
+        let nodes = read::nodes(session).await;
+        let faults = read::active_faults(session);
+        Snapshot {
+            name: session.plan.name.clone(),
+            layout: self.layout.clone(),
+            chain: self.chain(),
+            nodes,
+            usage: self.usage.borrow().clone(),
+            base: read::base(session, &self.layout),
+            links: read::links(session),
+            evidence: faults.iter().map(Fault::evidence_text).collect(),
+            faults: faults.iter().map(|fault| read::fault(session, fault)).collect(),
+            experiment: session.last_run().map(read::experiment),
+            events: self.log.borrow().events(),
+        }
+    }
+}
+
+async fn record_events(session: Arc<Session>, layout: Vec<Place>, log: watch::Sender<EventLog>) {
+    loop {
+        let look = Look {
+            nodes: read::nodes(&session).await,
+            chain: read::chain(&session),
+            faults: read::active_faults(&session).iter().map(|fault| read::fault(&session, fault)).collect(),
+            run: session.last_run(),
+        };
+        log.send_modify(|log| log.see(&layout, look));
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+async fn sample_usage(session: Arc<Session>, viewed: Arc<Notify>, usage: watch::Sender<Vec<Option<Usage>>>) {
+    let pause = SAMPLE_PAUSE.0.max(SAMPLE_PAUSE.1 * session.plan.nodes.len() as u32);
+    loop {
+        viewed.notified().await;
+        let mut last = usage::sample(&session).await;
+        sleep(SAMPLE_PAUSE.0).await;
+        while timeout(VIEWER_GONE, viewed.notified()).await.is_ok() {
+            let now = usage::sample(&session).await;
+            let between = |(now, last): (&Option<Sample>, Option<Sample>)| (*now)?.since(last?);
+            usage.send_replace(now.iter().zip(last).map(between).collect());
+            last = now;
+            sleep(pause).await;
+        }
+        usage.send_modify(|all| all.fill(None));
+    }
+}

@@ -1,0 +1,151 @@
+//! From a session to the parts of a snapshot. None of them waits for a backend, or looks at every link.
+
+use std::{collections::HashMap, time::Duration};
+
+use netsplit_backend::{NodeState as Process, NodeStatus};
+use netsplit_engine::{RunView, Session, faults, unix_ms};
+use netsplit_observe::{ChainBlock, ChainView, NodeView};
+use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan};
+
+use crate::snapshot::{
+    Block, Chain, Experiment, Fault, Health, Links, Node, NodeState, Place, Quality, Span,
+};
+
+const BLOCKS_SHOWN: usize = 12;
+/// A chain has stalled after two block times and this margin, in which a round may be lost to a proposer
+/// that is down.
+const STALL_MARGIN: Duration = Duration::from_secs(3);
+/// Nodes that a sentence names; the others are counted.
+const NAMED: usize = 3;
+
+pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
+    let mut zones = HashMap::new();
+    let place = |node: &PlannedNode| {
+        let next = zones.len();
+        Place {
+            name: node.name.clone(),
+            group: node.group.clone(),
+            role: node.role.as_str().to_owned(),
+            region: node.region.clone(),
+            zone: *zones.entry(node.region.clone()).or_insert(next),
+            neighbours: (node.peers.len() + 1 < plan.nodes.len()).then(|| node.peers.clone()),
+        }
+    };
+    plan.nodes.iter().map(place).collect()
+}
+
+pub(crate) fn base(session: &Session, layout: &[Place]) -> Vec<Vec<Quality>> {
+    let book = session.faults.book();
+    let firsts: Vec<usize> =
+        (0..layout.len()).map_while(|zone| layout.iter().position(|place| place.zone == zone)).collect();
+    firsts.iter().map(|from| firsts.iter().map(|to| quality(book.base(*from, *to))).collect()).collect()
+}
+
+fn quality(links: netsplit_spec::Links) -> Quality {
+    Quality {
+        latency_ms: links.latency.map(|latency| latency.as_micros() as f64 / 1e3),
+        loss_percent: links.loss.map(|loss| f64::from(loss.as_millionths()) / 1e4),
+        bits_per_second: links.rate,
+    }
+}
+
+/// One for each node, also before they are followed.
+pub(crate) fn views(session: &Session) -> Vec<NodeView> {
+    let mut views = session.views();
+    views.resize_with(session.plan.nodes.len(), NodeView::default);
+    views
+}
+
+pub(crate) fn chain_view(session: &Session) -> ChainView {
+    session.observer().map(|observer| observer.chain(BLOCKS_SHOWN)).unwrap_or_default()
+}
+
+pub(crate) fn chain(session: &Session) -> Chain {
+    let (ChainView { blocks, forks }, now_ms) = (chain_view(session), unix_ms());
+    let patience_ms = (2 * session.plan.block_time + STALL_MARGIN).as_millis() as u64;
+    let health = match blocks.first() {
+        None => Health::Starting,
+        Some(_) if forks > 0 => Health::Forked,
+        Some(newest) if now_ms > newest.final_at_ms + patience_ms => Health::Stalled,
+        Some(_) => Health::Live,
+    };
+    let block = |block: ChainBlock| Block {
+        height: block.height,
+        id: format!("{:.6}", block.id.to_string()),
+        transactions: block.transactions,
+        final_at_ms: block.final_at_ms,
+    };
+    let heights = views(session).iter().map(|view| view.final_height).collect();
+    Chain { now_ms, health, heights, blocks: blocks.into_iter().map(block).collect() }
+}
+
+pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
+    let statuses = session.state().await.nodes;
+    let by_name: HashMap<&str, &NodeStatus> =
+        statuses.iter().map(|status| (status.name.as_str(), status)).collect();
+    let node = |view: NodeView| {
+        let Some(status) = by_name.get(view.name.as_str()) else { return Node::default() };
+        let state = match status.state {
+            Process::Running if status.paused => NodeState::Paused,
+            Process::Running if view.following => NodeState::Running,
+            Process::Running if view.final_height > 0 => NodeState::Silent,
+            Process::Starting | Process::Running => NodeState::Starting,
+            Process::Exited { .. } | Process::Failed { .. } => NodeState::Down,
+        };
+        // The last answer of a node that no longer answers is outdated.
+        let peers = if state == NodeState::Running { view.peers } else { 0 };
+        Node { state, peers, peers_wanted: view.peers_wanted, restarts: status.restarts }
+    };
+    views(session).into_iter().map(node).collect()
+}
+
+pub(crate) fn links(session: &Session) -> Links {
+    let review = session.faults.links_seen().review;
+    Links { measured: review.measured, as_configured: review.as_configured, off: review.off }
+}
+
+pub(crate) fn active_faults(session: &Session) -> Vec<faults::Fault> {
+    session.faults.watch().borrow().iter().filter(|fault| fault.healed_at_ms.is_none()).cloned().collect()
+}
+
+pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
+    let by_index = session.faults.book().cuts([fault.effect.kind().link_sets()].into_iter());
+    Fault {
+        id: fault.id.clone(),
+        kind: fault.effect.label().to_owned(),
+        title: title(&fault.effect),
+        state: fault.state().to_owned(),
+        link_sets: by_index.into_iter().flat_map(|links| links.link_sets).collect(),
+        quality: fault.quality().map(quality),
+    }
+}
+
+pub(crate) fn title(effect: &Effect<String>) -> String {
+    let ends = match effect.kind().link_sets() {
+        [] => return effect.rename(|nodes| vec![some_of(nodes)]).to_string(),
+        [one] => format!("{} → {}", some_of(&one.from), some_of(&one.to)),
+        [one, _] => format!("{} ↔ {}", some_of(&one.from), some_of(&one.to)),
+        sides => format!("between {} sides", sides.len()),
+    };
+    effect.link().map_or_else(|| format!("cut {ends}"), |link| format!("{}: {ends}", link.links))
+}
+
+/// `a, b and 48 more`.
+pub(crate) fn some_of(names: &[String]) -> String {
+    match names.len() {
+        ..=NAMED => names.join(", "),
+        all => format!("{} and {} more", names[..NAMED - 1].join(", "), all + 1 - NAMED),
+    }
+}
+
+pub(crate) fn experiment(run: RunView) -> Experiment {
+    let zero_ms = run.zero_ms.unwrap_or(run.started_ms);
+    let span = |fault: &PlannedFault| Span {
+        name: fault.id.clone(),
+        kind: fault.effect.label().to_owned(),
+        from_ms: zero_ms + fault.at_ms,
+        to_ms: zero_ms + fault.heals_at_ms(),
+    };
+    let faults = run.faults.iter().map(span).collect();
+    Experiment { name: run.name, phase: run.phase, started_ms: run.started_ms, faults, verdict: run.verdict }
+}

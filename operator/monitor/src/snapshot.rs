@@ -1,0 +1,189 @@
+//! A testnet at one moment. Times are Unix milliseconds, and nodes are indices into [`Snapshot::layout`].
+//!
+//! The parts change at different rates, so that a stream sends few of them again. Their keys are public as
+//! the output of `netsplit top --json`: add, never rename.
+
+use netsplit_engine::links::OffLink;
+use netsplit_plan::{
+    LinkSet, NodeIndex,
+    experiment::{Phase, Verdict},
+};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Snapshot {
+    pub name: String,
+    pub layout: Vec<Place>,
+    pub chain: Chain,
+    pub nodes: Vec<Node>,
+    /// `None` for a node that has not answered twice in a row yet.
+    pub usage: Vec<Option<Usage>>,
+    /// The links without faults, from each [zone](Place::zone) to each.
+    pub base: Vec<Vec<Quality>>,
+    pub links: Links,
+    /// Those in force.
+    pub faults: Vec<Fault>,
+    /// The evidence of each of them, as one sentence.
+    pub evidence: Vec<String>,
+    pub experiment: Option<Experiment>,
+    /// Oldest first.
+    pub events: Vec<Event>,
+}
+
+/// What the spec says about a node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Place {
+    pub name: String,
+    pub group: String,
+    pub role: String,
+    pub region: Option<String>,
+    /// Numbers the regions. Nodes without one share a zone.
+    pub zone: usize,
+    /// `None`: all other nodes.
+    pub neighbours: Option<Vec<NodeIndex>>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Chain {
+    /// When this was read. A viewer's own clock may differ.
+    pub now_ms: u64,
+    pub health: Health,
+    /// The final height of each node.
+    pub heights: Vec<u64>,
+    /// Newest first.
+    pub blocks: Vec<Block>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Health {
+    /// No block is final yet.
+    #[default]
+    Starting,
+    Live,
+    /// No node has finalized a block for several block times.
+    Stalled,
+    /// Nodes have finalized different blocks at one height.
+    Forked,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Block {
+    pub height: u64,
+    /// The first digits of its id.
+    pub id: String,
+    pub transactions: u32,
+    /// When the first node finalized it.
+    pub final_at_ms: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Node {
+    pub state: NodeState,
+    pub peers: u32,
+    pub peers_wanted: u32,
+    pub restarts: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum NodeState {
+    #[default]
+    Starting,
+    Running,
+    /// Its process runs, but its blocks cannot be followed.
+    Silent,
+    Paused,
+    Down,
+}
+
+impl NodeState {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Silent => "silent",
+            Self::Paused => "paused",
+            Self::Down => "down",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Usage {
+    /// Of one core.
+    pub cpu_percent: f64,
+    pub memory_bytes: u64,
+}
+
+/// What a link is configured to do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Quality {
+    pub latency_ms: Option<f64>,
+    pub loss_percent: Option<f64>,
+    pub bits_per_second: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Links {
+    pub measured: usize,
+    pub as_configured: usize,
+    /// The first of the others.
+    pub off: Vec<OffLink>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fault {
+    pub id: String,
+    pub kind: String,
+    /// A line that stays short with any number of nodes.
+    pub title: String,
+    /// `applying`, `proven` or `violated`.
+    pub state: String,
+    pub link_sets: Vec<LinkSet>,
+    pub quality: Option<Quality>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Experiment {
+    pub name: String,
+    pub phase: Phase,
+    pub started_ms: u64,
+    pub faults: Vec<Span>,
+    pub verdict: Option<Verdict>,
+}
+
+/// The planned time of a fault.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Span {
+    pub name: String,
+    pub kind: String,
+    pub from_ms: u64,
+    pub to_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Event {
+    pub at_ms: u64,
+    pub tone: Tone,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Tone {
+    Plain,
+    Good,
+    Fault,
+    Bad,
+}

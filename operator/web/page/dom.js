@@ -1,0 +1,27 @@
+// Changes the document only where it differs: that keeps focus, selected text and a screen reader's place.
+
+export const $ = (id) => document.getElementById(id);
+
+export function element(tag, ...children) {
+  const made = document.createElement(tag);
+  made.append(...children);
+  return made;
+}
+
+export function setText(target, text) {
+  if (target.textContent !== String(text)) target.textContent = text;
+}
+
+export function setAttribute(target, name, value) {
+  if (target.getAttribute(name) !== String(value)) target.setAttribute(name, value);
+}
+
+/** Gives `parent` one `tag` for each item, with one child for each of `cells`. `fill` returns their texts. */
+export function setList(parent, items, [tag, ...cells], fill) {
+  while (parent.children.length > items.length) parent.lastChild.remove();
+  while (parent.children.length < items.length) parent.append(element(tag, ...cells.map((cell) => element(cell))));
+  items.forEach((item, index) => {
+    const row = parent.children[index];
+    fill(item, row, index).forEach((text, cell) => setText(row.children[cell], text));
+  });
+}

@@ -1,0 +1,116 @@
+// Follows one testnet, and draws what has changed. Its data is the `Snapshot` of operator/monitor.
+
+import { act, copy, drawSelection, takeToken } from "./actions.js";
+import { $, setText } from "./dom.js";
+import { drawNetwork, drawNodes, onNodeClick } from "./graph.js";
+import * as panels from "./panels.js";
+
+const RETRY_MS = 1000;
+/** The server sends twice a second. A page that hears nothing must not go on saying that the chain lives. */
+const SILENT_MS = 5000;
+
+const selected = new Set();
+let testnet, address, stream, timer;
+
+function drawUpdate(changed) {
+  // Nodes are selected by index, which may be another node's in a new layout.
+  const names = (layout) => layout?.map(({ name }) => name).join();
+  if (changed.layout && names(changed.layout) !== names(testnet?.layout)) selected.clear();
+  testnet = { ...testnet, ...changed };
+  const states = panels.statesOf(testnet);
+  panels.drawChain(testnet, states);
+  panels.drawFaults(testnet);
+  panels.drawExperiment(testnet);
+  panels.drawTable(testnet, states);
+  if (changed.events) panels.drawEvents(testnet);
+  if (changed.layout || changed.base || changed.faults) drawGraph();
+  else drawNodes(testnet, states, selected);
+}
+
+function drawGraph() {
+  if (!testnet) return;
+  drawNodes(testnet, panels.statesOf(testnet), selected);
+  drawNetwork(testnet, selected);
+  drawSelection(testnet, selected);
+}
+
+function select(nodes) {
+  selected.clear();
+  for (const node of nodes) selected.add(node);
+  // The focus must not vanish with the buttons of a selection.
+  if (!selected.size && document.activeElement.closest(".controls, #clear")) {
+    $("dots").querySelector("[tabindex='0']").focus({ preventScroll: true });
+  }
+  drawGraph();
+}
+
+function after(ms, action) {
+  clearTimeout(timer);
+  timer = setTimeout(action, ms);
+}
+
+function lose(why = "The testnet does not answer. Trying again…") {
+  stream?.close();
+  panels.drawHealth("offline", why);
+  after(RETRY_MS, connect);
+}
+
+async function connect() {
+  const answer = await fetch("api/testnets", { signal: AbortSignal.timeout(SILENT_MS) }).catch(() => null);
+  const text = await answer?.text().catch(() => undefined);
+  if (!answer?.ok || !text) return lose(text);
+  const ids = JSON.parse(text);
+  const id = new URLSearchParams(location.search).get("testnet") || $("name").textContent || ids[0];
+  $("testnets").replaceChildren(...ids.map((one) => new Option(one)));
+  $("testnets").value = id;
+  $("testnets").hidden = ids.every((one) => one === id);
+  if (!ids.includes(id)) return lose(id ? `No testnet ${id} runs here.` : "No testnet runs here yet.");
+  setText($("name"), id);
+  address = `api/testnets/${id}`;
+  follow();
+}
+
+function follow() {
+  stream?.close();
+  clearTimeout(timer);
+  // A browser allows six connections to one server, so hidden tabs give theirs up.
+  if (document.hidden) return setText(document.querySelector("title"), $("name").textContent);
+  stream = new EventSource(`${address}/stream`);
+  after(SILENT_MS, lose);
+  stream.onerror = () => lose();
+  stream.onmessage = ({ data }) => {
+    after(SILENT_MS, lose);
+    drawUpdate(JSON.parse(data));
+  };
+}
+
+const prefersDark = matchMedia("(prefers-color-scheme: dark)");
+const root = document.documentElement.style;
+root.colorScheme = localStorage.getItem("theme") ?? "";
+$("theme").onclick = () => {
+  const isDark = root.colorScheme ? root.colorScheme === "dark" : prefersDark.matches;
+  root.colorScheme = isDark ? "light" : "dark";
+  localStorage.setItem("theme", root.colorScheme);
+  drawGraph();
+};
+prefersDark.onchange = drawGraph;
+new ResizeObserver(drawGraph).observe($("graph"));
+
+onNodeClick((node) => select(selected.has(node) ? [...selected].filter((other) => other !== node) : [...selected, node]));
+$("clear").onclick = () => select([]);
+$("select-shown").onclick = () => {
+  if (testnet) select(panels.shownNodes(testnet, panels.statesOf(testnet)));
+  $("of-nodes").querySelector("button:not([hidden])").focus();
+};
+$("filter").oninput = () => testnet && panels.drawTable(testnet, panels.statesOf(testnet));
+$("testnets").onchange = ({ target }) => (location.search = `testnet=${target.value}`);
+addEventListener("keydown", ({ key }) => key === "Escape" && select([]));
+addEventListener("click", async ({ target: { dataset } }) => {
+  if (dataset.copy) copy(dataset.copy);
+  if (dataset.action && testnet && (await act(address, dataset.action, testnet, selected))) select([]);
+});
+addEventListener("hashchange", takeToken);
+document.addEventListener("visibilitychange", () => address && follow());
+
+takeToken();
+connect();

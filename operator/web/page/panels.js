@@ -1,0 +1,124 @@
+// Everything that is text: the chain, faults, the experiment, events and the table of nodes.
+
+import { $, setAttribute, setList, setText } from "./dom.js";
+
+const HEALTH = { starting: "Starting", live: "Live", stalled: "Stalled", forked: "Forked", offline: "Not connected" };
+const TONES = {
+  running: "good", behind: "fault", paused: "fault", down: "bad", silent: "bad",
+  proven: "fault", violated: "bad",
+  Passed: "good", Failed: "bad", Invalid: "fault", Aborted: "fault",
+};
+/** A node is behind if it lacks a block that has been final for this long. */
+const BEHIND_MS = 2000;
+/** The room on a timeline after the last fault. */
+const SETTLE_MS = 5000;
+
+const setTone = (target, word) => setAttribute(target, "data-tone", TONES[word] ?? word);
+const seconds = (ms) => `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
+
+export function statesOf({ nodes, chain }) {
+  const settled = chain.blocks.find((block) => chain.nowMs - block.finalAtMs > BEHIND_MS);
+  const due = settled?.height ?? (chain.blocks.at(-1)?.height ?? 0) - 1;
+  return nodes.map(({ state }, node) => (state === "running" && chain.heights[node] < due ? "behind" : state));
+}
+
+export function drawHealth(health, detail) {
+  setAttribute(document.body, "data-health", health);
+  setText($("health"), HEALTH[health]);
+  setText($("health-detail"), detail);
+  setText(document.querySelector("title"), `${HEALTH[health]} · ${$("name").textContent || "netsplit"}`);
+}
+
+export function drawChain({ chain: { health, blocks, heights, nowMs }, nodes }, states) {
+  const [newest, oldest] = [blocks[0], blocks.at(-1)];
+  const lagging = states.filter((state) => state !== "running").length;
+  drawHealth(health, {
+    starting: "No block is final yet",
+    live: lagging ? `${nodes.length - lagging} of ${nodes.length} nodes finalize blocks` : "Every node finalizes blocks",
+    stalled: `No final block for ${seconds(nowMs - newest?.finalAtMs)}`,
+    forked: "Nodes have finalized different blocks at one height",
+  }[health]);
+  const spanMs = health === "stalled" ? 0 : newest?.finalAtMs - oldest?.finalAtMs;
+  const transactions = blocks.slice(0, -1).reduce((sum, block) => sum + block.transactions, 0);
+  setText($("height"), newest?.height ?? "–");
+  setText($("interval"), spanMs > 0 ? `${Math.round(spanMs / (newest.height - oldest.height))} ms` : "–");
+  setText($("rate"), spanMs > 0 ? Math.round((transactions * 1000) / spanMs) : "–");
+  setText($("up"), `${nodes.filter(({ state }) => state === "running").length}/${nodes.length}`);
+  setList($("blocks"), blocks, ["li", "b", "span"], (block, item) => {
+    const reached = heights.filter((height) => height >= block.height).length;
+    item.style.setProperty("--reach", `${(100 * reached) / heights.length}%`);
+    setAttribute(item, "title", `final at ${reached} of ${heights.length} nodes`);
+    return [`#${block.height}`, `${block.id} · ${block.transactions} tx`];
+  });
+}
+
+/** Each line is a word for its tone, a text, and a smaller one. */
+function setLines(list, lines) {
+  setList(list, lines, ["li", "span", "small"], ([tone, ...texts], item) => {
+    setTone(item, tone);
+    return texts;
+  });
+}
+
+export function drawFaults({ faults, evidence, links }) {
+  setLines($("faults"), faults.map(({ state, title }, place) => [state, title, `${state}: ${evidence[place]}`]));
+  const measured = links.measured ? `${links.asConfigured} of ${links.measured} measured links are as configured.` : "";
+  setText($("links"), faults.length ? measured : `None in force. ${measured}`);
+  setLines($("off"), links.off.slice(0, 3).map(({ problem }) => ["bad", problem, ""]));
+}
+
+export function drawExperiment({ experiment, chain }) {
+  $("experiment").hidden = !experiment;
+  if (!experiment) return;
+  const { name, phase, startedMs, faults, verdict } = experiment;
+  setText($("experiment-name"), `Experiment ${name}`);
+  setText($("phase"), phase);
+  setTone($("phase"), phase);
+  const nowMs = verdict ? startedMs + verdict.lastedMs : chain.nowMs;
+  const endMs = Math.max(nowMs, ...faults.map(({ toMs }) => toMs + (verdict ? 0 : SETTLE_MS)));
+  const at = (ms) => `${(100 * (ms - startedMs)) / (endMs - startedMs)}%`;
+  $("now").style.left = at(nowMs);
+  // The repetitions of a fault, `name/1` and so on, share a row.
+  const rows = [...Map.groupBy(faults, (fault) => fault.name.split("/")[0])];
+  setList($("spans"), rows, ["li", "span"], ([title, spans], item) => {
+    const bands = spans.map(({ fromMs, toMs }) => `var(--line) 0 ${at(fromMs)}, var(--slow) 0 ${at(toMs)}`);
+    item.style.setProperty("--bands", `${bands}, var(--line) 0`);
+    return [`${title} (${spans[0].kind}): ${seconds(spans[0].fromMs - startedMs)} to ${seconds(spans.at(-1).toMs - startedMs)}`];
+  });
+  setLines($("expectations"), !verdict ? [] : [
+    ...verdict.expectations.map(({ outcome, text, detail }) => [outcome, `${outcome}: ${text}`, detail]),
+    ...verdict.reasons.map((reason) => [phase, reason, ""]),
+  ]);
+}
+
+export function drawEvents({ events }) {
+  setList($("events"), events.toReversed(), ["li", "time", "span"], ({ atMs, tone, text }, item) => {
+    setTone(item, tone);
+    return [new Date(atMs).toTimeString().slice(0, 8), text];
+  });
+}
+
+/** The nodes that match the filter. */
+export function shownNodes({ layout }, states) {
+  const wanted = $("filter").value.trim().toLowerCase();
+  const words = (node) => [layout[node].name, layout[node].role, layout[node].region, states[node]];
+  return [...layout.keys()].filter((node) => words(node).join(" ").toLowerCase().includes(wanted));
+}
+
+export function drawTable(testnet, states) {
+  const { layout, nodes, usage, chain } = testnet;
+  setList($("rows"), shownNodes(testnet, states), ["tr", "th", ...Array(7).fill("td")], (node, row) => {
+    setTone(row, states[node]);
+    const used = usage[node];
+    return [
+      layout[node].name,
+      states[node],
+      chain.heights[node],
+      `${nodes[node].peers}/${nodes[node].peersWanted}`,
+      used ? `${used.cpuPercent.toFixed(1)} %` : "–",
+      used ? `${Math.round(used.memoryBytes / 2 ** 20)} MiB` : "–",
+      layout[node].role,
+      layout[node].region ?? "–",
+    ];
+  });
+}
