@@ -110,10 +110,10 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
 - apiGroups: [netsplit.dev]
   resources: [testnets/status, experiments/status]
   verbs: [patch]
-# delete: after `ttlSecondsAfterFinished`.
+# create, delete: faults made on the live page. delete: also after `ttlSecondsAfterFinished`.
 - apiGroups: [netsplit.dev]
   resources: [experiments]
-  verbs: [delete]
+  verbs: [create, delete]
 # Needed to set owner references where the cluster enforces their permissions.
 - apiGroups: [netsplit.dev]
   resources: [testnets/finalizers]
@@ -146,4 +146,18 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+{{- end -}}
+
+{{/* Not empty if a switch is on. Takes its value (true, false, auto or none), and what auto means. */}}
+{{- define "netsplit.isOn" -}}
+{{- if ternary (first .) (last .) (kindIs "bool" (first .)) }}on{{ end -}}
+{{- end -}}
+
+{{- define "netsplit.podMonitor" -}}
+{{- include "netsplit.isOn" (list .Values.podMonitor.enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/PodMonitor")) -}}
+{{- end -}}
+
+{{/* Beside a PodMonitor they would have everything scraped twice. */}}
+{{- define "netsplit.scrapeAnnotations" -}}
+{{- include "netsplit.isOn" (list (.Values.metrics).scrapeAnnotations (not (include "netsplit.podMonitor" .))) -}}
 {{- end -}}

@@ -52,6 +52,12 @@ spec:
             - --listen-http=0.0.0.0:8080
             - --tables-service={{ include "netsplit.fullname" . }}-tables
             - --deployment={{ include "netsplit.fullname" . }}
+            {{- if include "netsplit.scrapeAnnotations" . }}
+            - --scrape-annotations
+            {{- end }}
+            {{- if (.Values.metrics).allLinks }}
+            - --all-link-metrics
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ . | quote }}
             {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.podMonitor.enabled }}
+{{- if include "netsplit.podMonitor" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -15,6 +15,8 @@ spec:
   podMetricsEndpoints:
     - port: http
       interval: {{ .Values.podMonitor.interval }}
+      # The series of a testnet name its namespace, which may not be the operator's.
+      honorLabels: true
 ---
 # The nodes of the testnets.
 apiVersion: monitoring.coreos.com/v1
@@ -37,4 +39,9 @@ spec:
   podMetricsEndpoints:
     - port: http
       interval: {{ .Values.podMonitor.interval }}
+      relabelings:
+        - {action: replace, sourceLabels: [__meta_kubernetes_pod_label_netsplit_dev_testnet], targetLabel: testnet}
+        - {action: replace, sourceLabels: [__meta_kubernetes_pod_label_netsplit_dev_group], targetLabel: group}
+        # A pod is called TESTNET-GROUP-N, its node GROUP-N.
+        - {action: replace, sourceLabels: [group, __meta_kubernetes_pod_name], regex: "(.+);.+-([0-9]+)", replacement: "$1-$2", targetLabel: node}
 {{- end }}

@@ -5,6 +5,9 @@ metadata:
   name: {{ printf "%s-tables" (include "netsplit.fullname" .) | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "netsplit.labels" . | nindent 4 }}
+  {{- if include "netsplit.scrapeAnnotations" . }}
+  annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

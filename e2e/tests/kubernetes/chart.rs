@@ -32,10 +32,12 @@ podSecurityContext: {runAsUser: 1000690000}
 extraEnv: [{name: HTTPS_PROXY, value: 'http://proxy.example:3128'}]
 extraArgs: [--pod-name=named]
 networkPolicy: {enabled: true}
+metrics: {allLinks: true}
+dashboards: {labels: {team: chains}, annotations: {grafana_folder: netsplit}}
 ";
 
 /// Values that the chart's first release lacked or had otherwise.
-const LATER: [&str; 18] = [
+const LATER: [&str; 21] = [
     "enabled",
     "image.repository",
     "image.digest",
@@ -54,6 +56,9 @@ const LATER: [&str; 18] = [
     "extraEnv",
     "extraArgs",
     "networkPolicy",
+    "prometheusRule",
+    "metrics",
+    "dashboards",
 ];
 
 pub fn path() -> PathBuf {
@@ -113,6 +118,24 @@ fn the_chart_passes_lint_and_refuses_invalid_values() {
     }
 }
 
+#[test]
+fn prometheus_finds_the_pods_by_monitors_or_else_by_annotations() {
+    let _alone = alone();
+    let cluster = Cluster::shared();
+    let kinds = "--api-versions=monitoring.coreos.com/v1/PodMonitor,monitoring.coreos.com/v1/PrometheusRule";
+    let texts =
+        ["kind: PodMonitor", "alert: NetsplitFork", "--scrape-annotations", "grafana_dashboard: \"1\""];
+    for (verb, values, expected) in [
+        (&["template", "net"][..], &[][..], [false, false, true, true]),
+        (&["template", "net", kinds], &[], [true, true, false, true]),
+        (&["template", "net", kinds], &["podMonitor.enabled=false"], [false, true, true, true]),
+        (&["template", "net"], &["metrics.scrapeAnnotations=false", "dashboards.enabled=false"], [false; 4]),
+    ] {
+        let all = cluster.ok(helm(cluster, verb, values));
+        assert_eq!(texts.map(|text| all.contains(text)), expected, "{verb:?} {values:?}");
+    }
+}
+
 /// `helm upgrade --reuse-values` only has the values of the chart that was installed first.
 #[test]
 fn the_chart_works_with_the_values_of_its_first_release() {
@@ -161,7 +184,7 @@ fn the_api_server_accepts_every_object_of_the_chart() {
         fs::write(&path, text).expect("a temporary file can be written");
         path
     };
-    for (values, count) in [("", 11), (EVERYTHING, 13)] {
+    for (values, count) in [("", 12), (EVERYTHING, 14)] {
         let mut template = helm(cluster, &["template", name, "--namespace", name], &[]);
         let made = demand(template.arg("--values").arg(file("values.yaml", values)));
         let mut apply = cluster.kubectl(&["apply", "--dry-run=server", "--validate=strict", "--filename"]);
