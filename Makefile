@@ -33,6 +33,10 @@ setup-cluster: ## install what the Kubernetes test cluster needs (Debian package
 	@scripts/setup.sh cluster
 	@e2e/cluster/cluster.sh programs >/dev/null
 
+setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium)
+	@scripts/setup.sh observe
+	@e2e/observe/python.sh -c ''
+
 setup-bench: ## install what the baseline of the benchmarks needs (Debian packages)
 	@scripts/setup.sh bench
 
@@ -85,12 +89,15 @@ typos: $(TOOLS)/bin/typos
 	typos
 
 # Whether it is a good chart is asked of helm and of an API server, which tests have (e2e/tests/kubernetes/chart.rs).
-chart: ## refuse a README of the chart that differs from its values.yaml
+chart: ## refuse a README of the chart or dashboards that differ from their sources
 	scripts/chart-readme.py --check
+	scripts/dashboards.py --check
 
-gen: ## write what is generated: the custom resource definitions from the types, the chart's README from its values
+gen: ## write what is generated: custom resource definitions, the chart's README, dashboards, the list of metrics
 	$(CARGO) run --locked --package netsplit-spec --example crds charts/netsplit/crds
 	scripts/chart-readme.py
+	scripts/dashboards.py
+	NETSPLIT_GENERATE=1 $(CARGO) test --locked --workspace --lib --quiet the_generated_docs
 
 test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and property tests, simulation, namespaces, testnets, Kubernetes (STAGES=tests ONLY='test(cut)': a part)
 	@CARGO=$(CARGO) scripts/test.sh $(STAGES)
@@ -129,4 +136,4 @@ $(TOOLS)/bin/typos: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: help setup setup-cluster setup-bench cometbft build images cluster-up cluster-down install demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean
+.PHONY: help setup setup-cluster setup-observe setup-bench cometbft build images cluster-up cluster-down install demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
-# `bench` those of the benchmarks' baseline. Without root it prints the command to run.
+# `bench` those of the benchmarks' baseline, with `observe` Prometheus and a browser.
+# Without root it prints the command to run.
 set -euo pipefail
 
 missing=()
@@ -44,11 +45,19 @@ for_bench() {
     need jq jq
 }
 
+for_observe() {
+    need prometheus prometheus
+    # From Debian 13 on it is a package of its own.
+    ! apt-cache show promtool 2>/dev/null | grep -q . || need promtool promtool
+    need chromium chromium
+}
+
 case ${1-build} in
 build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
 bench) for_bench ;;
-*) echo "usage: setup.sh [build|cluster|bench]" >&2; exit 2 ;;
+observe) for_observe ;;
+*) echo "usage: setup.sh [build|cluster|bench|observe]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 

@@ -18,7 +18,7 @@ slots=$((4 * $(nproc)))
 # Prepares what some tests need. If that fails, those tests fail with the reason and all others run.
 programs() {
     local part
-    for part in setup-cluster cometbft; do
+    for part in setup-cluster setup-observe cometbft; do
         make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***" >&2
     done
 }

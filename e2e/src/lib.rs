@@ -9,6 +9,7 @@ mod cluster;
 mod http;
 mod lab;
 mod leases;
+mod observe;
 mod outcome;
 mod pod;
 mod process;
@@ -23,6 +24,7 @@ pub use cluster::{Claim, Cluster, Images, Namespace, Volume};
 pub use http::http_get;
 pub use lab::{Background, Ended, Lab};
 pub use leases::held_beyond_their_lease;
+pub use observe::{address_in, assert_well_formed, observe_script};
 pub use outcome::{
     Expectation, FaultOutcome, Link, LoadStatus, MeasuredLink, NodeOutcome, NodeStatus, Outcome, Status,
     Verdict,

@@ -4,6 +4,7 @@ pub mod by_hand;
 pub mod clocks;
 pub mod disks;
 pub mod node_faults;
+pub mod page;
 pub mod topologies;
 pub mod verdicts;
 

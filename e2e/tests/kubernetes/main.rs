@@ -17,6 +17,7 @@ mod ipv6;
 mod links;
 mod neighbours;
 mod node_faults;
+mod observe;
 mod scope;
 mod succession;
 mod test_cluster;

@@ -20,7 +20,7 @@ fn a_fork_by_byzantine_validators_fails_and_is_named() {
     let mut experiment = Experiment { lasts: 20, ..Experiment::halves("betrayed") }.expect("agreement: {}");
     experiment.fault = "partition: [[validator-0], [validator-1]]\n      rest: bridge".to_owned();
     let file = lab.write("betrayed.yaml", &experiment.with(&Testnet::new("betrayed")));
-    let mut run = lab.start(&["run", &file, "--json"]);
+    let mut run = lab.start(&["run", &file, "--json", "--keep"]);
     run.wait_for("fault-proven", LIMIT);
     fs::write(lab.state().with_file_name("bin").join("betray"), "").unwrap();
     let (code, outcome) = run.verdict();
@@ -35,6 +35,8 @@ fn a_fork_by_byzantine_validators_fails_and_is_named() {
         })
     });
     assert!(named, "no fork between the honest two is named: {words}");
+    assert!(lab.ok(&["top"]).starts_with("FORKED"));
+    lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
 

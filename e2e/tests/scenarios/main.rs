@@ -17,6 +17,7 @@ mod leases;
 mod links;
 mod machine;
 mod node_faults;
+mod observe;
 mod ping;
 mod topologies;
 mod verdicts;
