@@ -19,6 +19,8 @@ const MAX_ANNOUNCED: usize = 8;
 const MAX_PUSHERS: usize = 4;
 /// With more unfinished data than so many blocks of full size, only requested parts are kept.
 const MAX_UNFINISHED: usize = 8;
+/// Timeouts that one peer may take for a whole block.
+const MAX_TIMEOUTS: u32 = 5;
 
 /// A block that matches its id.
 #[derive(Clone, Debug)]
@@ -35,13 +37,20 @@ pub(crate) struct Fetch {
     /// The peer that it was last requested from.
     pub requested_from: Option<PeerId>,
     /// When a part last arrived.
-    pub progress: Duration,
+    progress: Duration,
+    /// When it was last requested, or first sought.
+    since: Duration,
     parts: BTreeMap<PeerId, Pieces>,
     /// Peers whose parts did not form the block.
     refused: BTreeSet<PeerId>,
 }
 
 impl Fetch {
+    /// When to ask the next peer. Parts that trickle in delay that only so long: they may never form the block.
+    pub fn due(&self, timeout: Duration) -> Duration {
+        (self.progress + timeout).min(self.since + timeout * MAX_TIMEOUTS)
+    }
+
     fn bytes(&self) -> usize {
         self.parts.values().map(Pieces::bytes).sum()
     }
@@ -176,8 +185,13 @@ impl Bodies {
         if self.held.contains_key(&(height, id)) || self.fetches.contains_key(&(height, id)) {
             return false;
         }
-        let fetch =
-            Fetch { requested_from: None, progress: now, parts: BTreeMap::new(), refused: BTreeSet::new() };
+        let fetch = Fetch {
+            requested_from: None,
+            progress: now,
+            since: now,
+            parts: BTreeMap::new(),
+            refused: BTreeSet::new(),
+        };
         self.fetches.insert((height, id), fetch);
         true
     }
@@ -210,7 +224,7 @@ impl Bodies {
     pub fn request(&mut self, height: Height, id: &Hash, peer: PeerId, now: Duration) -> u128 {
         let Some(fetch) = self.fetches.get_mut(&(height, *id)) else { return 0 };
         fetch.requested_from = Some(peer);
-        fetch.progress = now;
+        (fetch.progress, fetch.since) = (now, now);
         fetch.parts.get(&peer).map_or(u128::MAX, Pieces::missing)
     }
 
@@ -262,5 +276,23 @@ impl Bodies {
         self.held.retain(|key, _| key.0 >= height);
         self.fetches.retain(|key, _| key.0 >= height);
         self.announced.retain(|key, _| key.0 >= height);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_core::SecretKey;
+
+    use super::*;
+
+    #[test]
+    fn parts_that_trickle_in_do_not_keep_a_block_from_being_requested() {
+        let (mut bodies, id, timeout) = (Bodies::default(), Hash::ZERO, Duration::from_millis(100));
+        bodies.seek(1, id, Duration::ZERO);
+        for index in 0..100 {
+            let part = BlockPart { height: 1, id, index, total: 128, bytes: Bytes::from_static(b"x") };
+            bodies.arrived(part, SecretKey::from_seed([1; 32]).public(), timeout / 2 * index.into(), 1 << 20);
+        }
+        assert!(bodies.fetch(1, &id).unwrap().due(timeout) < Duration::from_secs(1));
     }
 }

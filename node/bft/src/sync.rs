@@ -2,6 +2,9 @@
 //!
 //! A block is proven by its commit, which is checked when its turn comes, since its validators are known only
 //! then. Until then a limit in bytes bounds what is kept.
+//!
+//! Blocks are applied in order, so one peer that is slow with the next block holds up all. It loses its
+//! requests to an idle peer, and is then asked only for what no better peer has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,10 +25,17 @@ const IN_FLIGHT: usize = 32;
 /// A peer that did not answer, or answered wrongly, gets no requests for so long.
 const SILENT: Duration = Duration::from_secs(1);
 const WRONG: Duration = Duration::from_mins(1);
+/// The next block may take this many timeouts, however steadily its pieces arrive, if another peer is idle.
+/// Each strike of that peer adds one, so that where all links are slow the patience grows until it is enough.
+const PATIENCE: u32 = 2;
+/// One strike is forgiven in this time.
+const STRIKE_LASTS: Duration = Duration::from_secs(30);
+const MAX_STRIKES: u32 = 30;
 
 #[derive(Debug)]
 struct Fetch {
     peer: PeerId,
+    requested: Duration,
     deadline: Duration,
     commit: Option<Commit>,
     pieces: Option<Pieces>,
@@ -46,6 +56,8 @@ pub(crate) struct Sync {
     left_out: BTreeMap<PeerId, Duration>,
     /// The peer has pruned the heights up to this one.
     floors: BTreeMap<PeerId, Height>,
+    /// When all strikes of a peer are forgiven. It gets one for each time that it has not delivered.
+    forgiven: BTreeMap<PeerId, Duration>,
     turn: usize,
     /// Size of the largest recent block, an estimate for those in flight.
     block_bytes: usize,
@@ -74,9 +86,11 @@ impl Sync {
         timeout: Duration,
     ) -> Vec<Request> {
         self.left_out.retain(|_, until| *until > now);
+        self.forgiven.retain(|_, at| *at > now);
         let peers: Vec<_> =
             peers.filter(|(peer, at)| *at > height && !self.left_out.contains_key(peer)).collect();
         let Some(top) = peers.iter().map(|(_, at)| *at).max() else { return Vec::new() };
+        self.replace_slow_peer(height, &peers, now, timeout);
         let ahead = (WINDOW_BYTES / self.block_bytes.max(1)).clamp(4, WINDOW as usize) as u64;
         let mut requests: Vec<Request> = Vec::new();
         for at in height..top.min(height + ahead) {
@@ -89,28 +103,73 @@ impl Sync {
                 .filter(|r| r.from + u64::from(r.count) == at && r.count < limits::SYNC_COUNT);
             let peer = match &last {
                 Some(request) if self.can_ask(request.peer, at, &peers) => Some(request.peer),
-                _ => self.next_peer(at, &peers),
+                _ => self.next_peer(at, &peers, now),
             };
             let Some(peer) = peer else { break };
             match last {
                 Some(request) if request.peer == peer => request.count += 1,
                 _ => requests.push(Request { peer, from: at, count: 1 }),
             }
-            self.fetches.insert(at, Fetch { peer, deadline: now + timeout, commit: None, pieces: None });
+            self.fetches.insert(
+                at,
+                Fetch { peer, requested: now, deadline: now + timeout, commit: None, pieces: None },
+            );
         }
         requests
     }
 
-    fn can_ask(&self, peer: PeerId, at: Height, peers: &[(PeerId, Height)]) -> bool {
-        peers.iter().any(|(id, top)| *id == peer && *top > at)
-            && self.floors.get(&peer).is_none_or(|floor| at > *floor)
-            && self.fetches.values().filter(|fetch| fetch.peer == peer).count() < IN_FLIGHT
+    fn replace_slow_peer(
+        &mut self,
+        height: Height,
+        peers: &[(PeerId, Height)],
+        now: Duration,
+        timeout: Duration,
+    ) {
+        let Some(&Fetch { peer: slow, requested, .. }) = self.fetches.get(&height) else { return };
+        let idle = self.holders(height, peers).filter(|peer| self.in_flight(*peer) == 0);
+        let Some(strikes) = idle.map(|peer| self.strikes(&peer, now)).min() else { return };
+        if now >= requested + timeout * (PATIENCE + strikes) {
+            self.fetches.retain(|_, fetch| fetch.peer != slow);
+            self.strike(slow, now);
+            self.left_out.insert(slow, now + SILENT);
+        }
     }
 
-    fn next_peer(&mut self, at: Height, peers: &[(PeerId, Height)]) -> Option<PeerId> {
+    fn strike(&mut self, peer: PeerId, now: Duration) {
+        let strikes = (self.strikes(&peer, now) + 1).min(MAX_STRIKES);
+        self.forgiven.insert(peer, now + STRIKE_LASTS * strikes);
+    }
+
+    fn strikes(&self, peer: &PeerId, now: Duration) -> u32 {
+        let left = self.forgiven.get(peer).map_or(Duration::ZERO, |at| at.saturating_sub(now));
+        left.as_millis().div_ceil(STRIKE_LASTS.as_millis()) as u32
+    }
+
+    /// The peers that claim to have this block, and are not left out.
+    fn holders(&self, at: Height, peers: &[(PeerId, Height)]) -> impl Iterator<Item = PeerId> {
+        let has = move |(peer, top): &&(PeerId, Height)| {
+            *top > at
+                && self.floors.get(peer).is_none_or(|floor| at > *floor)
+                && !self.left_out.contains_key(peer)
+        };
+        peers.iter().filter(has).map(|(peer, _)| *peer)
+    }
+
+    fn in_flight(&self, peer: PeerId) -> usize {
+        self.fetches.values().filter(|fetch| fetch.peer == peer).count()
+    }
+
+    fn can_ask(&self, peer: PeerId, at: Height, peers: &[(PeerId, Height)]) -> bool {
+        self.holders(at, peers).any(|holder| holder == peer) && self.in_flight(peer) < IN_FLIGHT
+    }
+
+    /// The peers with the fewest strikes take turns.
+    fn next_peer(&mut self, at: Height, peers: &[(PeerId, Height)], now: Duration) -> Option<PeerId> {
         self.turn = self.turn.wrapping_add(1);
-        let (turn, count) = (self.turn, peers.len());
-        (0..count).map(|i| peers[(turn + i) % count].0).find(|peer| self.can_ask(*peer, at, peers))
+        let fewest = self.holders(at, peers).map(|peer| self.strikes(&peer, now)).min()?;
+        let is_free = |peer: &PeerId| self.strikes(peer, now) == fewest && self.in_flight(*peer) < IN_FLIGHT;
+        let free: Vec<PeerId> = self.holders(at, peers).filter(is_free).collect();
+        Some(free[self.turn.checked_rem(free.len())?])
     }
 
     /// The next moment at which [`Self::expire`] has something to do.
@@ -123,7 +182,10 @@ impl Sync {
         let late: BTreeSet<PeerId> =
             self.fetches.values().filter(|fetch| fetch.deadline <= now).map(|fetch| fetch.peer).collect();
         self.fetches.retain(|_, fetch| fetch.deadline > now);
-        self.left_out.extend(late.into_iter().map(|peer| (peer, now + SILENT)));
+        for peer in late {
+            self.strike(peer, now);
+            self.left_out.insert(peer, now + SILENT);
+        }
     }
 
     /// Takes an answer. One that was not requested from this peer is ignored.
@@ -142,6 +204,10 @@ impl Sync {
             self.fetches.remove(&response.height);
             let floor = self.floors.entry(from).or_default();
             *floor = (*floor).max(response.height);
+            // It may have pruned many blocks in good faith: they are one strike.
+            if self.strikes(&from, now) == 0 {
+                self.strike(from, now);
+            }
             return;
         }
         if fetch.pieces.is_none() {
@@ -248,6 +314,60 @@ mod tests {
         let second = sync.requests(10, both.into_iter(), TIMEOUT, TIMEOUT);
         assert_eq!(second.len(), 1);
         assert_ne!(first[0].peer, second[0].peer);
+    }
+
+    /// The time until 1,000 blocks are fetched from peer 1, which answers within 100 ms, and from peer 2,
+    /// whose next answer to its oldest request comes just in time.
+    fn fetch_beside(lie: impl Fn(Height, u8) -> SyncResponse) -> Duration {
+        let (mut sync, mut height) = (Sync::default(), 1);
+        let peers = [(peer(1), 1001), (peer(2), u64::MAX)];
+        for tick in 0..1_000_u32 {
+            let now = TIMEOUT / 10 * tick;
+            let open = |of| -> Vec<Height> {
+                sync.fetches.iter().filter(|(_, fetch)| fetch.peer == of).map(|(at, _)| *at).collect()
+            };
+            let (honest, lying) = (open(peers[0].0), open(peers[1].0));
+            for at in honest {
+                sync.response(peers[0].0, &answer(at, b"block"), now, TIMEOUT, 1 << 20);
+            }
+            if let Some(at) = lying.first().filter(|_| tick % 9 == 0) {
+                sync.response(peers[1].0, &Arc::new(lie(*at, (tick / 9) as u8)), now, TIMEOUT, 1 << 20);
+            }
+            while sync.take(height).is_some() {
+                height += 1;
+            }
+            if height > 1000 {
+                return now;
+            }
+            sync.expire(now);
+            sync.requests(height, peers.into_iter(), now, TIMEOUT);
+        }
+        Duration::MAX
+    }
+
+    #[test]
+    fn a_peer_that_drips_pieces_or_blocks_or_nothing_costs_seconds() {
+        let whole = |height, _| (*answer(height, b"b")).clone();
+        let pieces = |height, index| SyncResponse { index, total: 128, ..whole(height, index) };
+        let nothing = |height, index| SyncResponse { total: 0, ..whole(height, index) };
+        for took in [fetch_beside(whole), fetch_beside(pieces), fetch_beside(nothing)] {
+            assert!(took < 6 * TIMEOUT, "{took:?}");
+        }
+    }
+
+    #[test]
+    fn a_block_arrives_although_every_link_is_slow() {
+        let mut sync = Sync::default();
+        let peers = [(peer(1), 2), (peer(2), 2)];
+        for tick in 0..100 {
+            let now = TIMEOUT / 2 * tick;
+            sync.requests(1, peers.into_iter(), now, TIMEOUT);
+            let Some(&Fetch { peer, requested, .. }) = sync.fetches.get(&1) else { break };
+            let index = (now.saturating_sub(requested).as_millis() / 500) as u8;
+            let piece = SyncResponse { index, total: 10, ..(*answer(1, b"b")).clone() };
+            sync.response(peer, &Arc::new(piece), now, TIMEOUT, 1 << 20);
+        }
+        assert!(sync.is_ready(1));
     }
 
     #[test]

@@ -228,7 +228,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     pub(super) fn body_overdue(&mut self, height: Height, id: Hash) {
         let Some(fetch) = self.bodies.fetch(height, &id) else { return };
         let timeout = self.body_timeout(fetch.requested_from.as_ref());
-        let left = (fetch.progress + timeout).saturating_sub(self.now);
+        let left = fetch.due(timeout).saturating_sub(self.now);
         if left > Duration::ZERO {
             self.set_timer(Purpose::Body(height, id), left);
         } else {
