@@ -23,6 +23,8 @@ pub(crate) struct Peer {
     known: HashSet<Key>,
     /// The height that it reports to be deciding.
     pub height: Height,
+    /// The block that it was asked for as the proof of that height, and when.
+    pub proof: Option<(Height, Duration)>,
     /// The validator that it claims to be; not verified.
     pub validator: Option<Address>,
     /// The measured round trip to it.
@@ -86,6 +88,7 @@ impl Gossip {
         let fresh = Peer {
             known: HashSet::new(),
             height: 0,
+            proof: None,
             validator: None,
             round_trip: Duration::ZERO,
             status_tokens: STATUS_BURST,

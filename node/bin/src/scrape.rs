@@ -107,7 +107,7 @@ impl Reading {
         }
         all.float_gauge(
             "netsplit_sync_lag_blocks",
-            "Blocks by which the furthest peer says that it is ahead.",
+            "Blocks by which the furthest peer has proven to be ahead.",
         )?
         .set(round.best_peer_height.saturating_sub(round.height) as f64);
         Ok(())

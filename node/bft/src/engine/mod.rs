@@ -54,6 +54,8 @@ struct Host<A, L> {
     /// The validators of the next height, once this one is decided.
     next_members: Option<Members>,
     last_commit: Commit,
+    /// The highest block that a neighbour has proven final by its commit.
+    proven_height: Height,
     now: Duration,
     timers: Timers,
     /// Inputs for the core that arose while it was busy.
@@ -95,7 +97,7 @@ pub struct RoundState {
     /// Rounds of the locked and the valid block.
     pub locked_round: Option<u32>,
     pub valid_round: Option<u32>,
-    /// Neighbours with a session, and the greatest height one of them claims to decide.
+    /// Neighbours with a session, and the greatest height that one of them has proven to decide.
     pub peers: usize,
     pub best_peer_height: Height,
     /// Times that the sign guard refused a second message. Anything but 0 is a defect.
@@ -120,6 +122,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             members,
             next_members: None,
             last_commit,
+            proven_height: 0,
             now: Duration::ZERO,
             timers: Timers::default(),
             queue: VecDeque::new(),
@@ -213,7 +216,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             locked_round: state.locked.as_ref().and_then(|value| value.round.as_u32()),
             valid_round: state.valid.as_ref().and_then(|value| value.round.as_u32()),
             peers: host.gossip.len(),
-            best_peer_height: host.gossip.iter().map(|(_, peer)| peer.height).max().unwrap_or(0),
+            best_peer_height: host.proven_height + 1,
             guard_refusals: host.guard.refused,
         }
     }

@@ -31,6 +31,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             Message::Want { height, id, parts } => self.host.on_want(from, height, id, parts),
             Message::SyncRequest { from: first, count } => self.on_sync_request(from, first, count)?,
             Message::SyncResponse(response) => {
+                self.on_proof_of_height(from, &response);
                 let (timeout, max) = (self.host.sync_timeout(), self.host.config.max_block_bytes);
                 self.host.sync.response(from, &response, self.host.now, timeout, max);
                 self.request_blocks();

@@ -3,12 +3,13 @@
 
 use malachitebft_core_types::Round;
 use malachitebft_core_votekeeper::keeper::PerRound;
+use netsplit_core::Height;
 use netsplit_core::sign_bytes::VoteKind;
 
 use super::Engine;
 use crate::convert;
 use crate::io::PeerId;
-use crate::message::{Message, PolkaCertificate, RoundCertificate, Status};
+use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncResponse};
 use crate::{Application, LogStorage};
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
@@ -65,6 +66,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let may_ask = peer.may_ask(now);
         let height = self.height();
         if status.height > height {
+            self.request_proof_of_height(from, status.height - 1);
             self.request_blocks();
         }
         if !may_ask {
@@ -83,6 +85,30 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 // It is ahead, and can send what this node lacks.
                 self.send_status(from, false);
             }
+        }
+    }
+
+    /// A height in a status is only a claim. This node counts as behind once it has seen that block's commit.
+    fn request_proof_of_height(&mut self, from: PeerId, claimed: Height) {
+        let (height, timeout) = (self.height(), self.host.sync_timeout());
+        let host = &mut self.host;
+        // A proof costs a whole block, so it must at least double the known lag.
+        let lag = |to: Height| to.saturating_sub(height);
+        let Some(peer) = host.gossip.get_mut(&from) else { return };
+        let is_awaited = peer.proof.is_some_and(|(_, requested)| host.now < requested + timeout);
+        if !is_awaited && lag(claimed) > lag(host.proven_height).saturating_mul(2) {
+            peer.proof = Some((claimed, host.now));
+            host.gossip.direct(from, Message::SyncRequest { from: claimed, count: 1 });
+        }
+    }
+
+    /// A commit that fails blames no peer: a later height may have other validators.
+    pub(super) fn on_proof_of_height(&mut self, from: PeerId, response: &SyncResponse) {
+        let host = &mut self.host;
+        let (Some(peer), Some(commit)) = (host.gossip.get_mut(&from), &response.commit) else { return };
+        let was_requested = peer.proof.take_if(|(height, _)| *height == commit.height).is_some();
+        if was_requested && commit.height > host.proven_height && host.checker().commit(commit).is_ok() {
+            host.proven_height = commit.height;
         }
     }
 

@@ -1,0 +1,48 @@
+//! What a status may cause, and when one is sent.
+
+#![allow(clippy::unwrap_used)]
+
+mod support;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use netsplit_bft::{Input, Message, Status, SyncResponse};
+use support::{MemoryLog, Net, engines, peer};
+
+const MS: Duration = Duration::from_millis(1);
+
+fn lag(net: &Net<MemoryLog>, node: usize) -> u64 {
+    let state = net.engines[node].as_ref().unwrap().round_state();
+    state.best_peer_height.saturating_sub(state.height)
+}
+
+#[test]
+fn a_node_is_behind_by_a_proven_height_and_not_by_a_claimed_one() {
+    let mut net = Net::mesh(engines(&[1, 1, 1, 1], 1, |_, _| {}), 20 * MS);
+    net.connect(|i, j| i < 4 && j < 4);
+    net.run_to(10_000 * MS);
+
+    let claim = Status {
+        height: 1_001,
+        round: Some(0),
+        prevotes: 0,
+        precommits: 0,
+        has_proposal: false,
+        has_polka: false,
+        needs_polka: None,
+        validator: None,
+        reply: false,
+    };
+    let (bytes, mut commit) = net.engines[0].as_ref().unwrap().app().blocks[0].clone();
+    commit.height = 1_000;
+    let forged = SyncResponse { height: 1_000, index: 0, total: 1, commit: Some(commit), bytes };
+    for message in [Message::Status(claim), Message::SyncResponse(Arc::new(forged))] {
+        net.input(0, Input::Received { from: peer(1), message });
+        assert_eq!(lag(&net, 0), 0);
+    }
+
+    net.connect(|_, _| true);
+    net.run_until(10_200 * MS, |net| lag(net, 4) > 10);
+    net.run_until(11_000 * MS, |net| lag(net, 4) == 0);
+}
