@@ -23,7 +23,7 @@ pub struct Timeouts {
     pub precommit_delta: Duration,
     /// Upper bound of each of the above.
     pub max: Duration,
-    /// Time between two status messages to each neighbour.
+    /// Time between two status messages to each neighbour, while a block is late.
     pub status: Duration,
     /// How long to wait for parts of a block, pushed or requested, before requesting them
     /// from another neighbour.

@@ -46,3 +46,17 @@ fn a_node_is_behind_by_a_proven_height_and_not_by_a_claimed_one() {
     net.run_until(10_200 * MS, |net| lag(net, 4) > 10);
     net.run_until(11_000 * MS, |net| lag(net, 4) == 0);
 }
+
+#[test]
+fn statuses_are_sent_only_while_a_block_is_late() {
+    let statuses =
+        |net: &Net<MemoryLog>| net.sent.iter().filter(|sent| matches!(sent.2, Message::Status(_))).count();
+    let mut net = Net::mesh(engines(&[1, 1, 1, 1], 2, |_, _| {}), 20 * MS);
+    net.run_to(2_000 * MS);
+    net.keep_sent = true;
+    net.run_to(10_000 * MS);
+    assert_eq!(statuses(&net), 0);
+    net.connect(|i, j| (i < 2) == (j < 2));
+    net.run_to(11_000 * MS);
+    assert!(statuses(&net) > 0);
+}

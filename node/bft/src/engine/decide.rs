@@ -52,6 +52,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     fn end_height(&mut self, block: &Bytes, commit: Commit) -> Result<(), Fatal> {
         let next = commit.height + 1;
         self.decide(block, commit)?;
+        self.decided_at = None;
         let next = self.start_input(next);
         self.queue.push_back(next);
         Ok(())

@@ -84,6 +84,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 let block =
                     body.ok_or_else(|| Fatal::Consensus("decided a block that is not held".into()))?;
                 self.decide(&block, commit)?;
+                self.decided_at = Some(self.now);
                 r.resume_with(())
             }
             // StartHeight is a later input, never fed from within this effect.

@@ -56,6 +56,8 @@ struct Host<A, L> {
     last_commit: Commit,
     /// The highest block that a neighbour has proven final by its commit.
     proven_height: Height,
+    /// When the last height was decided by votes; `None` after value sync, and after a start.
+    decided_at: Option<Duration>,
     now: Duration,
     timers: Timers,
     /// Inputs for the core that arose while it was busy.
@@ -123,6 +125,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             next_members: None,
             last_commit,
             proven_height: 0,
+            decided_at: None,
             now: Duration::ZERO,
             timers: Timers::default(),
             queue: VecDeque::new(),
@@ -238,10 +241,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             Purpose::Core(timeout) => self.host.queue.push_back(CoreInput::TimeoutElapsed(timeout)),
             Purpose::Build(height, round) => self.propose(height, round)?,
             Purpose::Status => {
-                self.send_status_to_all();
+                self.send_status_if_late();
                 self.request_blocks();
-                let every = self.host.config.timeouts.status;
-                self.host.set_timer(Purpose::Status, every);
             }
             Purpose::Body(height, id) => self.host.body_overdue(height, id),
             Purpose::Sync => {

@@ -1,5 +1,5 @@
 //! The status exchange, which repairs losses. Neighbours send each other their state, on connecting and
-//! regularly, and each sends what the other lacks, even if it sent that before.
+//! while a block is late, and each sends what the other lacks, even if it sent that before.
 
 use malachitebft_core_types::Round;
 use malachitebft_core_votekeeper::keeper::PerRound;
@@ -10,6 +10,7 @@ use super::Engine;
 use crate::convert;
 use crate::io::PeerId;
 use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncResponse};
+use crate::timers::Purpose;
 use crate::{Application, LogStorage};
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
@@ -50,7 +51,19 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.host.gossip.direct(peer, Message::Status(status));
     }
 
-    pub(super) fn send_status_to_all(&mut self) {
+    /// While votes decide each block in time, nothing was lost, and a status would tell no neighbour anything.
+    pub(super) fn send_status_if_late(&mut self) {
+        let host = &self.host;
+        let every = host.config.timeouts.status;
+        let late_at = host.decided_at.map(|at| at + host.config.block_time + every / 2);
+        let left = late_at.map(|at| at.saturating_sub(host.now)).filter(|left| !left.is_zero());
+        if left.is_none() {
+            self.send_status_to_all();
+        }
+        self.host.set_timer(Purpose::Status, left.unwrap_or(every).min(every));
+    }
+
+    fn send_status_to_all(&mut self) {
         let status = self.status(false);
         let peers: Vec<PeerId> = self.host.gossip.iter().map(|(id, _)| *id).collect();
         for peer in peers {
