@@ -22,7 +22,7 @@ use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tracing::{debug, warn};
 
-use crate::config::{NetConfig, StaticPeer};
+use crate::config::{NetConfig, StaticPeer, Timing};
 use crate::distance::{Distance, FARTHEST};
 use crate::handshake::{self, HandshakeError};
 use crate::io::PeerIo;
@@ -59,6 +59,34 @@ impl DialError {
             Self::Tls(_, error) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
+    }
+
+    /// The peer was reached, so the attempt has cost both sides a handshake.
+    fn was_costly(&self) -> bool {
+        !matches!(self, Self::Resolve(..) | Self::Connect(..))
+    }
+}
+
+/// Handshakes time out on a busy machine, and repeating them at once keeps it busy. So the pause doubles with
+/// each that fails, up to one pause for each dialled peer: then a node begins as many as it would with one
+/// peer. A peer that cannot be reached costs nothing, and is tried soon, so that a heal is noticed.
+struct Backoff {
+    factor: u32,
+    limit: u32,
+}
+
+impl Backoff {
+    fn new(dialled_peers: usize) -> Self {
+        Self { factor: 1, limit: dialled_peers.max(1) as u32 }
+    }
+
+    fn after(&mut self, failure: Option<&DialError>, timing: &Timing) -> Range<Duration> {
+        self.factor =
+            if failure.is_some_and(DialError::was_costly) { (2 * self.factor).min(self.limit) } else { 1 };
+        if failure.is_some_and(DialError::is_refusal) {
+            return timing.retry_refused.clone();
+        }
+        timing.retry.start * self.factor..timing.retry.end * self.factor
     }
 }
 
@@ -101,25 +129,16 @@ struct Dialled {
 
 impl Dialler {
     async fn run(self) {
-        let timing = self.registry.config.timing.clone();
         let mut unanswered = None;
+        let mut backoff = Backoff::new(self.registry.dialled_peers().count());
         loop {
-            let refused = match self.session(&mut unanswered).await {
-                Ok(()) => false,
-                Err(error) => {
-                    let text = error.to_string();
-                    if self.registry.failed(&self.peer.key, &text) {
-                        warn!(
-                            peer = self.peer.name,
-                            address = self.peer.address,
-                            reason = text,
-                            "no session"
-                        );
-                    }
-                    error.is_refusal()
-                }
-            };
-            self.pause(if refused { &timing.retry_refused } else { &timing.retry }).await;
+            let failure = self.session(&mut unanswered).await.err();
+            if let Some(reason) = failure.as_ref().map(ToString::to_string)
+                && self.registry.failed(&self.peer.key, &reason)
+            {
+                warn!(peer = self.peer.name, address = self.peer.address, reason, "no session");
+            }
+            self.pause(&backoff.after(failure.as_ref(), &self.registry.config.timing)).await;
         }
     }
 
@@ -164,6 +183,7 @@ impl Dialler {
     /// Keeps one further connection of the session up.
     async fn lane(self, session: Arc<Session>, class: Class) {
         let mut unanswered = None;
+        let mut backoff = Backoff::new(self.registry.dialled_peers().count());
         while !session.closed.is_cancelled() {
             let attempt = async {
                 let dialled = self.dial(class, session.nonce, &mut unanswered).await?;
@@ -174,13 +194,15 @@ impl Dialler {
                 drop(dialled.channel);
                 Ok::<_, DialError>(why)
             };
-            let why = tokio::select! {
-                ended = attempt => ended.unwrap_or_else(|error| error.to_string()),
+            let ended = tokio::select! {
+                ended = attempt => ended,
                 () = session.closed.cancelled() => return,
             };
+            let pause = backoff.after(ended.as_ref().err(), &self.registry.config.timing);
+            let why = ended.unwrap_or_else(|error| error.to_string());
             debug!(peer = self.peer.name, class = class.name(), why, "connection ended");
             tokio::select! {
-                () = self.pause(&self.registry.config.timing.retry) => {}
+                () = self.pause(&pause) => {}
                 () = session.closed.cancelled() => return,
             }
         }
@@ -359,4 +381,20 @@ fn chain(error: &dyn std::error::Error) -> String {
         source = error.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_failed_handshakes_make_the_pause_grow() {
+        let address = ([127, 0, 0, 1], 1).into();
+        let slow = DialError::Tls(address, io::ErrorKind::TimedOut.into());
+        let cut = DialError::Connect(address, io::ErrorKind::TimedOut.into());
+        let mut backoff = Backoff::new(5);
+        let failures = [Some(&slow), Some(&slow), Some(&slow), Some(&cut), Some(&slow), None];
+        let pauses = failures.map(|failure| backoff.after(failure, &Timing::default()).start.as_millis());
+        assert_eq!(pauses, [200, 400, 500, 100, 200, 100]);
+    }
 }
