@@ -94,7 +94,7 @@ fn refused() -> Vec<Refused> {
         (testnet("load: {transfersPerSecond: many}"), "transfersPerSecond in body should match"),
         (testnet("retention: {blocks: 5}"), "should be greater than or equal to 100"),
         (testnet("storage: 1GB"), "spec.storage in body should match"),
-        (testnet("topology: torus"), "Unsupported value: \"torus\""),
+        (testnet("topology: torus"), "mesh|full|ring|star"),
         (testnet("ipFamily: IPv5"), "Unsupported value: \"IPv5\""),
         (testnet("chain: other"), "Unsupported value: \"other\""),
         (format!("{{{NODES}}}"), "spec.consensus: Required value"),

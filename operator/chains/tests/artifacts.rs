@@ -73,7 +73,7 @@ fn two_validators_and_a_full_node() {
 #[test]
 fn nodes_accept_their_files_and_know_each_other() {
     for topology in [Topology::Mesh, Topology::Ring, Topology::Star] {
-        let plan = plan_testnet(&testnet(4, 2, topology));
+        let plan = plan_testnet(&testnet(4, 2, topology.clone()));
         let built = build(&plan);
         let genesis: BTreeSet<_> = built.iter().map(|node| text(node, "genesis.json")).collect();
         assert_eq!(genesis.len(), 1);

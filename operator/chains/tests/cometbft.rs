@@ -60,7 +60,7 @@ fn two_validators_and_a_full_node() {
 #[test]
 fn neighbours_are_those_of_the_topology_and_the_genesis_names_the_validators() {
     for topology in [Topology::Mesh, Topology::Ring, Topology::Star] {
-        let plan = plan(4, 1, topology, 7);
+        let plan = plan(4, 1, topology.clone(), 7);
         let built = build(&plan);
         let genesis: BTreeSet<_> = built.iter().map(|node| text(node, "config/genesis.json")).collect();
         assert_eq!(genesis.len(), 1);

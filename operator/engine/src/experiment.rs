@@ -22,6 +22,7 @@ use tokio::{
 use crate::{
     RunView, Session,
     faults::{Adopted, Fault},
+    graph::Graph,
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
     unix_ms,
@@ -119,6 +120,7 @@ async fn drive(
 ) -> Result<()> {
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
+    let mut before_faults = None;
     let mut tick = tokio::time::interval(STEP_EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -138,6 +140,9 @@ async fn drive(
             let load = session.load.report().await;
             recorder.look(at_ms, &session.views(), load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
+        }
+        if state.faults().next().is_none() {
+            before_faults = Some(session.views());
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
         let stored = next == state || journal.save(&next, actions.iter().any(acts)).await?;
@@ -162,7 +167,9 @@ async fn drive(
                         look_back(session, &valid.name, &mut recorder, started_ms, events).await;
                     }
                     let load = session.load.report().await;
-                    let outcome = outcome(session, valid, &state, recorder, verdict, load)?;
+                    let graph = before_faults.map(|views| Graph::of(&session.plan, &views));
+                    let outcome =
+                        RunOutcome { graph, ..outcome(session, valid, &state, recorder, verdict, load)? };
                     events.send(Progress::Ended(Box::new(outcome))).await.ok();
                     return Ok(());
                 }
@@ -315,6 +322,7 @@ fn outcome(
         links,
         series,
         logs: Vec::new(),
+        graph: None,
     })
 }
 

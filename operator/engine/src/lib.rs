@@ -11,6 +11,7 @@ pub mod changes;
 mod clock;
 pub mod experiment;
 pub mod faults;
+pub mod graph;
 pub mod histogram;
 mod identities;
 pub mod lease;

@@ -5,7 +5,7 @@ use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{histogram, table};
+use crate::{graph::Graph, histogram, table};
 
 /// Keys are stable: add, never rename.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,6 +18,9 @@ pub struct RunOutcome {
     pub verdict: Verdict,
     pub faults: Vec<FaultOutcome>,
     pub nodes: Vec<NodeOutcome>,
+    /// The sessions between `nodes` before the first fault; absent if this process did not see that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub graph: Option<Graph>,
     /// Figures of the testnet's load while the experiment ran; absent without load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
@@ -184,7 +187,12 @@ impl RunOutcome {
     /// The document of `--json`: without the fields that only the report has.
     #[must_use]
     pub fn brief(&self) -> Self {
-        Self { series: Series::default(), links: Vec::new(), ..self.clone() }
+        Self {
+            series: Series::default(),
+            links: Vec::new(),
+            graph: self.graph.as_ref().map(Graph::brief),
+            ..self.clone()
+        }
     }
 
     /// The summary for the terminal.
@@ -216,6 +224,10 @@ impl RunOutcome {
             let rows: Vec<Vec<String>> = self.nodes.iter().map(row).collect();
             out += &table::render(&["NODE", ">FINAL", "BLOCK"], &rows);
             out.push('\n');
+        }
+        if let Some(graph) = self.graph.as_ref().filter(|graph| !graph.is_as_asked()) {
+            out += &graph.to_string();
+            out += "\n\n";
         }
         if let Some(load) = &self.load {
             let number = |path: &str| load.pointer(path).and_then(Value::as_f64).unwrap_or(0.0);
@@ -352,6 +364,7 @@ pub mod sample {
             }],
             series: Series { points: (0..120).map(point).collect() },
             logs: Vec::new(),
+            graph: None,
         }
     }
 

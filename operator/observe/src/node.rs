@@ -33,6 +33,9 @@ pub struct NodeView {
     pub last_final_at_ms: Option<u64>,
     /// Neighbours that it is connected to, by its last status.
     pub peers: u32,
+    /// Their names.
+    #[serde(skip)]
+    pub neighbours: Arc<[String]>,
     /// Neighbours that it should be connected to.
     pub peers_wanted: u32,
     pub catching_up: bool,
@@ -173,8 +176,10 @@ impl Node {
         view.clock = state.time_ms.map(|reported_ms| ToldTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
         view.height = state.height;
-        view.peers = state.peers.iter().filter(|peer| peer.connected).count() as u32;
         view.peers_wanted = state.peers.len() as u32;
+        view.neighbours =
+            state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name).collect();
+        view.peers = view.neighbours.len() as u32;
         view.catching_up = state.catching_up;
         view.mempool = state.mempool;
     }

@@ -60,19 +60,19 @@ impl TestnetPlan {
 /// The plan of a testnet that [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] has passed.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
     let Consensus::Bft { block_time, timeouts } = testnet.consensus;
-    let total = testnet.nodes.iter().map(|group| group.count as usize).sum();
     let members =
         testnet.nodes.iter().flat_map(|group| (0..group.count).map(move |ordinal| (group, ordinal)));
     let nodes = members
+        .zip(netsplit_spec::neighbours(testnet))
         .enumerate()
-        .map(|(index, (group, ordinal))| PlannedNode {
+        .map(|(index, ((group, ordinal), peers))| PlannedNode {
             name: format!("{}-{ordinal}", group.name),
             group: group.name.clone(),
             role: group.role,
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
             index,
-            peers: neighbours(testnet.topology, index, total),
+            peers,
         })
         .collect();
     TestnetPlan {
@@ -81,23 +81,10 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         seed: testnet.seed(),
         block_time,
         timeouts,
-        topology: testnet.topology,
+        topology: testnet.topology.clone(),
         links: testnet.links.clone(),
         load: testnet.load,
         retention: testnet.retention,
         nodes,
     }
-}
-
-fn neighbours(topology: Topology, index: NodeIndex, total: usize) -> Vec<NodeIndex> {
-    let mut peers: Vec<NodeIndex> = match topology {
-        Topology::Mesh => (0..total).collect(),
-        Topology::Ring => vec![(index + total - 1) % total, (index + 1) % total],
-        Topology::Star if index == 0 => (0..total).collect(),
-        Topology::Star => vec![0],
-    };
-    peers.retain(|peer| *peer != index);
-    peers.sort_unstable();
-    peers.dedup();
-    peers
 }

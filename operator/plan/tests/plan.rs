@@ -41,8 +41,8 @@ fn neighbours_by_topology() {
     assert_eq!(peers(Topology::Ring, [1, 1]), [vec![1], vec![0]]);
     assert_eq!(peers(Topology::Star, [2, 2]), [vec![1, 2, 3], vec![0], vec![0], vec![0]]);
     for topology in [Topology::Mesh, Topology::Ring, Topology::Star] {
-        assert_eq!(peers(topology, [1, 0]), [Vec::<usize>::new()]);
-        let peers = peers(topology, [7, 4]);
+        assert_eq!(peers(topology.clone(), [1, 0]), [Vec::<usize>::new()]);
+        let peers = peers(topology.clone(), [7, 4]);
         for (node, of) in peers.iter().enumerate() {
             assert!(
                 of.is_sorted() && of.iter().all(|peer| *peer != node && peers[*peer].contains(&node)),

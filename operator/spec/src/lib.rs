@@ -18,6 +18,7 @@ mod report;
 mod suggest;
 mod testnet;
 pub mod text;
+mod topology;
 mod tree;
 pub mod units;
 mod valid;
@@ -31,9 +32,8 @@ pub use files::{Files, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
-pub use testnet::{
-    Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts, Topology, seed_of,
-};
+pub use testnet::{Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts, seed_of};
+pub use topology::{Layer, Topology, neighbours};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,

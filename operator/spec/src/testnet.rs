@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
+use crate::topology::Topology;
 use crate::units;
 
 /// A test network as its user wrote it.
@@ -185,19 +186,6 @@ impl Role {
             Self::Full => "full",
         }
     }
-}
-
-/// Which nodes are neighbours, over all nodes in the order of the spec.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Topology {
-    /// Each node with every other one.
-    #[default]
-    Mesh,
-    /// Each node with the one before and the one after it.
-    Ring,
-    /// Each node with the first one only.
-    Star,
 }
 
 /// The family of a testnet's addresses, named as in Kubernetes.

@@ -81,6 +81,7 @@ impl Story {
             links: Vec::new(),
             series: Series::default(),
             logs: Vec::new(),
+            graph: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 //! did not pass.
 
 mod chart;
+mod graph;
 mod html;
 mod junit;
 mod links;

@@ -4,6 +4,7 @@ pub(crate) mod experiment;
 mod fault;
 pub(crate) mod links;
 mod node_table;
+mod peers;
 mod pods;
 pub(crate) mod regions;
 mod selector;

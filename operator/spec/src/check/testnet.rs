@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{MAX_NAME, label, pods, regions};
+use super::{MAX_NAME, label, peers, pods, regions};
 use crate::report::Report;
 use crate::testnet::{Chain, Consensus, Role, Testnet};
 use crate::units::{clip, format_duration};
@@ -37,6 +37,9 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     time(report, "spec.consensus.bft.timeouts.precommit", timeouts.precommit);
     if with_nodes {
         nodes(report, testnet);
+    }
+    if with_nodes && is_bounded(testnet) {
+        peers::topology(report, testnet);
     }
     regions::check(report, testnet, with_nodes);
     if testnet.links.is_some() && !testnet.faults {

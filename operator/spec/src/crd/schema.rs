@@ -73,6 +73,11 @@ pub(super) fn chain(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// A word, or layers, which the reader checks.
+pub(super) fn topology(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^(mesh|full|ring|star)$" })
+}
+
 /// An object of a Kubernetes type, which the reader checks.
 pub(super) fn object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })

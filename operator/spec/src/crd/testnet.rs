@@ -8,7 +8,7 @@ use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
 use super::status::Condition;
 use crate::problem::Problems;
-use crate::testnet::{Chain, IpFamily, Role, Topology};
+use crate::testnet::{Chain, IpFamily, Role};
 
 pub(super) const RULES: &[Rule] = &[
     ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
@@ -94,9 +94,11 @@ pub struct TestnetSpec {
     /// Groups of nodes with the same configuration.
     #[schemars(length(min = 1, max = 100), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub nodes: Vec<NodeGroupSpec>,
-    /// Which nodes are neighbours; by default `mesh`, each node with every other one.
+    /// Which nodes are neighbours: `mesh` (the default), `ring`, `star`, a layer such as
+    /// `{regular: {degree: 4}}`, or a list of layers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub topology: Option<Topology>,
+    #[schemars(schema_with = "schema::topology")]
+    pub topology: Option<serde_json::Value>,
     /// Family of the nodes' addresses; by default that of a pod's first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family: Option<IpFamily>,

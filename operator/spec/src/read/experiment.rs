@@ -361,7 +361,7 @@ fn read_ends(report: &mut Report, fields: &Fields<'_>) -> Option<Ends> {
     Some((from?, to?, one_way?))
 }
 
-fn selectors(report: &mut Report, node: &Node, path: &str) -> Option<Vec<String>> {
+pub(super) fn selectors(report: &mut Report, node: &Node, path: &str) -> Option<Vec<String>> {
     let items = list(report, node, path, "node or group names", MAX_SELECTORS)?;
     let names: Vec<_> = items.into_iter().map(|(path, item)| selector(report, item, &path)).collect();
     names.into_iter().collect()

@@ -7,6 +7,7 @@ mod links;
 pub(crate) mod matrix;
 mod pods;
 pub(crate) mod testnet;
+mod topology;
 
 use std::time::Duration;
 

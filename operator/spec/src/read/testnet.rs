@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use super::{Fields, choice, count, duration, fields, links, list, number, pods, rate, switch, text};
+use super::{
+    Fields, choice, count, duration, fields, links, list, number, pods, rate, switch, text, topology,
+};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::files::Files;
 use crate::pods::PodFields;
 use crate::report::Report;
-use crate::testnet::{
-    Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts, Topology,
-};
+use crate::testnet::{Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts};
+use crate::topology::Topology;
 use crate::tree::{Node, Value};
 
 pub(crate) const FIELDS: &[&str] = &[
@@ -72,9 +73,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
         draft.nodes_known = read_nodes(report, node, &mut testnet.nodes);
     }
     if let Some(node) = spec.get("topology") {
-        let choices = [("mesh", Topology::Mesh), ("ring", Topology::Ring), ("star", Topology::Star)];
-        testnet.topology =
-            choice(report, node, &spec.path("topology"), "topology", &choices).unwrap_or_default();
+        testnet.topology = topology::read(report, node).unwrap_or_default();
     }
     testnet.ip_family = spec.get("ipFamily").and_then(|node| {
         let choices = IpFamily::ALL.map(|family| (family.as_str(), family));

@@ -130,6 +130,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         links: Vec::new(),
         series: Series::default(),
         logs: Vec::new(),
+        graph: None,
     }
 }
 

@@ -1,0 +1,54 @@
+//! The graph that formed: nodes on a circle in the order of the spec, and what differs from the topology.
+
+use std::f64::consts::TAU;
+
+use maud::{Markup, html};
+use netsplit_engine::{
+    graph::{Edge, Edges, Graph},
+    outcome::NodeOutcome,
+};
+
+const RADIUS: f64 = 190.0;
+/// More names would overlap; each node still has its name as a tooltip.
+const MAX_LABELS: usize = 80;
+/// Differences of each kind that are named.
+const MAX_NAMED: usize = 10;
+
+pub fn render(graph: &Graph, nodes: &[NodeOutcome]) -> Markup {
+    let turn = |node: usize| (node as f64 + 0.5) / nodes.len() as f64 - 0.25;
+    let point = |node: usize| {
+        let (y, x) = (TAU * turn(node)).sin_cos();
+        format!("{:.1} {:.1}", RADIUS * x, RADIUS * y)
+    };
+    let path = |edges: &Edges| {
+        edges.listed.iter().map(|[a, b]| format!("M{}L{}", point(*a), point(*b))).collect::<Vec<_>>().concat()
+    };
+    let named = |edge: &Edge| edge.map(|node| nodes.get(node).map_or("?", |node| &node.name)).join(" ↔ ");
+    let width = (10.0 / (graph.formed.listed.len() as f64).sqrt()).min(1.5);
+    html! {
+        section {
+            h2 { "Peers" }
+            p class=(if graph.is_as_asked() { "fine" } else { "off" }) { (graph) }
+            @for (kind, edges) in [("missing (dashed)", &graph.missing), ("not in the topology", &graph.extra)] {
+                @for edge in edges.listed.iter().take(MAX_NAMED) { small { (kind) ": " (named(edge)) } }
+            }
+            figure {
+                svg.graph viewBox="-414 -290 828 580" role="img" aria-label=(graph) {
+                    path.note d=(path(&graph.formed)) stroke-width=(format!("{width:.2}")) {}
+                    path.off d=(path(&graph.missing)) stroke-dasharray="5 4" {}
+                    path.unsure d=(path(&graph.extra)) stroke-width="2" {}
+                    @for (index, node) in nodes.iter().enumerate() {
+                        // Names on the left are turned over, so that none stands on its head.
+                        @let (side, flip, anchor) = if turn(index) > 0.25 { (-1.0, 180.0, "end") } else { (1.0, 0.0, "start") };
+                        g transform=(format!("rotate({:.1})", 360.0 * turn(index) + flip)) {
+                            circle cx=(side * RADIUS) r=((400 / nodes.len()).clamp(1, 6)) { title { (node.name) } }
+                            @if nodes.len() <= MAX_LABELS {
+                                text.tick x=(side * (RADIUS + 12.0)) y="4" text-anchor=(anchor) { (node.name) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

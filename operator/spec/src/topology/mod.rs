@@ -1,0 +1,84 @@
+//! Which nodes are neighbours.
+
+mod graph;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::graph::Graph;
+use crate::check::NodeTable;
+use crate::testnet::Testnet;
+use crate::units::Share;
+use crate::valid::NodeIndex;
+
+/// A word is that shape over all nodes, in the order of the spec.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Topology {
+    #[default]
+    Mesh,
+    Ring,
+    Star,
+    /// Two nodes are neighbours if any layer makes them so.
+    #[serde(untagged)]
+    Layers(Vec<Layer>),
+}
+
+/// A shape over the nodes that `nodes` selects, in that order; over all nodes without it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Layer {
+    /// Each node with every other one.
+    Mesh {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+    },
+    /// Each node with the one before and the one after it.
+    Ring {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+    },
+    /// Each node with the first one.
+    Star {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+    },
+    /// Each node with `degree` random others.
+    Regular {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+        degree: u32,
+    },
+    /// Each node with the `degree` nearest on a ring; the share `rewire` of the longer edges leads anywhere.
+    SmallWorld {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+        degree: u32,
+        rewire: Share,
+    },
+    /// The `hubs` are a mesh, and each other node has `uplinks` of them.
+    SuperPeers {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<String>,
+        hubs: Vec<String>,
+        uplinks: u32,
+    },
+    /// Each node of the first selector with each of the second.
+    Edges(Vec<[String; 2]>),
+}
+
+impl Topology {
+    pub(crate) fn layers(&self) -> Vec<Layer> {
+        let nodes = Vec::new();
+        match self {
+            Self::Mesh => vec![Layer::Mesh { nodes }],
+            Self::Ring => vec![Layer::Ring { nodes }],
+            Self::Star => vec![Layer::Star { nodes }],
+            Self::Layers(layers) => layers.clone(),
+        }
+    }
+}
+
+/// The neighbours of each node of a valid testnet: ascending, symmetric, and the same for the same seed.
+pub fn neighbours(testnet: &Testnet) -> Vec<Vec<NodeIndex>> {
+    Graph::of(&testnet.topology.layers(), &NodeTable::of(testnet)).0.into_lists()
+}
