@@ -93,7 +93,7 @@ fn faults(outcome: &RunOutcome) -> Markup {
                             (if fault.proven { "proven" } else { "not proven" })
                         }
                         td { b { (fault.id) } br; (fault.description) small {
-                            @if fault.nodes.is_empty() { (fault.links) " directed links" } @else { (fault.nodes.len()) " nodes" }
+                            @if fault.nodes.is_empty() { (fault.links) " directed links" } @else if fault.nodes.len() == 1 { "1 node" } @else { (fault.nodes.len()) " nodes" }
                         } }
                         td { (fault.evidence) }
                     }
