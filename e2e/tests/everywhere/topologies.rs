@@ -6,18 +6,18 @@ use super::Place;
 
 /// The ring is cut into two arcs of two.
 pub fn a_ring_splits_and_heals(place: &impl Place) {
-    splits_and_heals(place, "ring", 8);
+    splits_and_heals(place, "{ring: {nodes: [validator]}}", 8);
 }
 
 /// The experiment starts its testnet, and takes it down. `sessions` counts each session at both of its
 /// ends.
 pub fn splits_and_heals(place: &impl Place, topology: &'static str, sessions: u32) {
     let lab = place.lab();
-    let testnet = Testnet { topology, ..Testnet::new(topology) };
-    let file = lab.write("topology.yaml", &Experiment::halves(topology).expect_all().with(&testnet));
+    let testnet = Testnet { topology, ..Testnet::new("sparse") };
+    let file = lab.write("topology.yaml", &Experiment::halves("sparse").expect_all().with(&testnet));
     let mut run = lab.start(&["run", &file]);
     run.wait_for("is up: first block final after", place.limit());
-    let peers = || lab.status(topology).nodes.iter().map(|node| node.peers).sum::<u32>();
+    let peers = || lab.status("sparse").nodes.iter().map(|node| node.peers).sum::<u32>();
     until("every session", place.limit(), || peers() == sessions);
     let ended = run.wait(place.limit());
     if ended.code == Some(exit::INVALID) && ended.stdout.contains("host overloaded") {
