@@ -83,7 +83,7 @@ impl Gossip {
         Self { no_reexchange, ..Self::default() }
     }
 
-    /// Sessions are not limited here: the network accepts configured peers only.
+    /// Sessions are not limited here: the network does that.
     pub fn up(&mut self, peer: PeerId, now: Duration) {
         let fresh = Peer {
             known: HashSet::new(),

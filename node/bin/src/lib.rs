@@ -15,6 +15,7 @@ pub mod admission;
 mod api;
 mod application;
 mod clock;
+mod discovery;
 mod engine;
 mod feed;
 mod http;

@@ -4,7 +4,7 @@
 use netsplit_bft::Misbehaviour;
 use netsplit_metrics::Registry;
 use netsplit_net::Class;
-use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec};
+use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec};
 
 #[derive(Debug)]
 pub(crate) struct Metrics {
@@ -27,6 +27,7 @@ pub(crate) struct Metrics {
     pub wal_bytes: IntCounter,
     pub evidence: IntCounter,
     pub sessions_lost: IntCounter,
+    pub known_nodes: IntGaugeVec,
     pub malformed: IntCounter,
     pub relay_dropped: IntCounter,
     send_dropped: IntCounterVec,
@@ -107,6 +108,11 @@ impl Metrics {
             evidence: all.counter("netsplit_consensus_evidence_total", "Proofs of double signing found.")?,
             sessions_lost: all
                 .counter("netsplit_peer_sessions_lost_total", "Sessions with peers that have ended.")?,
+            known_nodes: all.gauges(
+                "netsplit_discovery_records",
+                &["table"],
+                "With discovery: nodes in the address book, new and tried.",
+            )?,
             malformed: all
                 .counter("netsplit_peer_malformed_total", "Frames from peers that could not be read.")?,
             relay_dropped: all

@@ -16,7 +16,7 @@ use netsplit_net::{Limits, Net, NetConfig, StaticPeer, Timing};
 use netsplit_proto::node::node_server::NodeServer;
 use netsplit_store::{Chain, Retention, RocksStore};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -27,6 +27,7 @@ use crate::admission::{self, Admission};
 use crate::api::{self, ApiContext, NodeService};
 use crate::application::ChainApplication;
 use crate::clock::{Adjustable, Clock};
+use crate::discovery;
 use crate::engine::{self, EngineHandle, Links};
 use crate::feed::Feed;
 use crate::http::{self, HttpContext};
@@ -99,6 +100,12 @@ pub async fn run(
     let adjustable = Adjustable::new(clock);
     let clock = adjustable.clock();
     let (net, inbound) = Net::start(net_config(&config, &genesis, &identity, chain_id))?;
+    let (gossip, gossiped) = mpsc::channel(discovery::MAX_GOSSIP);
+    let mut discovering = JoinSet::new();
+    if let Some(settings) = &config.peer.discovery {
+        let host = discovery::Host::bind(&config, settings, &genesis, &identity.node, &net).await?;
+        discovering.spawn(host.run(gossiped, chain.clone(), metrics.clone()));
+    }
     let validator = identity.validator.as_ref().map(SecretKey::public);
     info!(
         name = config.name,
@@ -136,7 +143,7 @@ pub async fn run(
     let context =
         admission::Context { chain: chain.clone(), pool: pool.clone(), metrics: metrics.clone(), accepted };
     let admission = Admission::start(&context, cores.get().min(4)).context("cannot start a thread")?;
-    let relay = Relay::new(net.handle(), pool.clone(), admission.handle(), metrics.clone());
+    let relay = Relay::new(net.handle(), pool.clone(), admission.handle(), metrics.clone(), gossip);
     let relay = tokio::spawn(relay.run(inbound.relay, news));
 
     let health = HealthReporter::new();
@@ -186,6 +193,9 @@ pub async fn run(
     let mut failure = tokio::select! {
         () = stop.cancelled() => None,
         () = net_ended.cancelled() => Some(anyhow!("the peer network ended")),
+        Some(ended) = discovering.join_next() => {
+            ended.unwrap_or_else(|panic| Err(panic.into())).context("discovery stopped").err()
+        }
         ended = &mut engine.ended => Some(match ended {
             Ok(Ok(())) => anyhow!("consensus ended"),
             Ok(Err(fatal)) => anyhow::Error::new(fatal).context("consensus stopped"),
@@ -193,7 +203,8 @@ pub async fn run(
         }),
     };
     stop.cancel();
-    if failure.is_none() {
+    discovering.shutdown().await;
+    if !engine.ended.is_terminated() {
         info!("node stops");
         engine.handle.stop().await;
         if let Ok(Err(fatal)) = (&mut engine.ended).await {
@@ -318,6 +329,7 @@ fn net_config(config: &NodeConfig, genesis: &Genesis, identity: &Identity, chain
         chain_name: genesis.chain_name.clone(),
         listen: config.peer.listen,
         peers: peers.collect(),
+        strangers: config.peer.discovery.as_ref().map_or(0, |found| found.outbound + found.inbound),
         limits: Limits { max_inbound_peers: max_peers, ..Limits::default() },
         timing: Timing {
             connect_timeout: ms(connect_timeout_ms),

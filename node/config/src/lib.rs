@@ -2,10 +2,12 @@
 //! of a chain, and the node's own configuration (TOML). Unknown fields are errors; every problem of a file is
 //! reported at once, with its field.
 
+mod discovery;
 mod genesis;
 mod node;
 mod problems;
 
+pub use discovery::DiscoveryConfig;
 pub use genesis::{ConsensusParams, Genesis, GenesisAccount, GenesisValidator};
 pub use netsplit_core::mempool::MempoolLimits;
 pub use node::{
@@ -14,9 +16,11 @@ pub use node::{
 };
 pub use problems::{ConfigError, Problem};
 
-/// TCP: sessions with peers.
+/// TCP: sessions with peers. UDP: discovery.
 pub const PEER_PORT: u16 = 26600;
 /// TCP: the node's gRPC API.
 pub const API_PORT: u16 = 26601;
 /// TCP: `/metrics`, `/live` and `/ready` over HTTP.
 pub const HTTP_PORT: u16 = 26602;
+/// UDP: a node that is a DNS seed.
+pub const DNS_PORT: u16 = 26653;

@@ -9,7 +9,7 @@ use netsplit_core::mempool::MempoolLimits;
 use serde::{Deserialize, Serialize};
 
 use crate::problems::{Checks, ConfigError, Problem, read};
-use crate::{API_PORT, HTTP_PORT, PEER_PORT};
+use crate::{API_PORT, DiscoveryConfig, HTTP_PORT, PEER_PORT};
 
 const NAME_RULE: &str = "must have 1 to 63 characters a-z, 0-9 and -";
 
@@ -79,11 +79,14 @@ pub struct PeerConfig {
     pub limits: PeerLimits,
     /// The nodes to keep sessions with.
     pub peers: Vec<PeerAddress>,
+    /// With it the node finds further peers, and accepts every node of its chain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<DiscoveryConfig>,
 }
 
 impl Default for PeerConfig {
     fn default() -> Self {
-        Self { listen: any(PEER_PORT), limits: PeerLimits::default(), peers: Vec::new() }
+        Self { listen: any(PEER_PORT), limits: PeerLimits::default(), peers: Vec::new(), discovery: None }
     }
 }
 
@@ -240,6 +243,9 @@ impl NodeConfig {
             );
             checks.require(keys.insert(peer.key), field("key"), format!("{} is listed before", peer.key));
         }
+        if let Some(discovery) = &self.peer.discovery {
+            discovery.check(self.peer.listen, &mut checks);
+        }
         self.check_limits(&mut checks);
         checks.finish()
     }
@@ -300,7 +306,7 @@ fn any(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)
 }
 
-fn is_host_port(text: &str) -> bool {
+pub(crate) fn is_host_port(text: &str) -> bool {
     text.rsplit_once(':').is_some_and(|(host, port)| {
         !host.is_empty()
             && !host.contains(char::is_whitespace)

@@ -9,6 +9,8 @@ use crate::{Hash, Height};
 const TRANSACTION: &[u8; 16] = b"netsplit/sign-tx";
 const VOTE: &[u8; 16] = b"netsplit/sign-vt";
 const PROPOSAL: &[u8; 16] = b"netsplit/sign-pr";
+const RECORD: &[u8; 16] = b"netsplit/sign-rc";
+const PONG: &[u8; 16] = b"netsplit/sign-po";
 
 /// The two steps of voting in a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, BorshSerialize, BorshDeserialize)]
@@ -25,6 +27,16 @@ pub fn transaction(id: &Hash) -> [u8; 48] {
     bytes[..16].copy_from_slice(TRANSACTION);
     bytes[16..].copy_from_slice(id.as_ref());
     bytes
+}
+
+/// What a node signs to say where it listens. `claim` alone varies in length, and comes last.
+pub fn record(chain_id: &Hash, claim: &[u8]) -> Vec<u8> {
+    [RECORD, chain_id.as_ref(), claim].concat()
+}
+
+/// What a node signs to answer a ping.
+pub fn pong(chain_id: &Hash, nonce: u64) -> Vec<u8> {
+    [PONG, chain_id.as_ref(), &nonce.to_be_bytes()].concat()
 }
 
 /// What a validator signs to vote for `block`, or for nil.

@@ -7,7 +7,7 @@ use netsplit_core::{Hash, PublicKey, SecretKey};
 
 use crate::Class;
 
-/// A peer known by configuration.
+/// A peer whose key and address are known.
 #[derive(Clone, Debug)]
 pub struct StaticPeer {
     pub name: String,
@@ -29,8 +29,10 @@ pub struct NetConfig {
     pub chain_name: String,
     /// With a specific address, outgoing connections leave from it too.
     pub listen: SocketAddr,
-    /// Only these keys are accepted, in both directions.
+    /// Sessions with these are kept up for ever.
     pub peers: Vec<StaticPeer>,
+    /// The sessions with other nodes that windows are sized for. With 0, only `peers` are accepted.
+    pub strangers: usize,
     pub limits: Limits,
     pub timing: Timing,
     /// Seeds session nonces and retry jitter; must differ between two starts of one node.

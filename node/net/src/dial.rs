@@ -1,4 +1,5 @@
-//! The dialling side: one lasting task for each peer whose key is larger than this node's.
+//! The dialling side: one lasting task for each configured peer whose key is larger than this node's, and
+//! single calls to other nodes.
 
 use std::fmt::Write as _;
 use std::io;
@@ -90,21 +91,37 @@ impl Backoff {
     }
 }
 
-pub(crate) fn spawn(registry: &Arc<Registry>, tls: &Arc<Tls>, tracker: &TaskTracker) {
-    for peer in registry.dialled_peers() {
-        let dialler = Dialler {
-            registry: registry.clone(),
-            tls: tls.clone(),
-            peer: peer.clone(),
-            tracker: tracker.clone(),
-        };
-        let stop = registry.stop.clone();
-        tracker.spawn(async move {
-            tokio::select! {
-                () = dialler.run() => {}
-                () = stop.cancelled() => {}
+/// Opens sessions.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) tls: Arc<Tls>,
+    pub(crate) tracker: TaskTracker,
+}
+
+impl Caller {
+    pub(crate) fn dial_configured_peers(&self) {
+        for peer in self.registry.dialled_peers() {
+            let dialling = self.clone().dialler(peer.clone()).run();
+            self.tracker.spawn(self.registry.stop.clone().run_until_cancelled_owned(dialling));
+        }
+    }
+
+    /// One session with a node that is `round_trip` away. Returns when it has ended, or could not begin.
+    pub async fn call(self, peer: StaticPeer, round_trip: Duration) {
+        let (dialler, patience) = (self.dialler(peer), Instant::now() + 2 * round_trip);
+        let mut unanswered = None;
+        while let Err(error) = dialler.session(&mut unanswered).await {
+            if unanswered.is_none() || Instant::now() >= patience {
+                debug!(peer = dialler.peer.name, address = dialler.peer.address, %error, "no session");
+                return;
             }
-        });
+            dialler.pause(&dialler.registry.config.timing.retry).await;
+        }
+    }
+
+    fn dialler(self, peer: StaticPeer) -> Dialler {
+        Dialler { registry: self.registry, tls: self.tls, peer, tracker: self.tracker }
     }
 }
 
@@ -153,7 +170,7 @@ impl Dialler {
         let nonce = self.registry.nonce();
         let dialled = self.dial(Class::Consensus, nonce, unanswered).await?;
         let place = (dialled.address, dialled.distance);
-        let begun = self.registry.begin(&self.peer.key, nonce, Direction::Outbound, place);
+        let begun = self.registry.begin(&self.peer.key, &self.peer.name, nonce, Direction::Outbound, place);
         let (session, former) = match begun {
             Ok(begun) => begun,
             Err(error) => {

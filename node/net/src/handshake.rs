@@ -159,6 +159,7 @@ mod tests {
             chain_name: "chain".into(),
             listen: ([127, 0, 0, 1], 0).into(),
             peers: vec![],
+            strangers: 0,
             limits: Limits::default(),
             timing: Timing::default(),
             seed: 1,

@@ -5,7 +5,7 @@
 //! key identifies a peer, its address only locates it. The consensus connection leads: it is opened first, it
 //! alone is probed while idle, and its loss closes the other two.
 //!
-//! Of two peers the one with the smaller key dials. Everything that a peer can make this node hold is
+//! Of two configured peers the one with the smaller key dials. Everything that a peer can make this node hold is
 //! bounded: frames, bytes waiting to be sent or read, connections before and after the handshake
 //! ([`Limits`]).
 //!
@@ -39,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use config::{Limits, NetConfig, StaticPeer, Timing};
+pub use dial::Caller;
 pub use queue::SendError;
 
 /// Protocol versions that this crate speaks.
@@ -97,7 +98,7 @@ pub struct Inbound {
     pub bulk: mpsc::Receiver<NetEvent>,
 }
 
-/// One configured peer and the state of its session.
+/// A peer and the state of its session.
 #[derive(Clone, Debug)]
 pub struct PeerStatus {
     pub name: String,
@@ -150,7 +151,7 @@ pub enum StartError {
 #[derive(Debug)]
 pub struct Net {
     handle: NetHandle,
-    tracker: TaskTracker,
+    caller: Caller,
 }
 
 /// A cheap handle to send and to ask for the state of peers.
@@ -167,9 +168,14 @@ impl Net {
         let registry = Arc::new(registry);
         let tracker = TaskTracker::new();
         listen::spawn(&registry, &tls, listener, &tracker);
-        dial::spawn(&registry, &tls, &tracker);
         tracker.close();
-        Ok((Self { handle: NetHandle(registry), tracker }, inbound))
+        let caller = Caller { registry: registry.clone(), tls, tracker };
+        caller.dial_configured_peers();
+        Ok((Self { handle: NetHandle(registry), caller }, inbound))
+    }
+
+    pub fn caller(&self) -> Caller {
+        self.caller.clone()
     }
 
     pub fn handle(&self) -> NetHandle {
@@ -179,7 +185,7 @@ impl Net {
     /// Closes every session and stops listening; returns when all has ended.
     pub async fn stop(self) {
         self.handle.0.stop.cancel();
-        self.tracker.wait().await;
+        self.caller.tracker.wait().await;
     }
 
     /// Cancelled when the network is to stop.
@@ -204,7 +210,14 @@ impl NetHandle {
         self.0.session(peer).map_or(Duration::ZERO, |session| session.distance.round_trip())
     }
 
-    /// All configured peers, by name.
+    /// Ends the session with `peer`, if there is one.
+    pub fn disconnect(&self, peer: &PublicKey) {
+        if let Some(session) = self.0.session(peer) {
+            session.closed.cancel();
+        }
+    }
+
+    /// The configured peers and all others with a session, by name.
     pub fn peers(&self) -> Vec<PeerStatus> {
         self.0.peers()
     }

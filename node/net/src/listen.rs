@@ -232,7 +232,7 @@ impl PeerService {
     ) -> Result<Outgoing, HandshakeError> {
         let registry = &self.registry;
         let Connection { peer, class, address, close, pending, distance } = connection;
-        if !registry.is_known(peer) {
+        if !registry.accepts(peer) {
             let detail = format!("the key {peer} is not in the list of peers");
             return Err(HandshakeError::refuse(Reason::UnknownKey, detail));
         }
@@ -240,8 +240,13 @@ impl PeerService {
         let hello = handshake::receive(&registry.config, *class, wait, &mut stream).await?;
         debug!(node = hello.node_name, agent = hello.agent, class = class.name(), "greeting");
         if *class == Class::Consensus {
-            let (session, former) =
-                registry.begin(peer, hello.nonce, Direction::Inbound, (*address, distance.clone()))?;
+            let (session, former) = registry.begin(
+                peer,
+                &hello.node_name,
+                hello.nonce,
+                Direction::Inbound,
+                (*address, distance.clone()),
+            )?;
             let running = Running::new(registry.clone(), session.clone());
             if let Some(former) = former {
                 former.finished.cancelled().await;
@@ -272,7 +277,7 @@ impl PeerService {
     fn log_failure(&self, connection: &Connection, error: &str) {
         let (peer, address) = (&connection.peer, connection.address);
         let class = connection.class.name();
-        if self.registry.is_known(peer) {
+        if self.registry.is_configured(peer) {
             if self.registry.failed(peer, error) {
                 warn!(peer = self.registry.name_of(peer), %address, class, reason = error, "no session");
             }

@@ -1,9 +1,9 @@
-//! The configured peers and their current sessions: what the listener and the dialler share.
+//! The peers and their current sessions: what the listener and the dialler share.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 use netsplit_core::PublicKey;
@@ -32,20 +32,21 @@ pub(crate) struct Registry {
     pub local_address: OnceLock<SocketAddr>,
     /// For log lines about unknown peers.
     pub lines: LogBudget,
-    peers: BTreeMap<PublicKey, Peer>,
+    /// The configured ones, and others while they have a session.
+    peers: RwLock<BTreeMap<PublicKey, Peer>>,
     sinks: [Sink; 3],
     /// Bytes by class.
     sent: [AtomicU64; 3],
     received: [AtomicU64; 3],
-    inbound_sessions: AtomicUsize,
     random: Mutex<SmallRng>,
 }
 
 #[derive(Debug)]
 struct Peer {
-    config: StaticPeer,
-    session: Mutex<Option<Arc<Session>>>,
-    last_error: Mutex<Option<String>>,
+    name: String,
+    is_configured: bool,
+    session: Option<Arc<Session>>,
+    last_error: Option<String>,
 }
 
 /// Where the frames of one class go.
@@ -54,11 +55,6 @@ struct Sink {
     events: mpsc::Sender<NetEvent>,
     bytes: Arc<Semaphore>,
     max_bytes: usize,
-}
-
-/// Nothing that is done under these locks can panic half-way through a change.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Registry {
@@ -72,24 +68,15 @@ impl Registry {
         let (consensus_sink, consensus) = sink();
         let (relay_sink, relay) = sink();
         let (bulk_sink, bulk) = sink();
-        let peers = config
-            .peers
-            .iter()
-            .map(|peer| {
-                let state =
-                    Peer { config: peer.clone(), session: Mutex::new(None), last_error: Mutex::new(None) };
-                (peer.key, state)
-            })
-            .collect();
+        let peers = config.peers.iter().map(|peer| (peer.key, Peer::new(&peer.name, true))).collect();
         let registry = Self {
             stop: CancellationToken::new(),
             local_address: OnceLock::new(),
             lines: LogBudget::new(STRANGER_LINES),
-            peers,
+            peers: RwLock::new(peers),
             sinks: [consensus_sink, relay_sink, bulk_sink],
             sent: Default::default(),
             received: Default::default(),
-            inbound_sessions: AtomicUsize::new(0),
             random: Mutex::new(SmallRng::seed_from_u64(config.seed)),
             config,
         };
@@ -100,17 +87,30 @@ impl Registry {
         self.local_address.get().copied().unwrap_or(self.config.listen)
     }
 
-    pub(crate) fn is_known(&self, key: &PublicKey) -> bool {
-        self.peers.contains_key(key)
+    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<PublicKey, Peer>> {
+        self.peers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The peer's name in this node's configuration, or its key.
+    /// Nothing that is done under this lock can panic half-way through a change.
+    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<PublicKey, Peer>> {
+        self.peers.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_configured(&self, key: &PublicKey) -> bool {
+        self.read().get(key).is_some_and(|peer| peer.is_configured)
+    }
+
+    pub(crate) fn accepts(&self, key: &PublicKey) -> bool {
+        self.is_configured(key) || (self.config.strangers > 0 && *key != self.config.key.public())
+    }
+
+    /// The peer's name, or its key.
     pub(crate) fn name_of(&self, key: &PublicKey) -> String {
-        self.peers.get(key).map_or_else(|| key.to_string(), |peer| peer.config.name.clone())
+        self.read().get(key).map_or_else(|| key.to_string(), |peer| peer.name.clone())
     }
 
     pub(crate) fn random<T>(&self, draw: impl FnOnce(&mut SmallRng) -> T) -> T {
-        draw(&mut lock(&self.random))
+        draw(&mut self.random.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn nonce(&self) -> u64 {
@@ -119,87 +119,81 @@ impl Registry {
 
     /// The most sessions at one time: the peers to dial, and inbound ones up to their limit.
     pub(crate) fn max_sessions(&self) -> usize {
-        self.peers.len().min(self.config.limits.max_inbound_peers + self.dialled_peers().count()).max(1)
+        (self.config.peers.len() + self.config.strangers)
+            .min(self.config.limits.max_inbound_peers + self.dialled_peers().count())
+            .max(1)
     }
 
     /// The smaller key dials, so that two peers never open two sessions at once.
     pub(crate) fn dialled_peers(&self) -> impl Iterator<Item = &StaticPeer> {
         let own = self.config.key.public();
-        self.peers.values().map(|peer| &peer.config).filter(move |peer| own < peer.key)
+        self.config.peers.iter().filter(move |peer| own < peer.key)
     }
 
     /// Stores why the last attempt with this peer failed; true when the reason is new.
     pub(crate) fn failed(&self, key: &PublicKey, error: &str) -> bool {
-        let Some(peer) = self.peers.get(key) else { return false };
-        let mut last = lock(&peer.last_error);
-        let new = last.as_deref() != Some(error);
-        if new {
-            *last = Some(error.to_owned());
-        }
-        new
+        let mut peers = self.write();
+        peers
+            .get_mut(key)
+            .is_some_and(|peer| peer.last_error.replace(error.to_owned()).as_deref() != Some(error))
     }
 
     /// Makes a new session the peer's current one, and closes the former one: the peer has proven its key, so
-    /// the former connection is dead, though not timed out yet.
+    /// the former connection is dead, though not timed out yet. If two peers dial each other at once, both
+    /// keep the session that the smaller key dialled.
     pub(crate) fn begin(
         &self,
         key: &PublicKey,
+        name: &str,
         nonce: u64,
         direction: Direction,
         place: (SocketAddr, Arc<Distance>),
     ) -> Result<(Arc<Session>, Option<Arc<Session>>), HandshakeError> {
-        let Some(peer) = self.peers.get(key) else {
-            return Err(HandshakeError::refuse(
-                Reason::UnknownKey,
-                format!("the key {key} is not in the list of peers"),
-            ));
-        };
-        let mut current = lock(&peer.session);
-        let replaces_inbound =
-            current.as_ref().is_some_and(|session| session.direction == Direction::Inbound);
-        if direction == Direction::Inbound && !replaces_inbound {
-            let max = self.config.limits.max_inbound_peers;
-            if self.inbound_sessions.load(Ordering::Relaxed) >= max {
-                let detail = format!("{max} inbound peers are connected, the most allowed");
-                return Err(HandshakeError::refuse(Reason::Full, detail));
-            }
-        }
         let limits = &self.config.limits;
-        let session = Arc::new(Session::new(*key, nonce, direction, place, limits, self.stop.child_token()));
-        let former = current.replace(session.clone());
-        drop(current);
-        if direction == Direction::Inbound {
-            self.inbound_sessions.fetch_add(1, Ordering::Relaxed);
+        let preferred =
+            if self.config.key.public() < *key { Direction::Outbound } else { Direction::Inbound };
+        let mut peers = self.write();
+        let current = peers.get(key).and_then(Peer::direction);
+        if current == Some(preferred) && direction != preferred {
+            return Err(HandshakeError::refuse(Reason::Duplicate, "a session in the other direction exists"));
         }
+        let inbound = peers.values().filter(|peer| peer.direction() == Some(Direction::Inbound)).count();
+        if direction == Direction::Inbound
+            && current != Some(direction)
+            && inbound >= limits.max_inbound_peers
+        {
+            let detail = format!("{inbound} inbound peers are connected, the most allowed");
+            return Err(HandshakeError::refuse(Reason::Full, detail));
+        }
+        let session = Arc::new(Session::new(*key, nonce, direction, place, limits, self.stop.child_token()));
+        let peer = peers.entry(*key).or_insert_with(|| Peer::new(name, false));
+        peer.last_error = None;
+        let former = peer.session.replace(session.clone());
         if let Some(former) = &former {
             former.closed.cancel();
         }
-        *lock(&peer.last_error) = None;
         Ok((session, former))
     }
 
     /// The counterpart of [`Registry::begin`].
     pub(crate) fn end(&self, session: &Arc<Session>) {
         session.closed.cancel();
-        if session.direction == Direction::Inbound {
-            self.inbound_sessions.fetch_sub(1, Ordering::Relaxed);
-        }
-        if let Some(peer) = self.peers.get(&session.peer) {
-            let mut current = lock(&peer.session);
-            if current.as_ref().is_some_and(|current| Arc::ptr_eq(current, session)) {
-                *current = None;
-            }
+        let mut peers = self.write();
+        if let Some(peer) = peers.get_mut(&session.peer)
+            && peer.session.take_if(|current| Arc::ptr_eq(current, session)).is_some()
+            && !peer.is_configured
+        {
+            peers.remove(&session.peer);
         }
     }
 
     pub(crate) fn session(&self, key: &PublicKey) -> Option<Arc<Session>> {
-        lock(&self.peers.get(key)?.session).clone()
+        self.read().get(key)?.session.clone()
     }
 
     pub(crate) fn send(&self, key: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError> {
-        let peer = self.peers.get(key).ok_or(SendError::NotConnected)?;
         let length = bytes.len() as u64;
-        lock(&peer.session).as_ref().ok_or(SendError::NotConnected)?.queue(class).push(bytes)?;
+        self.session(key).ok_or(SendError::NotConnected)?.queue(class).push(bytes)?;
         self.sent[class as usize].fetch_add(length, Ordering::Relaxed);
         Ok(())
     }
@@ -210,12 +204,11 @@ impl Registry {
     }
 
     pub(crate) fn connected(&self) -> Vec<PublicKey> {
-        let up = |peer: &&Peer| lock(&peer.session).is_some();
-        self.peers.values().filter(up).map(|peer| peer.config.key).collect()
+        self.read().values().filter_map(|peer| Some(peer.session.as_ref()?.peer)).collect()
     }
 
     pub(crate) fn peers(&self) -> Vec<PeerStatus> {
-        let mut peers: Vec<_> = self.peers.values().map(Peer::status).collect();
+        let mut peers: Vec<_> = self.read().iter().map(|(key, peer)| peer.status(*key)).collect();
         peers.sort_by(|a, b| a.name.cmp(&b.name));
         peers
     }
@@ -237,15 +230,22 @@ impl Registry {
 }
 
 impl Peer {
-    fn status(&self) -> PeerStatus {
-        let session = lock(&self.session).clone();
+    fn new(name: &str, is_configured: bool) -> Self {
+        Self { name: name.to_owned(), is_configured, session: None, last_error: None }
+    }
+
+    fn direction(&self) -> Option<Direction> {
+        self.session.as_ref().map(|session| session.direction)
+    }
+
+    fn status(&self, key: PublicKey) -> PeerStatus {
         PeerStatus {
-            name: self.config.name.clone(),
-            key: self.config.key,
-            address: session.as_ref().map(|session| session.address),
-            classes: session.as_ref().map(|session| session.classes_up()).unwrap_or_default(),
-            direction: session.as_ref().map(|session| session.direction),
-            last_error: lock(&self.last_error).clone(),
+            name: self.name.clone(),
+            key,
+            address: self.session.as_ref().map(|session| session.address),
+            classes: self.session.as_ref().map(|session| session.classes_up()).unwrap_or_default(),
+            direction: self.direction(),
+            last_error: self.last_error.clone(),
         }
     }
 }

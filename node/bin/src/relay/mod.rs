@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use netsplit_bft::PeerId;
 use netsplit_core::{Hash, SignedTransaction};
 use netsplit_net::{Class, NetEvent, NetHandle, SendError};
@@ -44,6 +45,8 @@ pub(crate) struct Relay {
     pub pool: Arc<Pool>,
     pub admission: AdmissionHandle,
     pub metrics: Arc<Metrics>,
+    /// For discovery, whose frames share this class of traffic.
+    gossip: mpsc::Sender<(PeerId, Bytes)>,
     peers: HashMap<PeerId, Peer>,
     requests: Requests,
 }
@@ -54,8 +57,9 @@ impl Relay {
         pool: Arc<Pool>,
         admission: AdmissionHandle,
         metrics: Arc<Metrics>,
+        gossip: mpsc::Sender<(PeerId, Bytes)>,
     ) -> Self {
-        Self { net, pool, admission, metrics, peers: HashMap::new(), requests: Requests::default() }
+        Self { net, pool, admission, metrics, gossip, peers: HashMap::new(), requests: Requests::default() }
     }
 
     /// Runs until the network or the admission ends.
@@ -100,6 +104,11 @@ impl Relay {
             }
             NetEvent::PeerDown(key) => {
                 self.peers.remove(&key);
+            }
+            NetEvent::Frame(frame) if netsplit_discovery::is_gossip(&frame.bytes) => {
+                if let Err(error) = self.gossip.try_send((frame.peer, Bytes::copy_from_slice(&frame.bytes))) {
+                    debug!(peer = %frame.peer, %error, "gossip dropped");
+                }
             }
             NetEvent::Frame(frame) => match RelayMessage::from_bytes(&frame.bytes) {
                 Ok(RelayMessage::Announce(ids)) => self.on_announce(frame.peer, &ids),
@@ -198,7 +207,7 @@ impl Relay {
         }
     }
 
-    fn send(&self, to: PeerId, bytes: bytes::Bytes) -> Result<(), SendError> {
+    fn send(&self, to: PeerId, bytes: Bytes) -> Result<(), SendError> {
         self.net.send(&to, Class::Relay, bytes).inspect_err(|_| self.metrics.dropped(Class::Relay))
     }
 }

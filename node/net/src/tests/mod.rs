@@ -2,6 +2,7 @@
 
 mod hostile;
 mod sessions;
+mod strangers;
 
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ fn config(name: &str, key: &SecretKey, peers: &[(&str, PublicKey, String)]) -> N
         chain_name: "test".into(),
         listen: ([127, 0, 0, 1], 0).into(),
         peers: peers.iter().map(peer).collect(),
+        strangers: 0,
         limits: Limits::default(),
         timing: Timing {
             handshake_timeout: Duration::from_millis(500),

@@ -1,0 +1,71 @@
+//! How a node finds peers beyond those that its configuration lists.
+
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::PEER_PORT;
+use crate::node::is_host_port;
+use crate::problems::Checks;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct DiscoveryConfig {
+    /// Nodes to ask first, each as `host:port`.
+    pub seeds: Vec<String>,
+    /// A name whose addresses are nodes with the same peer port as this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns_seed: Option<String>,
+    /// The servers that are asked for `dns_seed`; without any, the system's.
+    pub dns_servers: Vec<SocketAddr>,
+    /// Where this node answers for `dns_seed`, with nodes that it knows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns_listen: Option<SocketAddr>,
+    /// Whether peers exchange the addresses of other nodes in their sessions.
+    pub gossip: bool,
+    /// Whether nodes ask each other for neighbours over UDP.
+    pub find_node: bool,
+    /// Sessions that this node opens.
+    pub outbound: usize,
+    /// Inbound sessions that it keeps. Others, up to `peer.limits.max_peers` in all, are served for a moment.
+    pub inbound: usize,
+    /// Addresses that share so many leading bits get one outbound session between them.
+    pub netgroup_prefix: u8,
+}
+
+impl Default for DiscoveryConfig {
+    fn default() -> Self {
+        Self {
+            seeds: Vec::new(),
+            dns_seed: None,
+            dns_servers: Vec::new(),
+            dns_listen: None,
+            gossip: true,
+            find_node: true,
+            outbound: 8,
+            inbound: 24,
+            netgroup_prefix: 128,
+        }
+    }
+}
+
+impl DiscoveryConfig {
+    pub(crate) fn check(&self, listen: SocketAddr, checks: &mut Checks) {
+        for (index, seed) in self.seeds.iter().enumerate() {
+            let rule = format!("is {seed:?}, must be host:port, such as \"10.0.0.1:{PEER_PORT}\"");
+            checks.require(is_host_port(seed), format!("peer.discovery.seeds[{index}]"), rule);
+        }
+        checks.require(
+            self.dns_seed.is_some() || (self.dns_servers.is_empty() && self.dns_listen.is_none()),
+            "peer.discovery.dns_seed",
+            "is missing, and dns_servers or dns_listen is set",
+        );
+        checks.require(
+            self.dns_seed.is_some() || !self.seeds.is_empty() || !listen.ip().is_unspecified(),
+            "peer.listen",
+            "must name one address: a node without seeds cannot tell at which others reach it",
+        );
+        checks.require(self.outbound > 0, "peer.discovery.outbound", "is 0, must be at least 1");
+        checks.require(self.netgroup_prefix <= 128, "peer.discovery.netgroup_prefix", "must be at most 128");
+    }
+}

@@ -1,0 +1,81 @@
+//! The sessions that are up, and which of them end when there are too many.
+
+use std::net::IpAddr;
+
+use netsplit_core::PublicKey;
+
+use crate::gossip::Allowance;
+use crate::{Discovery, Millis, Output};
+
+const ANCHORS: usize = 2;
+/// A full node keeps a newcomer for so long, so that it can ask where else to go.
+const GRACE: Millis = 2_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    pub key: PublicKey,
+    pub address: IpAddr,
+    pub is_outbound: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Peer {
+    pub session: Session,
+    pub allowance: Allowance,
+    since: Millis,
+}
+
+impl Discovery {
+    /// All sessions that are up now, except those that the host keeps by its configuration.
+    pub fn sessions(&mut self, up: &[Session], now: Millis) {
+        self.peers.retain(|_, peer| up.contains(&peer.session));
+        for session in up {
+            if self.peers.contains_key(&session.key) {
+                continue;
+            }
+            self.peers
+                .insert(session.key, Peer { session: *session, allowance: Allowance::default(), since: now });
+            self.introduce_to(session.key);
+            if session.is_outbound {
+                self.ask(&session.key);
+            }
+        }
+    }
+
+    /// The counterpart of [`Output::Dial`].
+    pub fn call_ended(&mut self, key: &PublicKey, now: Millis) {
+        if self.calls.remove(key).is_some() {
+            self.book.attempted(key, now);
+        }
+    }
+
+    /// Chooses the same peers again until the host has ended their sessions.
+    pub(crate) fn evict(&mut self, now: Millis) {
+        let mut outbound = self.oldest_first(|peer| peer.session.is_outbound);
+        // The newest replaces the oldest that is no anchor.
+        let anchors = ANCHORS.min(self.config.outbound.saturating_sub(1));
+        while outbound.len() > self.config.outbound {
+            let key = outbound.remove(anchors).key;
+            self.calls.remove(&key);
+            self.outputs.push(Output::Disconnect(key));
+        }
+        if outbound.len() >= self.anchors.len() {
+            self.anchors = outbound.iter().take(ANCHORS).map(|session| session.key).collect();
+        }
+
+        let mut inbound = self.oldest_first(|peer| !peer.session.is_outbound && now >= peer.since + GRACE);
+        while inbound.len() > self.config.inbound {
+            // The youngest of the largest netgroup: many sessions from one place displace only each other.
+            let groups: Vec<_> = inbound.iter().map(|session| self.book.group(session.address)).collect();
+            let size = |place: &usize| groups.iter().filter(|group| **group == groups[*place]).count();
+            let place = (0..groups.len()).max_by_key(size).unwrap_or_default();
+            self.outputs.push(Output::Disconnect(inbound.remove(place).key));
+        }
+    }
+
+    fn oldest_first(&self, fits: impl Fn(&Peer) -> bool) -> Vec<Session> {
+        let mut peers: Vec<_> = self.peers.values().filter(|peer| fits(peer)).collect();
+        peers.sort_by_key(|peer| peer.since);
+        peers.into_iter().map(|peer| peer.session).collect()
+    }
+}

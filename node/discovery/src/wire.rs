@@ -1,0 +1,68 @@
+//! Messages: one byte that names protocol and version, then strict borsh.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use bytes::Bytes;
+use netsplit_core::{Signature, decode, encode};
+
+use crate::Record;
+
+/// Gossip shares a connection with the relay of transactions, whose versions count up from 1.
+const VERSION: u8 = 0xD1;
+/// What every IPv6 link carries without fragments.
+pub const MAX_DATAGRAM_BYTES: usize = 1232;
+const MAX_GOSSIP_BYTES: usize = 8 << 10;
+pub(crate) const MAX_NEIGHBOURS: usize = 6;
+pub(crate) const MAX_GOSSIPED: usize = 32;
+/// Makes a ping as long as the longest pong.
+const PADDING: usize = 264;
+
+#[derive(Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub(crate) enum Datagram {
+    Ping {
+        nonce: u64,
+        padding: [u8; PADDING],
+    },
+    /// `token` is for a later `FindNode`, and proves that its sender receives at its address.
+    Pong {
+        nonce: u64,
+        signature: Signature,
+        token: u64,
+        sender: Record,
+    },
+    FindNode {
+        nonce: u64,
+        token: u64,
+        target: [u8; 32],
+        sender: Record,
+    },
+    Neighbours {
+        nonce: u64,
+        records: Vec<Record>,
+    },
+}
+
+impl Datagram {
+    pub(crate) fn ping(nonce: u64) -> Self {
+        Self::Ping { nonce, padding: [0; PADDING] }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub(crate) enum Gossip {
+    Own(Record),
+    Ask,
+    Answer(Vec<Record>),
+}
+
+/// Whether a frame of a session is for [`crate::Discovery::gossip`].
+pub fn is_gossip(frame: &[u8]) -> bool {
+    frame.first() == Some(&VERSION) && frame.len() <= MAX_GOSSIP_BYTES
+}
+
+pub(crate) fn write(message: &impl BorshSerialize) -> Bytes {
+    encode(&(VERSION, message))
+}
+
+pub(crate) fn read<T: BorshDeserialize>(bytes: &[u8]) -> Option<T> {
+    decode("discovery message", bytes.strip_prefix(&[VERSION])?).ok()
+}
