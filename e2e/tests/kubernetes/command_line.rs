@@ -6,7 +6,7 @@ use netsplit_e2e::{Claim, Cluster, Experiment, Lab, NodeStatus, Testnet, exit, p
 use nix::sys::signal::Signal;
 
 use crate::{
-    everywhere::{Place, by_hand, topologies, verdicts},
+    everywhere::{Place, by_hand, discovery, topologies, verdicts},
     installed::{HTTP_PORT, Installed},
 };
 
@@ -148,4 +148,12 @@ fn a_run_brings_its_testnet_and_takes_it_away() {
     place.nothing_left();
 
     topologies::a_ring_splits_and_heals(&place);
+}
+
+#[test]
+fn nodes_find_each_other_by_the_headless_service() {
+    let Some(place) = Namespaced::new("discovery") else { return };
+    let testnet =
+        discovery::EXAMPLE.replace("full, count: 4", "full, count: 1").replace("count: 3", "count: 1");
+    discovery::the_network_is_found_and_outlives_its_seed(&place, &testnet);
 }

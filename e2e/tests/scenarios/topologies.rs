@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use netsplit_e2e::{Lab, exit, until};
 
-use crate::{everywhere::topologies, here::Here};
+use crate::{
+    everywhere::{discovery, topologies},
+    here::Here,
+};
 
 #[test]
 fn a_ring_splits_and_heals() {
@@ -28,4 +31,17 @@ fn the_graph_of_layers_forms_and_is_drawn() {
     let (code, outcome) = lab.decided(&file);
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
     assert!(lab.report("report.html").contains("26 sessions before any fault, as the topology asks"));
+}
+
+#[test]
+fn nodes_find_each_other_by_a_dns_seed() {
+    discovery::the_network_is_found_and_outlives_its_seed(&Here::new(), discovery::EXAMPLE);
+}
+
+#[test]
+fn nodes_find_each_other_by_a_list_and_gossip_over_ipv6() {
+    let testnet = discovery::EXAMPLE
+        .replace("[dns, gossip, udp]", "[list, gossip]")
+        .replace("  nodes:", "  ipFamily: IPv6\n  nodes:");
+    discovery::the_network_is_found_and_outlives_its_seed(&Here::new(), &testnet);
 }

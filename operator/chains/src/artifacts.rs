@@ -18,6 +18,8 @@ pub struct NodeHost {
     pub bind: IpAddr,
     /// What its peers connect to: an address or a DNS name, without a port.
     pub host: String,
+    /// A DNS name of all nodes of the testnet, where the backend has one.
+    pub all_nodes: Option<String>,
     pub admin: AdminPlace,
 }
 
@@ -35,7 +37,7 @@ pub enum AdminPlace {
 impl From<IpAddr> for NodeHost {
     /// A node of this machine, that listens at the address by which it is known.
     fn from(address: IpAddr) -> Self {
-        Self { bind: address, host: address.to_string(), admin: AdminPlace::OwnFolder }
+        Self { bind: address, host: address.to_string(), all_nodes: None, admin: AdminPlace::OwnFolder }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod client;
 mod keys;
+mod peers;
 mod wallet;
 mod wire;
 
@@ -13,8 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_config::{
     API_PORT, AdminConfig, ApiConfig, ConsensusParams, Genesis, GenesisAccount, GenesisValidator, HTTP_PORT,
-    HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, PeerAddress, PeerConfig, PeerLimits,
-    Problem, RetentionConfig, Role,
+    HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem, RetentionConfig, Role,
 };
 use netsplit_core::PROTOCOL_VERSION;
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -25,7 +25,7 @@ use self::wallet::{BALANCE, LoadWallet};
 use crate::Chain;
 use crate::artifacts::{
     AdminPlace, ArtifactFile, ArtifactsError, ChainArtifacts, NodeArtifacts, NodeHost, Port, Ports, Program,
-    Protocol, at_port, hosts_fit, neighbours,
+    Protocol, hosts_fit,
 };
 use crate::client::{ChainClient, Connector};
 use crate::load::Wallet;
@@ -145,7 +145,7 @@ fn node_artifacts(
         genesis_file: GENESIS_FILE.into(),
         node_key_file: NODE_KEY_FILE.into(),
         validator_key_file: validates.then(|| VALIDATOR_KEY_FILE.into()),
-        peer: peers(plan, hosts, node)?,
+        peer: peers::config(plan, hosts, node)?,
         api: ApiConfig { listen: SocketAddr::new(hosts[node.index].bind, API_PORT) },
         http: HttpConfig { listen: SocketAddr::new(hosts[node.index].bind, HTTP_PORT) },
         mempool: MempoolLimits::default(),
@@ -175,19 +175,6 @@ fn node_artifacts(
     let command = [PROGRAM, "--config", CONFIG_FILE].map(String::from).to_vec();
     let admin_socket = config.admin.map(|admin| admin.socket);
     Ok(NodeArtifacts { node: node.name.clone(), files, command, environment: Vec::new(), admin_socket })
-}
-
-fn peers(plan: &TestnetPlan, hosts: &[NodeHost], node: &PlannedNode) -> Result<PeerConfig, ArtifactsError> {
-    let peer = |(peer, host): (&PlannedNode, &NodeHost)| PeerAddress {
-        name: peer.name.clone(),
-        key: derive(plan.seed, Purpose::Node, &peer.name).public(),
-        address: at_port(&host.host, PEER_PORT),
-    };
-    let peers: Vec<_> = neighbours(plan, hosts, node)?.into_iter().map(peer).collect();
-    let defaults = PeerLimits::default();
-    // A mesh of many nodes needs room for all of them.
-    let limits = PeerLimits { max_peers: defaults.max_peers.max(peers.len()), ..defaults };
-    Ok(PeerConfig { listen: SocketAddr::new(hosts[node.index].bind, PEER_PORT), limits, peers })
 }
 
 fn invalid(plan: &TestnetPlan, file: &'static str, problems: &[Problem]) -> ArtifactsError {

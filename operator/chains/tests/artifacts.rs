@@ -107,8 +107,12 @@ fn nodes_accept_their_files_and_know_each_other() {
 #[test]
 fn nodes_may_listen_at_another_address_than_their_host() {
     let plan = plan_testnet(&testnet(2, 0, Topology::Mesh));
-    let host =
-        |host: &str, admin| NodeHost { bind: Ipv4Addr::UNSPECIFIED.into(), host: host.to_owned(), admin };
+    let host = |host: &str, admin| NodeHost {
+        bind: Ipv4Addr::UNSPECIFIED.into(),
+        host: host.to_owned(),
+        all_nodes: None,
+        admin,
+    };
     let hosts = [
         host("golden-validator-0.golden.ns.svc", AdminPlace::Nowhere),
         host("fd00::2", AdminPlace::Shared("/shared/admin.sock".into())),

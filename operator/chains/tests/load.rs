@@ -31,6 +31,7 @@ fn plan(accounts: u32) -> TestnetPlan {
             pods: PodFields::default(),
         }],
         topology: Topology::Mesh,
+        discovery: None,
         ip_family: None,
         links: None,
         load: Some(Load { transfers_per_second: 100, accounts }),

@@ -66,7 +66,7 @@ impl Monitor {
         let faults = read::active_faults(session);
         Snapshot {
             name: session.plan.name.clone(),
-            layout: self.layout.clone(),
+            layout: read::with_sessions(session, self.layout.clone()),
             chain: self.chain(),
             nodes,
             usage: self.usage.borrow().clone(),

@@ -34,6 +34,18 @@ pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
     plan.nodes.iter().map(place).collect()
 }
 
+/// With discovery, neighbours are the nodes that have a session now.
+pub(crate) fn with_sessions(session: &Session, mut layout: Vec<Place>) -> Vec<Place> {
+    if session.plan.discovery.is_none() {
+        return layout;
+    }
+    for [a, b] in netsplit_engine::graph::sessions(&session.views()) {
+        layout[a].neighbours.get_or_insert_default().push(b);
+        layout[b].neighbours.get_or_insert_default().push(a);
+    }
+    layout
+}
+
 pub(crate) fn base(session: &Session, layout: &[Place]) -> Vec<Vec<Quality>> {
     let book = session.faults.book();
     let firsts: Vec<usize> =
@@ -83,8 +95,11 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
     let statuses = session.state().await.nodes;
     let by_name: HashMap<&str, &NodeStatus> =
         statuses.iter().map(|status| (status.name.as_str(), status)).collect();
-    let node = |view: NodeView| {
-        let Some(status) = by_name.get(view.name.as_str()) else { return Node::default() };
+    let node = |(index, view): (usize, NodeView)| {
+        let peers_wanted = session.plan.wanted_peers(index) as u32;
+        let Some(status) = by_name.get(view.name.as_str()) else {
+            return Node { peers_wanted, ..Node::default() };
+        };
         let state = match status.state {
             Process::Running if status.paused => NodeState::Paused,
             Process::Running if view.following => NodeState::Running,
@@ -94,9 +109,9 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
         };
         // The last answer of a node that no longer answers is outdated.
         let peers = if state == NodeState::Running { view.peers } else { 0 };
-        Node { state, peers, peers_wanted: view.peers_wanted, restarts: status.restarts }
+        Node { state, peers, peers_wanted, restarts: status.restarts }
     };
-    views(session).into_iter().map(node).collect()
+    views(session).into_iter().enumerate().map(node).collect()
 }
 
 pub(crate) fn links(session: &Session) -> Links {

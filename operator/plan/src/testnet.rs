@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use netsplit_spec::{
-    BaseLinks, Chain, Consensus, Load, NodeIndex, Retention, Role, Testnet, Timeouts, Topology, units,
+    BaseLinks, Chain, Consensus, Discovery, Load, NodeIndex, Retention, Role, Testnet, Timeouts, Topology,
+    units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,11 @@ pub struct TestnetPlan {
     #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
     pub timeouts: Timeouts,
     pub topology: Topology,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<Discovery>,
+    /// The seeds of `discovery`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seed_nodes: Vec<NodeIndex>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub links: Option<BaseLinks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,6 +54,18 @@ pub struct PlannedNode {
 }
 
 impl TestnetPlan {
+    /// The sessions that a node should have; with discovery, at least.
+    pub fn wanted_peers(&self, node: NodeIndex) -> usize {
+        match &self.discovery {
+            None => self.nodes[node].peers.len(),
+            Some(discovery) if discovery.finds_only_seeds() => {
+                self.seed_nodes.len().min(discovery.outbound as usize)
+            }
+            Some(discovery) => discovery.outbound as usize,
+        }
+        .min(self.nodes.len() - 1)
+    }
+
     pub fn node(&self, name: &str) -> Option<&PlannedNode> {
         self.nodes.iter().find(|node| node.name == name)
     }
@@ -82,6 +100,8 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         block_time,
         timeouts,
         topology: testnet.topology.clone(),
+        discovery: testnet.discovery.clone(),
+        seed_nodes: testnet.discovery.iter().flat_map(|found| found.seed_nodes(testnet)).flatten().collect(),
         links: testnet.links.clone(),
         load: testnet.load,
         retention: testnet.retention,

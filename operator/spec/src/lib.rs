@@ -7,6 +7,7 @@
 mod characters;
 mod check;
 pub mod crd;
+mod discovery;
 mod experiment;
 mod files;
 mod links;
@@ -25,6 +26,7 @@ mod valid;
 pub mod wan;
 
 pub use check::{MAX_VALIDATORS, select};
+pub use discovery::{Discovery, DiscoveryMethod};
 pub use experiment::{
     Abort, Cut, Expectation, Experiment, Fault, FaultKind, LatencyLimits, NodeFault, Ramp, Rest,
 };
@@ -50,6 +52,7 @@ pub const API_VERSION: &str = "netsplit.dev/v1alpha1";
 /// One YAML document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind")]
+#[expect(clippy::large_enum_variant, reason = "a file has a few documents")]
 pub enum Document {
     Testnet(Testnet),
     Experiment(Experiment),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::discovery::Discovery;
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
@@ -26,6 +27,8 @@ pub struct Testnet {
     pub nodes: Vec<NodeGroup>,
     #[serde(default)]
     pub topology: Topology,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<Discovery>,
     /// Family of the nodes' addresses. By default IPv4 on one machine, and that of a pod's first address on
     /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

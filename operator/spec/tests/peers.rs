@@ -88,3 +88,23 @@ fn a_wrong_topology_is_one_problem_with_its_remedy() {
         assert!(refused.contains(why) && refused.matches("t.yaml:").count() == 1, "{topology}: {refused}");
     }
 }
+
+#[test]
+fn discovery_replaces_the_topology() {
+    let found =
+        testnet(2, "discovery: {seeds: [f], by: [dns, udp], outbound: 3, netgroupPrefix: 30}").unwrap();
+    assert_eq!(found.discovery.as_ref().unwrap().seed_nodes(&found).unwrap(), [3, 4]);
+    assert_eq!(neighbours(&testnet(1, "discovery: {}").unwrap()), vec![Vec::<usize>::new(); 4]);
+    for (fields, problem) in [
+        ("discovery: {}, topology: ring", "remove one of the two"),
+        ("discovery: {}, chain: {cometbft: {}}", "only the chain `netsplit`"),
+        ("discovery: {by: [gossip]}", "add `list` or `dns`"),
+        ("discovery: {by: [list, gosip]}", "gossip"),
+        ("discovery: {seeds: [v-7]}", "spec.discovery.seeds"),
+        ("discovery: {seeds: [f]}", "at most 16"),
+        ("discovery: {outbound: 1}", "spec.discovery.outbound"),
+    ] {
+        let said = testnet(17, fields).unwrap_err();
+        assert!(said.contains(problem), "{fields}: {said}");
+    }
+}

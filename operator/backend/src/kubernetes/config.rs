@@ -140,7 +140,12 @@ impl KubernetesConfig {
     /// The host name by which other nodes connect to a node; it stays the same when the pod's address
     /// changes.
     pub fn host(&self, node: &str) -> String {
-        format!("{}.{}.{}.svc", self.pod_name(node), self.testnet, self.namespace)
+        format!("{}.{}", self.pod_name(node), self.service_host())
+    }
+
+    /// The name of the headless Service, which has the addresses of all nodes.
+    pub fn service_host(&self) -> String {
+        format!("{}.{}.svc", self.testnet, self.namespace)
     }
 
     /// The address at which nodes listen: their own is not known before they run. The kubelet probes a pod's

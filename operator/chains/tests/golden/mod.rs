@@ -33,6 +33,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
             .filter(|group| group.count > 0)
             .collect(),
         topology,
+        discovery: None,
         ip_family: None,
         links: None,
         load: Some(Load { transfers_per_second: 100, accounts: 3 }),

@@ -71,6 +71,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
     let host = |name: String| NodeHost {
         bind: config.bind(),
         host: config.host(&name),
+        all_nodes: Some(config.service_host()),
         admin: config.admin_socket().map_or(AdminPlace::Nowhere, AdminPlace::Shared),
     };
     let hosts: Vec<NodeHost> = config.node_names().map(host).collect();

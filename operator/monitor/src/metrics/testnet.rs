@@ -31,8 +31,11 @@ pub(super) fn nodes(
         "The last final block that the node has reported.",
     )?;
     let peers = all.gauges("netsplit_node_peers", &["node"], "Peers that the node is connected to.")?;
-    let wanted =
-        all.gauges("netsplit_node_wanted_peers", &["node"], "Peers that the topology gives the node.")?;
+    let wanted = all.gauges(
+        "netsplit_node_wanted_peers",
+        &["node"],
+        "Peers that the topology gives the node, or that it dials with discovery.",
+    )?;
     let restarts =
         all.counters("netsplit_node_restarts_total", &["node"], "Times that the node was started again.")?;
     for ((planned, node), view) in planned.iter().zip(nodes).zip(views) {
@@ -41,7 +44,7 @@ pub(super) fn nodes(
         up.with_label_values(&[name]).set((node.state == NodeState::Running).into());
         height.with_label_values(&[name]).set(view.final_height as i64);
         peers.with_label_values(&[name]).set(node.peers.into());
-        wanted.with_label_values(&[name]).set(planned.peers.len() as i64);
+        wanted.with_label_values(&[name]).set(node.peers_wanted.into());
         restarts.with_label_values(&[name]).inc_by(node.restarts.into());
     }
     Ok(())

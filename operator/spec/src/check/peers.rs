@@ -1,9 +1,14 @@
 //! Rules of how a testnet's nodes get their peers.
 
 use super::NodeTable;
+use super::testnet::between;
+use crate::discovery::DiscoveryMethod;
 use crate::report::Report;
-use crate::testnet::Testnet;
+use crate::testnet::{Chain, Testnet};
 use crate::topology::{Graph, Topology};
+
+/// Each node asks all of them.
+const MAX_SEEDS: usize = 16;
 
 /// The size of the testnet must have been checked.
 pub(super) fn topology(report: &mut Report, testnet: &Testnet) {
@@ -22,5 +27,36 @@ pub(super) fn topology(report: &mut Report, testnet: &Testnet) {
         let path =
             if layers.len() == 1 { "spec.topology".to_owned() } else { format!("spec.topology[{place}]") };
         report.problem(&path, problem);
+    }
+}
+
+/// The size of the testnet must have been checked.
+pub(super) fn discovery(report: &mut Report, testnet: &Testnet) {
+    let Some(discovery) = &testnet.discovery else { return };
+    if testnet.chain != Chain::Netsplit {
+        report.problem(
+            "spec.discovery",
+            "only the chain `netsplit` has it: give the nodes a `topology` instead",
+        );
+    } else if testnet.topology != Topology::default() {
+        report.problem(
+            "spec.discovery",
+            "nodes that find their peers have no `topology`: remove one of the two",
+        );
+    }
+    if !discovery.uses(DiscoveryMethod::List) && !discovery.uses(DiscoveryMethod::Dns) {
+        report.problem("spec.discovery.by", "no node would find its first peer: add `list` or `dns`");
+    }
+    match discovery.seed_nodes(testnet).map(|seeds| seeds.len()) {
+        Ok(..=MAX_SEEDS) => {}
+        Ok(seeds) => report.problem(
+            "spec.discovery.seeds",
+            format!("names {seeds} nodes, and at most {MAX_SEEDS} are allowed"),
+        ),
+        Err(problem) => report.problem("spec.discovery.seeds", problem),
+    }
+    between(report, "spec.discovery.outbound", discovery.outbound.into(), 2, 32);
+    if let Some(prefix) = discovery.netgroup_prefix {
+        between(report, "spec.discovery.netgroupPrefix", prefix.into(), 1, 128);
     }
 }

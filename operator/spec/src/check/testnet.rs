@@ -40,6 +40,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     }
     if with_nodes && is_bounded(testnet) {
         peers::topology(report, testnet);
+        peers::discovery(report, testnet);
     }
     regions::check(report, testnet, with_nodes);
     if testnet.links.is_some() && !testnet.faults {
@@ -101,7 +102,7 @@ fn storage(report: &mut Report, size: &str) {
     }
 }
 
-fn between(report: &mut Report, path: &str, value: u64, least: u64, most: u64) {
+pub(super) fn between(report: &mut Report, path: &str, value: u64, least: u64, most: u64) {
     if value < least {
         report.problem(path, format!("{value} is too small: the minimum is {least}"));
     } else if value > most {

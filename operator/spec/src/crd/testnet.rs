@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
 use super::status::Condition;
+use crate::discovery::DiscoveryMethod;
 use crate::problem::Problems;
 use crate::testnet::{Chain, IpFamily, Role};
 
@@ -99,6 +100,9 @@ pub struct TestnetSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::topology")]
     pub topology: Option<serde_json::Value>,
+    /// Nodes find their peers themselves, in place of a topology.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<DiscoverySpec>,
     /// Family of the nodes' addresses; by default that of a pod's first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family: Option<IpFamily>,
@@ -162,6 +166,26 @@ pub struct TimeoutsSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::duration")]
     pub precommit: Option<TextOrNumber>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DiscoverySpec {
+    /// The nodes or groups that every node knows at its start; by default the first node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seeds: Option<Vec<String>>,
+    /// How nodes are found; by default `list`, `gossip` and `udp`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 4))]
+    pub by: Option<Vec<DiscoveryMethod>>,
+    /// Sessions that each node opens; by default 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 2, max = 32))]
+    pub outbound: Option<i32>,
+    /// A node dials one of the addresses that share so many leading bits; by default the whole address counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 128))]
+    pub netgroup_prefix: Option<i32>,
 }
 
 /// Nodes with the same configuration. The pod settings of a group are laid over those of `spec`: maps are

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::{
-    Fields, choice, count, duration, fields, links, list, number, pods, rate, switch, text, topology,
+    Fields, choice, count, discovery, duration, fields, links, list, number, pods, rate, switch, text,
+    topology,
 };
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::files::Files;
@@ -18,6 +19,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "consensus",
     "nodes",
     "topology",
+    "discovery",
     "ipFamily",
     "links",
     "load",
@@ -47,6 +49,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
             consensus: Consensus::Bft { block_time: PLACEHOLDER_BLOCK_TIME, timeouts: Timeouts::default() },
             nodes: Vec::new(),
             topology: Topology::default(),
+            discovery: None,
             ip_family: None,
             links: None,
             load: None,
@@ -75,6 +78,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
     if let Some(node) = spec.get("topology") {
         testnet.topology = topology::read(report, node).unwrap_or_default();
     }
+    testnet.discovery = spec.get("discovery").and_then(|node| discovery::read(report, node));
     testnet.ip_family = spec.get("ipFamily").and_then(|node| {
         let choices = IpFamily::ALL.map(|family| (family.as_str(), family));
         choice(report, node, &spec.path("ipFamily"), "family of addresses", &choices)

@@ -199,7 +199,7 @@ fn check_degree(size: usize, degree: usize) -> Result<(), String> {
 }
 
 /// Each node once, in the order of the selectors; all nodes without any.
-fn select(table: &NodeTable, selectors: &[String]) -> Result<Vec<NodeIndex>, String> {
+pub(crate) fn select(table: &NodeTable, selectors: &[String]) -> Result<Vec<NodeIndex>, String> {
     if selectors.is_empty() {
         return Ok((0..table.nodes().len()).collect());
     }

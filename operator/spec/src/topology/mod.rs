@@ -4,7 +4,7 @@ mod graph;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::graph::Graph;
+pub(crate) use self::graph::{Graph, select};
 use crate::check::NodeTable;
 use crate::testnet::Testnet;
 use crate::units::Share;
@@ -79,6 +79,8 @@ impl Topology {
 }
 
 /// The neighbours of each node of a valid testnet: ascending, symmetric, and the same for the same seed.
+/// With discovery no node has any.
 pub fn neighbours(testnet: &Testnet) -> Vec<Vec<NodeIndex>> {
-    Graph::of(&testnet.topology.layers(), &NodeTable::of(testnet)).0.into_lists()
+    let layers = if testnet.discovery.is_some() { Vec::new() } else { testnet.topology.layers() };
+    Graph::of(&layers, &NodeTable::of(testnet)).0.into_lists()
 }
