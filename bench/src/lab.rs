@@ -70,10 +70,21 @@ impl Lab {
 
     /// Launches a testnet of `validators` and `full` nodes, meshed, blockTime 100 ms, without link emulation.
     pub fn up(&self, validators: usize, full: usize) -> Result<Testnet<'_>> {
+        self.up_with(validators, full, "100ms", "topology: mesh")
+    }
+
+    /// `peers` is the line of the spec that gives nodes their peers.
+    pub fn up_with(
+        &self,
+        validators: usize,
+        full: usize,
+        block_time: &str,
+        peers: &str,
+    ) -> Result<Testnet<'_>> {
         let name = format!("bench-{validators}-{full}");
         let mut text = format!(
             "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
-             consensus: {{bft: {{blockTime: 100ms}}}}\n  nodes:\n    \
+             consensus: {{bft: {{blockTime: {block_time}}}}}\n  {peers}\n  nodes:\n    \
              - {{name: validator, role: validator, count: {validators}}}\n"
         );
         if full > 0 {

@@ -11,6 +11,7 @@ mod kubernetes;
 mod lab;
 mod links;
 mod measures;
+mod peers;
 mod report;
 mod sleepers;
 
@@ -21,7 +22,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use netsplit_backend::local::{AGENT_COMMAND, SANDBOX_COMMAND, run_agent, run_sandbox};
 
-/// Measure this machine: start-up, transfers, latency, memory, cuts, heals, links, Kubernetes.
+/// Measure this machine: start-up, transfers, latency, memory, cuts, heals, peers, links, Kubernetes.
 #[derive(Debug, Parser)]
 #[command(name = "netsplit-bench", version)]
 struct Cli {
@@ -40,7 +41,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

@@ -11,6 +11,7 @@ use crate::cut;
 use crate::kubernetes;
 use crate::lab::{Lab, Testnet};
 use crate::links;
+use crate::peers;
 use crate::report::{Goal, Row, progress};
 
 /// Transfers a second offered to find the validators' highest rate; above the goal.
@@ -27,6 +28,7 @@ pub enum Part {
     Latency,
     Cut,
     Heal,
+    Peers,
     Links,
     Kubernetes,
 }
@@ -87,6 +89,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Heal) {
         rows.push(heal(lab, plan).await);
+    }
+    if wanted(Part::Peers) {
+        rows.extend(peers::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);
