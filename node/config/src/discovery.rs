@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::PEER_PORT;
-use crate::node::is_host_port;
-use crate::problems::Checks;
+use crate::problems::{Checks, is_host_port};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

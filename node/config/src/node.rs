@@ -8,7 +8,7 @@ use netsplit_core::PublicKey;
 use netsplit_core::mempool::MempoolLimits;
 use serde::{Deserialize, Serialize};
 
-use crate::problems::{Checks, ConfigError, Problem, read};
+use crate::problems::{Checks, ConfigError, Problem, is_host_port, read};
 use crate::{API_PORT, DiscoveryConfig, HTTP_PORT, PEER_PORT};
 
 const NAME_RULE: &str = "must have 1 to 63 characters a-z, 0-9 and -";
@@ -304,12 +304,4 @@ impl NodeConfig {
 
 fn any(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)
-}
-
-pub(crate) fn is_host_port(text: &str) -> bool {
-    text.rsplit_once(':').is_some_and(|(host, port)| {
-        !host.is_empty()
-            && !host.contains(char::is_whitespace)
-            && port.parse::<u16>().is_ok_and(|port| port != 0)
-    })
 }
