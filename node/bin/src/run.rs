@@ -330,6 +330,7 @@ fn net_config(config: &NodeConfig, genesis: &Genesis, identity: &Identity, chain
         listen: config.peer.listen,
         peers: peers.collect(),
         strangers: config.peer.discovery.as_ref().map_or(0, |found| found.outbound + found.inbound),
+        light: false,
         limits: Limits { max_inbound_peers: max_peers, ..Limits::default() },
         timing: Timing {
             connect_timeout: ms(connect_timeout_ms),

@@ -33,6 +33,8 @@ pub struct NetConfig {
     pub peers: Vec<StaticPeer>,
     /// The sessions with other nodes that windows are sized for. With 0, only `peers` are accepted.
     pub strangers: usize,
+    /// This node is a light node.
+    pub light: bool,
     pub limits: Limits,
     pub timing: Timing,
     /// Seeds session nonces and retry jitter; must differ between two starts of one node.
@@ -44,6 +46,8 @@ pub struct NetConfig {
 pub struct Limits {
     /// Inbound sessions.
     pub max_inbound_peers: usize,
+    /// Inbound sessions from one IP address, beyond which only configured peers are accepted.
+    pub max_inbound_per_ip: usize,
     /// Connections in the TLS handshake, or after it without a session, from one IP address.
     pub max_pending_per_ip: usize,
     /// The same, from all addresses.
@@ -64,6 +68,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             max_inbound_peers: 128,
+            max_inbound_per_ip: 4,
             max_pending_per_ip: 16,
             max_pending: 128,
             send_queue_bytes: 8 << 20,
@@ -121,6 +126,8 @@ pub struct Timing {
     pub keepalive_timeout: Duration,
     /// How long sent bytes may stay unacknowledged on any connection (TCP_USER_TIMEOUT).
     pub user_timeout: Duration,
+    /// How long a banned key is refused. Short, since a new key costs nothing.
+    pub ban: Duration,
 }
 
 impl Default for Timing {
@@ -133,6 +140,7 @@ impl Default for Timing {
             keepalive_interval: Duration::from_secs(1),
             keepalive_timeout: Duration::from_secs(2),
             user_timeout: Duration::from_secs(5),
+            ban: Duration::from_secs(10),
         }
     }
 }

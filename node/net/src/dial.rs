@@ -32,7 +32,7 @@ use crate::queue::{Go, Outgoing};
 use crate::registry::Registry;
 use crate::session::{Running, Session, run_lane};
 use crate::tls::{Tls, server_name};
-use crate::{Class, Direction};
+use crate::{Class, Direction, PeerKind};
 
 /// Why an attempt made no session.
 #[derive(Debug, thiserror::Error)]
@@ -135,6 +135,7 @@ struct Dialler {
 
 /// A connection whose handshake succeeded on this side; it starts with a message to `go`.
 struct Dialled {
+    kind: PeerKind,
     stream: Streaming<wire::Frame>,
     go: oneshot::Sender<Go>,
     address: SocketAddr,
@@ -170,7 +171,14 @@ impl Dialler {
         let nonce = self.registry.nonce();
         let dialled = self.dial(Class::Consensus, nonce, unanswered).await?;
         let place = (dialled.address, dialled.distance);
-        let begun = self.registry.begin(&self.peer.key, &self.peer.name, nonce, Direction::Outbound, place);
+        let begun = self.registry.begin(
+            &self.peer.key,
+            &self.peer.name,
+            nonce,
+            Direction::Outbound,
+            dialled.kind,
+            place,
+        );
         let (session, former) = match begun {
             Ok(begun) => begun,
             Err(error) => {
@@ -257,7 +265,7 @@ impl Dialler {
         match handshake::receive(config, class, wait, &mut stream).await {
             Ok(hello) => {
                 debug!(node = hello.node_name, agent = hello.agent, class = class.name(), "greeting");
-                Ok(Dialled { stream, go, address, distance, close, channel })
+                Ok(Dialled { kind: hello.kind, stream, go, address, distance, close, channel })
             }
             Err(error) => {
                 refuse(go, &error);

@@ -11,7 +11,7 @@ use netsplit_proto::peer::refusal::Reason;
 use tonic::Streaming;
 
 use crate::config::NetConfig;
-use crate::{Class, PROTOCOL_VERSIONS};
+use crate::{Class, PROTOCOL_VERSIONS, PeerKind};
 
 /// A peer's text gets into this node's log and status: at most so many characters.
 const MAX_TEXT: usize = 256;
@@ -22,6 +22,7 @@ pub(crate) struct PeerHello {
     pub node_name: String,
     pub agent: String,
     pub nonce: u64,
+    pub kind: PeerKind,
 }
 
 /// Why no session begins.
@@ -61,6 +62,7 @@ pub(crate) fn hello(config: &NetConfig, class: Class, nonce: u64) -> wire::Frame
         node_name: shorten(&config.name),
         agent_version: shorten(&config.agent),
         session_nonce: nonce,
+        light: config.light,
     };
     wire::Frame { kind: Some(Kind::Hello(hello)) }
 }
@@ -127,6 +129,11 @@ fn check(config: &NetConfig, class: Class, hello: &wire::Hello) -> Result<PeerHe
         node_name: shorten(&hello.node_name),
         agent: shorten(&hello.agent_version),
         nonce: hello.session_nonce,
+        kind: match (max, hello.light) {
+            (1, _) => PeerKind::Version1,
+            (_, false) => PeerKind::Full,
+            (_, true) => PeerKind::Light,
+        },
     })
 }
 
@@ -160,6 +167,7 @@ mod tests {
             listen: ([127, 0, 0, 1], 0).into(),
             peers: vec![],
             strangers: 0,
+            light: false,
             limits: Limits::default(),
             timing: Timing::default(),
             seed: 1,
@@ -188,7 +196,7 @@ mod tests {
 
     #[test]
     fn each_mismatch_has_its_reason() {
-        assert_eq!(reason(&wire::Hello { protocol_min: 2, protocol_max: 3, ..greeting() }), Reason::Protocol);
+        assert_eq!(reason(&wire::Hello { protocol_min: 3, protocol_max: 3, ..greeting() }), Reason::Protocol);
         assert_eq!(reason(&wire::Hello { protocol_min: 0, protocol_max: 0, ..greeting() }), Reason::Protocol);
         assert_eq!(reason(&wire::Hello { chain_id: vec![8; 32].into(), ..greeting() }), Reason::Chain);
         assert_eq!(reason(&wire::Hello { chain_id: vec![9; 31].into(), ..greeting() }), Reason::Malformed);

@@ -43,7 +43,16 @@ pub use dial::Caller;
 pub use queue::SendError;
 
 /// Protocol versions that this crate speaks.
-pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=1;
+pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=2;
+
+/// What a peer's greeting says about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerKind {
+    /// A full node of protocol version 1: it knows no outlines, mutes, stems or proofs.
+    Version1,
+    Full,
+    Light,
+}
 
 /// Longest frame in either direction, in bytes of payload.
 pub const MAX_FRAME_BYTES: usize = 256 << 10;
@@ -215,6 +224,17 @@ impl NetHandle {
         if let Some(session) = self.0.session(peer) {
             session.closed.cancel();
         }
+    }
+
+    /// Ends the session with `peer`, and refuses new ones for [`Timing::ban`].
+    pub fn ban(&self, peer: &PublicKey) {
+        self.0.ban(peer);
+        self.disconnect(peer);
+    }
+
+    /// `None` without a session.
+    pub fn kind(&self, peer: &PublicKey) -> Option<PeerKind> {
+        self.0.session(peer).map(|session| session.kind)
     }
 
     /// The configured peers and all others with a session, by name.

@@ -245,6 +245,7 @@ impl PeerService {
                 &hello.node_name,
                 hello.nonce,
                 Direction::Inbound,
+                hello.kind,
                 (*address, distance.clone()),
             )?;
             let running = Running::new(registry.clone(), session.clone());

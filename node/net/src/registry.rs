@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Instant;
 
 use bytes::Bytes;
 use netsplit_core::PublicKey;
@@ -19,10 +20,11 @@ use crate::handshake::HandshakeError;
 use crate::log::LogBudget;
 use crate::queue::SendError;
 use crate::session::Session;
-use crate::{Class, Direction, Inbound, NetEvent, PeerStatus, Traffic};
+use crate::{Class, Direction, Inbound, NetEvent, PeerKind, PeerStatus, Traffic};
 
 /// Log lines a second about unknown peers.
 const STRANGER_LINES: u32 = 5;
+const MAX_BANNED: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) struct Registry {
@@ -34,6 +36,8 @@ pub(crate) struct Registry {
     pub lines: LogBudget,
     /// The configured ones, and others while they have a session.
     peers: RwLock<BTreeMap<PublicKey, Peer>>,
+    /// With the end of each ban.
+    banned: Mutex<BTreeMap<PublicKey, Instant>>,
     sinks: [Sink; 3],
     /// Bytes by class.
     sent: [AtomicU64; 3],
@@ -74,6 +78,7 @@ impl Registry {
             local_address: OnceLock::new(),
             lines: LogBudget::new(STRANGER_LINES),
             peers: RwLock::new(peers),
+            banned: Mutex::default(),
             sinks: [consensus_sink, relay_sink, bulk_sink],
             sent: Default::default(),
             received: Default::default(),
@@ -102,6 +107,19 @@ impl Registry {
 
     pub(crate) fn accepts(&self, key: &PublicKey) -> bool {
         self.is_configured(key) || (self.config.strangers > 0 && *key != self.config.key.public())
+    }
+
+    pub(crate) fn ban(&self, key: &PublicKey) {
+        let (mut banned, now) = (self.banned.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        banned.retain(|_, until| *until > now);
+        if banned.len() < MAX_BANNED {
+            banned.insert(*key, now + self.config.timing.ban);
+        }
+    }
+
+    fn is_banned(&self, key: &PublicKey) -> bool {
+        let banned = self.banned.lock().unwrap_or_else(PoisonError::into_inner);
+        banned.get(key).is_some_and(|until| *until > Instant::now())
     }
 
     /// The peer's name, or its key.
@@ -147,8 +165,12 @@ impl Registry {
         name: &str,
         nonce: u64,
         direction: Direction,
+        kind: PeerKind,
         place: (SocketAddr, Arc<Distance>),
     ) -> Result<(Arc<Session>, Option<Arc<Session>>), HandshakeError> {
+        if self.is_banned(key) {
+            return Err(HandshakeError::refuse(Reason::Banned, "the key is banned for misbehaviour"));
+        }
         let limits = &self.config.limits;
         let preferred =
             if self.config.key.public() < *key { Direction::Outbound } else { Direction::Inbound };
@@ -165,7 +187,20 @@ impl Registry {
             let detail = format!("{inbound} inbound peers are connected, the most allowed");
             return Err(HandshakeError::refuse(Reason::Full, detail));
         }
-        let session = Arc::new(Session::new(*key, nonce, direction, place, limits, self.stop.child_token()));
+        let sessions = peers.values().filter_map(|peer| peer.session.as_ref());
+        let beside =
+            sessions.filter(|other| other.direction == direction && other.address.ip() == place.0.ip());
+        if direction == Direction::Inbound
+            && !peers.contains_key(key)
+            && beside.count() >= limits.max_inbound_per_ip
+        {
+            return Err(HandshakeError::refuse(
+                Reason::Full,
+                "too many peers are connected from this address",
+            ));
+        }
+        let session =
+            Arc::new(Session::new(*key, nonce, direction, kind, place, limits, self.stop.child_token()));
         let peer = peers.entry(*key).or_insert_with(|| Peer::new(name, false));
         peer.last_error = None;
         let former = peer.session.replace(session.clone());

@@ -17,7 +17,7 @@ use crate::config::Limits;
 use crate::distance::Distance;
 use crate::queue::SendQueue;
 use crate::registry::Registry;
-use crate::{Class, Direction, Frame, MAX_FRAME_BYTES, NetEvent};
+use crate::{Class, Direction, Frame, MAX_FRAME_BYTES, NetEvent, PeerKind};
 
 /// Up to this size a frame is copied out of the receive buffer: a small frame must not keep a large buffer
 /// alive.
@@ -29,6 +29,7 @@ pub(crate) struct Session {
     /// Ties the relay and bulk connections to the consensus connection.
     pub nonce: u64,
     pub direction: Direction,
+    pub kind: PeerKind,
     pub address: SocketAddr,
     /// Of the consensus connection.
     pub distance: Arc<Distance>,
@@ -53,6 +54,7 @@ impl Session {
         peer: PublicKey,
         nonce: u64,
         direction: Direction,
+        kind: PeerKind,
         (address, distance): (SocketAddr, Arc<Distance>),
         limits: &Limits,
         closed: CancellationToken,
@@ -63,7 +65,17 @@ impl Session {
             connection: Mutex::new(CancellationToken::new()),
         };
         let finished = CancellationToken::new();
-        Self { peer, nonce, direction, address, distance, closed, finished, lanes: [lane(), lane(), lane()] }
+        Self {
+            peer,
+            nonce,
+            direction,
+            kind,
+            address,
+            distance,
+            closed,
+            finished,
+            lanes: [lane(), lane(), lane()],
+        }
     }
 
     pub(crate) fn queue(&self, class: Class) -> &SendQueue {

@@ -33,6 +33,7 @@ fn config(name: &str, key: &SecretKey, peers: &[(&str, PublicKey, String)]) -> N
         listen: ([127, 0, 0, 1], 0).into(),
         peers: peers.iter().map(peer).collect(),
         strangers: 0,
+        light: false,
         limits: Limits::default(),
         timing: Timing {
             handshake_timeout: Duration::from_millis(500),

@@ -23,3 +23,25 @@ async fn two_that_call_each_other_keep_one_session_and_forget_each_other_after_i
     until("the other call ends", || kept.is_finished()).await;
     until("no peer is left", || a.handle().peers().is_empty() && b.handle().peers().is_empty()).await;
 }
+
+#[tokio::test]
+async fn a_fifth_key_of_one_address_and_a_banned_key_are_refused() {
+    let key = |number| SecretKey::from_seed([number; 32]);
+    let nodes: Vec<_> = (0..6)
+        .map(|number| Node::start(NetConfig { strangers: 8, ..config("n", &key(number), &[]) }))
+        .collect();
+    let called = nodes[0].handle();
+    let call = |from: usize| {
+        let peer = StaticPeer { name: "called".into(), key: key(0).public(), address: nodes[0].address() };
+        tokio::spawn(nodes[from].net.caller().call(peer, Duration::ZERO))
+    };
+    let _kept = [1, 2, 3, 4].map(call);
+    until("four sessions", || called.connected().len() == 4).await;
+    let fifth = call(5);
+    until("the fifth is refused", || fifth.is_finished()).await;
+
+    called.ban(&key(1).public());
+    until("the ban ends a session", || called.connected().len() == 3).await;
+    let banned = call(1);
+    until("the banned key is refused", || banned.is_finished()).await;
+}
