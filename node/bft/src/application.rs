@@ -1,7 +1,10 @@
 //! What the engine needs from the chain above it.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use bytes::Bytes;
-use netsplit_core::{Commit, Hash, Height, ValidatorSet};
+use netsplit_core::{Commit, Hash, Height, SignedTransaction, ValidatorSet};
 
 use crate::Fatal;
 
@@ -38,6 +41,12 @@ pub trait Application {
 
     /// A decided block and the commit that decided it; `None` if unknown or pruned. Serves value sync.
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal>;
+
+    /// Whether a neighbour at this distance has had the time to fetch the transaction from this node.
+    fn has_relayed(&self, id: &Hash, round_trip: Duration) -> bool;
+
+    /// A transaction of the mempool, by [`Hash::short`] of its id.
+    fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>>;
 
     /// The height of the last block decided; 0 for genesis alone.
     fn height(&self) -> Height;

@@ -43,6 +43,8 @@ pub(crate) struct Fetch {
     parts: BTreeMap<PeerId, Pieces>,
     /// Peers whose parts did not form the block.
     refused: BTreeSet<PeerId>,
+    /// Peers that have sent an outline: each gets one try.
+    outlined: BTreeSet<PeerId>,
 }
 
 impl Fetch {
@@ -191,6 +193,7 @@ impl Bodies {
             since: now,
             parts: BTreeMap::new(),
             refused: BTreeSet::new(),
+            outlined: BTreeSet::new(),
         };
         self.fetches.insert((height, id), fetch);
         true
@@ -198,6 +201,11 @@ impl Bodies {
 
     pub fn fetch(&self, height: Height, id: &Hash) -> Option<&Fetch> {
         self.fetches.get(&(height, *id))
+    }
+
+    /// Whether an outline from `peer` is worth filling.
+    pub fn takes_outline(&mut self, height: Height, id: Hash, peer: PeerId) -> bool {
+        self.fetches.get_mut(&(height, id)).is_some_and(|fetch| fetch.outlined.insert(peer))
     }
 
     /// Notes that `peer` has a block. Bounded for each peer, since no proposal may ever name it.

@@ -29,6 +29,8 @@ pub(crate) struct Peer {
     pub validator: Option<Address>,
     /// The measured round trip to it.
     pub round_trip: Duration,
+    /// Its last [`Message::Mute`]; `None` from a node of protocol version 1.
+    pub mute: Option<(u128, Height)>,
     status_tokens: u32,
     status_at: Duration,
     served: usize,
@@ -37,7 +39,8 @@ pub(crate) struct Peer {
 #[derive(Debug)]
 enum To {
     One(PeerId),
-    AllBut(Option<PeerId>),
+    /// Those of them that are not known to have the message.
+    Lacking(Vec<PeerId>),
 }
 
 #[derive(Debug, Default)]
@@ -70,7 +73,9 @@ fn key(message: &Message) -> Option<Key> {
             (c.height, hash(&[b"round", &c.round.to_be_bytes(), &[u8::from(c.precommits)]]))
         }
         Message::Have { height, id } => (*height, hash(&[b"have", id.as_ref()])),
-        Message::Status(_)
+        Message::Outline(o) => (o.header().height, hash(&[b"have", o.header().id().as_ref()])),
+        Message::Mute { .. }
+        | Message::Status(_)
         | Message::Want { .. }
         | Message::SyncRequest { .. }
         | Message::SyncResponse(_) => return None,
@@ -89,6 +94,7 @@ impl Gossip {
             known: HashSet::new(),
             height: 0,
             proof: None,
+            mute: None,
             validator: None,
             round_trip: Duration::ZERO,
             status_tokens: STATUS_BURST,
@@ -132,7 +138,13 @@ impl Gossip {
 
     /// Queues a message for all neighbours that are not known to have it, until the step is durable.
     pub fn spread(&mut self, message: Message, except: Option<PeerId>) {
-        self.outbox.push((To::AllBut(except), message));
+        self.spread_to(message, |id, _| Some(*id) != except);
+    }
+
+    /// As [`Self::spread`], for the neighbours that `fit`.
+    pub fn spread_to(&mut self, message: Message, fit: impl Fn(&PeerId, &Peer) -> bool) {
+        let peers = self.peers.iter().filter(|(id, peer)| fit(id, peer)).map(|(id, _)| *id);
+        self.outbox.push((To::Lacking(peers.collect()), message));
     }
 
     /// Queues a message for one neighbour, even if it has it: after a heal it may need the same bytes again.
@@ -151,10 +163,11 @@ impl Gossip {
                         outputs.push(Output::Send { to, message });
                     }
                 }
-                To::AllBut(except) => {
-                    for (id, peer) in &mut self.peers {
-                        if Some(*id) != except && key.is_none_or(|key| peer.known.insert(key)) {
-                            outputs.push(Output::Send { to: *id, message: message.clone() });
+                To::Lacking(peers) => {
+                    for to in peers {
+                        let Some(peer) = self.peers.get_mut(&to) else { continue };
+                        if key.is_none_or(|key| peer.known.insert(key)) {
+                            outputs.push(Output::Send { to, message: message.clone() });
                         }
                     }
                 }
@@ -176,6 +189,15 @@ impl Gossip {
 }
 
 impl Peer {
+    pub fn muted(&self, height: Height) -> u128 {
+        self.mute.filter(|(_, until)| height < *until).map_or(0, |(validators, _)| validators)
+    }
+
+    /// Whether it takes the votes and blocks of the validator with this index from this node.
+    pub fn listens(&self, validator: Option<usize>, height: Height) -> bool {
+        validator.is_none_or(|index| self.muted(height) & 1 << index == 0)
+    }
+
     /// An answer to a status can be a thousand times its size, so answers are limited.
     pub fn may_ask(&mut self, now: Duration) -> bool {
         let refill = (now.saturating_sub(self.status_at).as_millis() / STATUS_REFILL.as_millis()) as u32;

@@ -22,6 +22,7 @@ mod gossip;
 mod guard;
 mod io;
 mod message;
+mod mutes;
 mod pool;
 mod signing;
 mod sync;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
 use netsplit_core::sign_bytes::VoteKind;
-use netsplit_core::{Address, Commit, Hash, Height, Signature};
+use netsplit_core::{Address, Commit, Hash, Height, Outline, Signature};
 use thiserror::Error;
 
 /// Sizes that every node of a network agrees on.
@@ -24,7 +24,7 @@ pub mod limits {
     pub const SYNC_COUNT: u8 = 16;
 }
 
-/// The version of the wire form; it grows with any change of it.
+/// The version of the wire form; it grows when a message changes. A new message needs a new peer protocol.
 const WIRE_VERSION: u8 = 1;
 
 /// A signed vote for a block, or for nil when `block` is `None`.
@@ -112,6 +112,23 @@ pub struct Status {
     pub reply: bool,
 }
 
+impl Status {
+    /// Of a full node that has just begun `height`.
+    pub fn at(height: Height) -> Self {
+        Self {
+            height,
+            round: Some(0),
+            prevotes: 0,
+            precommits: 0,
+            has_proposal: false,
+            has_polka: false,
+            needs_polka: None,
+            validator: None,
+            reply: false,
+        }
+    }
+}
+
 /// A piece of a decided block, in answer to a sync request.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct SyncResponse {
@@ -151,6 +168,14 @@ pub enum Message {
         count: u8,
     },
     SyncResponse(Arc<SyncResponse>),
+    /// The block of a proposal, compact. A receiver that cannot fill it takes it for a `Have`.
+    Outline(Arc<Outline>),
+    /// Below height `until`, the sender gets the votes and blocks of these validators (bit `i`: validator `i`) from
+    /// others. The first one of a session also shows that it reads outlines.
+    Mute {
+        validators: u128,
+        until: Height,
+    },
 }
 
 /// Why bytes are not a valid message.
@@ -186,6 +211,8 @@ impl Message {
             Self::Want { .. } => "want",
             Self::SyncRequest { .. } => "sync_request",
             Self::SyncResponse(_) => "sync_response",
+            Self::Outline(_) => "outline",
+            Self::Mute { .. } => "mute",
         }
     }
 
@@ -250,6 +277,8 @@ impl BorshSerialize for Message {
             Self::Want { height, id, parts } => (8u8, height, id, parts).serialize(w),
             Self::SyncRequest { from, count } => (9u8, from, count).serialize(w),
             Self::SyncResponse(x) => (10u8, &**x).serialize(w),
+            Self::Outline(x) => (11u8, &**x).serialize(w),
+            Self::Mute { validators, until } => (12u8, validators, until).serialize(w),
         }
     }
 }
@@ -276,6 +305,11 @@ impl BorshDeserialize for Message {
                 Self::SyncRequest { from, count }
             }
             10 => Self::SyncResponse(Arc::new(BorshDeserialize::deserialize_reader(r)?)),
+            11 => Self::Outline(Arc::new(BorshDeserialize::deserialize_reader(r)?)),
+            12 => {
+                let (validators, until) = BorshDeserialize::deserialize_reader(r)?;
+                Self::Mute { validators, until }
+            }
             tag => {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, format!("unknown message tag {tag}")));
             }

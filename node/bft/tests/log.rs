@@ -297,17 +297,7 @@ fn a_commit_ahead_of_its_block_casts_no_vote() {
         let commit = (index == 0).then(|| commit.clone());
         Message::SyncResponse(SyncResponse { height: 1, index, total: 2, commit, bytes }.into())
     };
-    let ahead = Status {
-        height: 2,
-        round: Some(0),
-        prevotes: 0,
-        precommits: 0,
-        has_proposal: false,
-        has_polka: false,
-        needs_polka: None,
-        validator: None,
-        reply: false,
-    };
+    let ahead = Status::at(2);
     let source = others[0];
 
     let mut lone =

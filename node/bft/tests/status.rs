@@ -23,17 +23,7 @@ fn a_node_is_behind_by_a_proven_height_and_not_by_a_claimed_one() {
     net.connect(|i, j| i < 4 && j < 4);
     net.run_to(10_000 * MS);
 
-    let claim = Status {
-        height: 1_001,
-        round: Some(0),
-        prevotes: 0,
-        precommits: 0,
-        has_proposal: false,
-        has_polka: false,
-        needs_polka: None,
-        validator: None,
-        reply: false,
-    };
+    let claim = Status::at(1_001);
     let (bytes, mut commit) = net.engines[0].as_ref().unwrap().app().blocks[0].clone();
     commit.height = 1_000;
     let forged = SyncResponse { height: 1_000, index: 0, total: 1, commit: Some(commit), bytes };

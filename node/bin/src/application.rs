@@ -1,6 +1,7 @@
 //! The chain as consensus sees it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
@@ -12,6 +13,7 @@ use crate::clock::Clock;
 use crate::feed::{Feed, FinalBlock, Own};
 use crate::metrics::Metrics;
 use crate::pool::Pool;
+use crate::relay;
 
 /// Checked blocks kept for their decision: one a round, and rounds are few.
 const MAX_CHECKED: usize = 4;
@@ -150,6 +152,14 @@ impl<S: Store> Application for ChainApplication<S> {
 
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal> {
         self.chain.block(height).map_err(|error| Fatal::application("read a block", height, error))
+    }
+
+    fn has_relayed(&self, id: &Hash, round_trip: Duration) -> bool {
+        self.pool.age(id).is_some_and(|age| age > relay::time_to_fetch(round_trip))
+    }
+
+    fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
+        self.pool.get_by_short_id(short_id)
     }
 
     fn height(&self) -> Height {

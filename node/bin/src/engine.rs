@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Engine, Fatal, Input, LogStorage, Message, Output, RoundState};
-use netsplit_net::{Class, NetEvent, NetHandle};
+use netsplit_net::{Class, NetEvent, NetHandle, PeerKind};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, error, info, warn};
@@ -132,6 +132,7 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
 
     fn receive(&mut self, event: NetEvent) -> Result<(), Fatal> {
         match event {
+            NetEvent::PeerUp(peer) if self.net.kind(&peer) == Some(PeerKind::Light) => Ok(()),
             NetEvent::PeerUp(peer) => {
                 self.step(Input::PeerUp(peer))?;
                 self.engine.note_round_trip(&peer, self.net.round_trip(&peer));
@@ -175,6 +176,8 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
     fn perform(&mut self, outputs: Vec<Output>) {
         for output in outputs {
             match output {
+                Output::Send { to, message: Message::Mute { .. } }
+                    if self.net.kind(&to) == Some(PeerKind::Version1) => {}
                 Output::Send { to, message } => {
                     if matches!(message, Message::SyncRequest { .. }) {
                         self.metrics.sync_requests.inc();
@@ -197,7 +200,7 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
                 Output::Decided { height, id, time_ms } => debug!(height, %id, time_ms, "final"),
                 Output::Misbehaved { peer, reason } => {
                     self.metrics.misbehaved(reason);
-                    warn!(%peer, reason = reason.label(), "peer misbehaved");
+                    self.net.ban(&peer);
                 }
                 Output::Evidence(evidence) => {
                     self.metrics.evidence.inc();

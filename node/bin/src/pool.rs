@@ -4,6 +4,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
@@ -18,8 +19,8 @@ pub(crate) struct Pool(Mutex<Inner>);
 #[derive(Debug)]
 struct Inner {
     mempool: Mempool,
-    /// The mempool's transactions, and for a while those that it dropped by itself.
-    by_id: HashMap<Hash, Arc<SignedTransaction>>,
+    /// Id and arrival of the mempool's transactions, and for a while of those that it dropped by itself.
+    by_short_id: HashMap<u64, (Hash, Instant)>,
     /// Decided, or found not to apply: not requested from peers again. Not those with a bad signature: an id
     /// does not cover it, so a bad copy must not keep the good one out.
     settled: Generations,
@@ -34,7 +35,7 @@ impl Pool {
     pub(crate) fn new(chain_id: Hash, limits: MempoolLimits) -> Self {
         Self(Mutex::new(Inner {
             mempool: Mempool::new(chain_id, limits),
-            by_id: HashMap::new(),
+            by_short_id: HashMap::new(),
             settled: Generations::new(REMEMBERED),
             height: 0,
         }))
@@ -59,11 +60,11 @@ impl Pool {
         items: impl Iterator<Item = (Arc<SignedTransaction>, Account)>,
     ) -> Vec<Result<Hash, Refusal>> {
         let mut inner = self.lock();
-        let height = inner.height;
+        let (height, now) = (inner.height, Instant::now());
         items
             .map(|(transaction, account)| {
-                let id = inner.mempool.insert(transaction.clone(), &account, height)?;
-                inner.by_id.insert(id, transaction);
+                let id = inner.mempool.insert(transaction, &account, height)?;
+                inner.by_short_id.insert(id.short(), (id, now));
                 Ok(id)
             })
             .collect()
@@ -73,7 +74,7 @@ impl Pool {
     pub(crate) fn unknown(&self, ids: &[Hash]) -> Vec<Hash> {
         let inner = self.lock();
         ids.iter()
-            .filter(|id| !inner.by_id.contains_key(*id) && !inner.settled.contains(id))
+            .filter(|id| !inner.by_short_id.contains_key(&id.short()) && !inner.settled.contains(id))
             .copied()
             .collect()
     }
@@ -81,22 +82,31 @@ impl Pool {
     /// Those of `ids` that wait here.
     pub(crate) fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
         let inner = self.lock();
-        ids.iter().filter_map(|id| inner.by_id.get(id).cloned()).collect()
+        ids.iter().filter_map(|id| inner.mempool.get(id).cloned()).collect()
     }
 
     pub(crate) fn get(&self, id: &Hash) -> Option<Arc<SignedTransaction>> {
+        self.lock().mempool.get(id).cloned()
+    }
+
+    pub(crate) fn get_by_short_id(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
         let inner = self.lock();
-        inner.mempool.contains(id).then(|| inner.by_id.get(id).cloned()).flatten()
+        inner.mempool.get(&inner.by_short_id.get(&short_id)?.0).cloned()
+    }
+
+    /// How long a transaction has been here.
+    pub(crate) fn age(&self, id: &Hash) -> Option<Duration> {
+        self.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())
     }
 
     /// Up to `max` of the ids that wait.
     pub(crate) fn ids(&self, max: usize) -> Vec<Hash> {
-        self.lock().by_id.keys().take(max).copied().collect()
+        self.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
     }
 
     /// Whether this same signature of the transaction was verified here.
     pub(crate) fn is_verified(&self, id: &Hash, signature: &Signature) -> bool {
-        self.lock().by_id.get(id).is_some_and(|held| held.signature == *signature)
+        self.lock().mempool.get(id).is_some_and(|held| held.signature == *signature)
     }
 
     /// For the next block.
@@ -110,7 +120,7 @@ impl Pool {
         for transaction in transactions {
             let id = transaction.id();
             inner.mempool.remove(transaction);
-            inner.by_id.remove(&id);
+            inner.by_short_id.remove(&id.short());
             inner.settled.insert(&id);
         }
     }
@@ -121,15 +131,15 @@ impl Pool {
         inner.height = height;
         inner.mempool.remove_committed(height, transactions);
         for id in ids {
-            inner.by_id.remove(id);
+            inner.by_short_id.remove(&id.short());
             inner.settled.insert(id);
         }
-        let Inner { mempool, by_id, .. } = &mut *inner;
-        if by_id.len() > mempool.len() + SLACK {
-            by_id.retain(|id, _| mempool.contains(id));
+        let Inner { mempool, by_short_id, .. } = &mut *inner;
+        if by_short_id.len() > mempool.len() + SLACK {
+            by_short_id.retain(|_, (id, _)| mempool.contains(id));
         }
-        if by_id.is_empty() && by_id.capacity() > SLACK {
-            by_id.shrink_to(SLACK);
+        if by_short_id.is_empty() && by_short_id.capacity() > SLACK {
+            by_short_id.shrink_to(SLACK);
         }
     }
 
@@ -156,7 +166,7 @@ impl Generations {
 
     /// True when it was not there.
     pub(crate) fn insert(&mut self, id: &Hash) -> bool {
-        let short = short(id);
+        let short = id.short();
         if self.old.contains(&short) || !self.new.insert(short) {
             return false;
         }
@@ -167,14 +177,9 @@ impl Generations {
     }
 
     pub(crate) fn contains(&self, id: &Hash) -> bool {
-        let short = short(id);
+        let short = id.short();
         self.new.contains(&short) || self.old.contains(&short)
     }
-}
-
-fn short(id: &Hash) -> u64 {
-    let (first, _) = id.as_bytes().split_first_chunk().expect("a hash has 32 bytes");
-    u64::from_le_bytes(*first)
 }
 
 #[cfg(test)]
@@ -239,6 +244,6 @@ mod tests {
         assert!(pool.insert(all).iter().all(Result::is_ok));
         pool.decided(10, &[], &[]);
         assert_eq!(pool.size().0, 0);
-        assert!(pool.lock().by_id.is_empty());
+        assert!(pool.lock().by_short_id.is_empty());
     }
 }

@@ -1,16 +1,16 @@
 //! The real ledger over a store in memory, as the engine's application, with a fuse around each effect.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
 use netsplit_core::ledger::GenesisParts;
 use netsplit_core::{
-    Action, Block, Commit, Hash, Height, SecretKey, Signature, SignedTransaction, TransactionBody,
-    ValidatorSet,
+    Action, Block, Commit, Hash, Height, SecretKey, SignedTransaction, TransactionBody, ValidatorSet,
 };
 use netsplit_store::{Chain, CheckError, CheckedBlock, MemoryStore};
 
@@ -24,7 +24,7 @@ pub struct Shared {
     pub genesis: GenesisParts,
     pub accounts: Vec<SecretKey>,
     /// Transactions signed in this run, which need no check.
-    pub signed: RefCell<HashSet<(Hash, Signature)>>,
+    pub signed: RefCell<HashMap<u64, SignedTransaction>>,
     /// Unix time in milliseconds, by a correct clock.
     pub clock_ms: Cell<u64>,
     /// The current offset of each node's clock.
@@ -79,7 +79,7 @@ impl SimApp {
                 action: Action::Transfer { to, amount: self.rng.range(1, 100) },
             };
             let transfer = SignedTransaction::sign(&body, &from);
-            self.shared.signed.borrow_mut().insert((transfer.id(), transfer.signature));
+            self.shared.signed.borrow_mut().insert(transfer.id().short(), transfer.clone());
             transfers.push(Arc::new(transfer));
         }
         Ok(transfers)
@@ -91,7 +91,7 @@ impl SimApp {
 
     fn check_at(&self, block: &Block, now_ms: u64) -> Result<CheckedBlock, CheckError> {
         let signed = self.shared.signed.borrow();
-        self.chain.check(block, now_ms, &|id, transfer| signed.contains(&(*id, transfer.signature)))
+        self.chain.check(block, now_ms, &|id, transfer| signed.get(&id.short()) == Some(transfer))
     }
 }
 
@@ -136,6 +136,16 @@ impl Application for SimApp {
 
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal> {
         self.chain.block(height).map_err(|error| self.failed("read", error))
+    }
+
+    fn has_relayed(&self, id: &Hash, _: Duration) -> bool {
+        self.waiting(id.short()).is_some()
+    }
+
+    /// Each node has missed a quarter of the transactions.
+    fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
+        let has_arrived = short_id % 4 != self.node as u64 % 4;
+        self.shared.signed.borrow().get(&short_id).filter(|_| has_arrived).cloned().map(Arc::new)
     }
 
     fn height(&self) -> Height {

@@ -221,15 +221,8 @@ impl Byzantine {
                 )
             }
             4 => Message::Status(Status {
-                height: height + 1 + self.rng.below(3),
-                round: Some(0),
-                prevotes: 0,
-                precommits: 0,
-                has_proposal: false,
-                has_polka: false,
-                needs_polka: None,
                 validator: Some(self.me),
-                reply: false,
+                ..Status::at(height + 1 + self.rng.below(3))
             }),
             _ => return,
         };

@@ -1,7 +1,7 @@
 //! Virtual time: events in their order, and what they do.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,7 +115,7 @@ impl World {
         let shared = Rc::new(Shared {
             genesis,
             accounts,
-            signed: RefCell::new(HashSet::new()),
+            signed: RefCell::default(),
             clock_ms,
             off_ms: RefCell::new(scenario.clocks_off_ms.clone()),
         });

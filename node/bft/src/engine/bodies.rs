@@ -1,21 +1,28 @@
-//! How blocks spread: the proposer pushes its block to its neighbours; other nodes announce it and
-//! send it on request.
+//! How blocks spread: each node pushes a block's outline to the neighbours that listen to it, and sends the whole
+//! block on request. Without an outline the proposer pushes the whole block, and other nodes announce it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use malachitebft_core_consensus::{Input as CoreInput, LocallyProposedValue, ProposedValue};
 use malachitebft_core_types::{Round, Validity, ValueOrigin};
-use netsplit_core::{Hash, Height};
+use netsplit_core::{Block, Hash, Height, Outline};
 
 use super::{Engine, Host};
 use crate::bodies::{self, Arrived, Body};
 use crate::context::{Addr, At, Id};
+use crate::gossip::Peer;
 use crate::io::{Misbehaviour, PeerId};
-use crate::message::{BlockPart, Message, Proposal, SyncResponse};
+use crate::message::{BlockPart, Message, Proposal, SyncResponse, limits};
 use crate::timers::Purpose;
 use crate::wal::record::Record;
 use crate::{Application, Fatal, LogStorage, Verdict};
+
+/// A larger outline is not worth receiving twice, and its block is announced instead.
+const RELAYED_OUTLINE_BYTES: usize = 32 << 10;
+/// What reading a block counts against a peer's rate limit, beside its bytes.
+const READ_COST: usize = 16 << 10;
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
     /// Builds and offers a block, if the core still waits for it.
@@ -113,15 +120,41 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 host.ask_for_body(height, id);
                 Ok(())
             }
-            Arrived::Complete(bytes) => {
+            Arrived::Complete(bytes) => self.take_body(from, height, id, bytes),
+        }
+    }
+
+    pub(super) fn on_outline(&mut self, from: PeerId, outline: &Outline) -> Result<(), Fatal> {
+        let (height, id) = (outline.header().height, outline.header().id());
+        let host = &mut self.host;
+        if host.bodies.takes_outline(height, id, from) {
+            if let Some(block) = outline.fill(host.config.max_block_bytes, |id| host.app.waiting(id)) {
+                return self.take_body(from, height, id, block.to_bytes());
+            }
+            if host.bodies.fetch(height, &id).is_some_and(|fetch| fetch.requested_from.is_none()) {
+                // No parts will be pushed.
                 host.timers.cancel(Purpose::Body(height, id));
-                host.bodies.hold(height, id, Body { bytes, valid: None, logged: false });
-                let have = Message::Have { height, id };
-                host.gossip.mark(&from, &have);
-                host.gossip.spread(have, Some(from));
-                if height == self.height() { self.check_body(height, id) } else { Ok(()) }
             }
         }
+        self.on_have(from, height, id);
+        Ok(())
+    }
+
+    /// Takes a block that matches its id, and passes it on.
+    fn take_body(&mut self, from: PeerId, height: Height, id: Hash, bytes: Bytes) -> Result<(), Fatal> {
+        let host = &mut self.host;
+        host.timers.cancel(Purpose::Body(height, id));
+        let have = Message::Have { height, id };
+        host.gossip.mark(&from, &have);
+        let proposer = host
+            .pool
+            .proposal_of(height, &id)
+            .and_then(|proposal| host.members.set.index_of(&proposal.proposer));
+        let listens = |id: &PeerId, peer: &Peer| *id != from && peer.listens(proposer, height);
+        host.push_outline(&bytes, RELAYED_OUTLINE_BYTES, listens);
+        host.gossip.spread_to(have, listens);
+        host.bodies.hold(height, id, Body { bytes, valid: None, logged: false });
+        if height == self.height() { self.check_body(height, id) } else { Ok(()) }
     }
 
     /// Lets the application check a block of the current height, and tells the core.
@@ -164,9 +197,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     pub(super) fn on_sync_request(&mut self, from: PeerId, first: Height, count: u8) -> Result<(), Fatal> {
         for height in (first..self.height()).take(usize::from(count)) {
             let host = &mut self.host;
+            if !host.gossip.get_mut(&from).is_some_and(|peer| peer.may_serve(READ_COST)) {
+                break;
+            }
             let Some((bytes, commit)) = host.app.block(height)? else {
-                let missing =
-                    SyncResponse { height, index: 0, total: 0, commit: None, bytes: bytes::Bytes::new() };
+                let missing = SyncResponse { height, index: 0, total: 0, commit: None, bytes: Bytes::new() };
                 host.gossip.direct(from, Message::SyncResponse(Arc::new(missing)));
                 continue;
             };
@@ -198,10 +233,33 @@ impl<A: Application, L: LogStorage> Host<A, L> {
 
     /// Pushes this node's block to every neighbour.
     pub(super) fn push_body(&mut self, height: Height, id: &Hash) {
-        let Some(body) = self.bodies.get(height, id) else { return };
-        for (index, total, bytes) in bodies::cut(&body.bytes, self.config.part_bytes) {
-            self.gossip.spread(Message::BlockPart(BlockPart { height, id: *id, index, total, bytes }), None);
+        let Some(body) = self.bodies.get(height, id).map(|body| body.bytes.clone()) else { return };
+        let is_outlined = self.push_outline(&body, limits::PART_BYTES, |_, _| true);
+        for (index, total, bytes) in bodies::cut(&body, self.config.part_bytes) {
+            let part = Message::BlockPart(BlockPart { height, id: *id, index, total, bytes });
+            self.gossip.spread_to(part, |_, peer| !is_outlined || peer.mute.is_none());
         }
+    }
+
+    /// To those neighbours that `fit` and read outlines. False if there are none, or if it is too large.
+    fn push_outline(
+        &mut self,
+        block: &Bytes,
+        max_bytes: usize,
+        fit: impl Fn(&PeerId, &Peer) -> bool,
+    ) -> bool {
+        let fit = |id: &PeerId, peer: &Peer| peer.mute.is_some() && fit(id, peer);
+        let round_trips =
+            self.gossip.iter().filter(|(id, peer)| fit(id, peer)).map(|(_, peer)| peer.round_trip);
+        let Some(farthest) = round_trips.max() else { return false };
+        let Ok(block) = Block::from_bytes(block) else { return false };
+        let outline = Outline::of(block, |id| self.app.has_relayed(id, farthest));
+        let fits =
+            borsh::object_length(&outline).is_ok_and(|bytes| bytes <= max_bytes.min(self.config.part_bytes));
+        if fits {
+            self.gossip.spread_to(Message::Outline(Arc::new(outline)), fit);
+        }
+        fits
     }
 
     /// Requests the missing parts of a block from a neighbour that has it. Without such a neighbour, the next
@@ -236,16 +294,31 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
-    pub(super) fn on_want(&mut self, from: PeerId, height: Height, id: Hash, parts: u128) {
-        let Some(body) = self.bodies.get(height, &id).map(|body| body.bytes.clone()) else { return };
-        for (index, total, bytes) in bodies::cut(&body, self.config.part_bytes) {
+    pub(super) fn on_want(
+        &mut self,
+        from: PeerId,
+        height: Height,
+        id: Hash,
+        parts: u128,
+    ) -> Result<(), Fatal> {
+        let mut body = self.bodies.get(height, &id).map(|body| body.bytes.clone());
+        let Some(peer) = self.gossip.get_mut(&from) else { return Ok(()) };
+        // This node may have decided it while the request was on its way.
+        if id == self.last_commit.block
+            && height == self.last_commit.height
+            && peer.may_serve(self.config.max_block_bytes)
+        {
+            body = self.app.block(height)?.map(|(bytes, _)| bytes);
+        }
+        for (index, total, bytes) in body.iter().flat_map(|body| bodies::cut(body, self.config.part_bytes)) {
             if parts >> index & 1 == 0 {
                 continue;
             }
             if !self.gossip.get_mut(&from).is_some_and(|peer| peer.may_serve(bytes.len())) {
-                return;
+                break;
             }
             self.gossip.direct(from, Message::BlockPart(BlockPart { height, id, index, total, bytes }));
         }
+        Ok(())
     }
 }

@@ -43,6 +43,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         let time_ms = bodies::header(block).map_or(0, |header| header.time_ms);
         self.outputs.push(Output::Decided { height: commit.height, id: commit.block, time_ms });
         self.previous_proposal = self.pool.proposed_at(commit.height);
+        self.passed_on = commit.signatures.iter().map(|(validator, _)| *validator).collect();
         self.last_commit = commit;
         self.next_members = Some(Members::new(next));
         Ok(())
@@ -99,7 +100,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             // They were checked against other validators.
             host.pool.forget_from(height);
             host.members = next;
+            host.mutes.lift(height);
         }
+        host.mutes.begin_height(height);
+        host.send_mutes();
         host.gossip.prune(height);
         host.bodies.prune(height);
         host.guard.prune(height);

@@ -26,7 +26,8 @@ use crate::convert;
 use crate::gossip::{Gossip, Peer};
 use crate::guard::Guard;
 use crate::io::{Input, Output, PeerId};
-use crate::message::limits;
+use crate::message::{Message, limits};
+use crate::mutes::Mutes;
 use crate::pool::Pool;
 use crate::sync::Sync;
 use crate::timers::{Purpose, Timers};
@@ -64,6 +65,9 @@ struct Host<A, L> {
     queue: VecDeque<CoreInput<Ctx>>,
     outputs: Vec<Output>,
     gossip: Gossip,
+    mutes: Mutes,
+    /// Validators whose precommit for the last block has been passed on.
+    passed_on: Vec<Address>,
     /// This step sends a message that this node signed: sync the log first.
     must_sync: bool,
     pool: Pool,
@@ -131,6 +135,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             queue: VecDeque::new(),
             outputs: Vec::new(),
             gossip,
+            mutes: Mutes::default(),
+            passed_on: Vec::new(),
             must_sync: false,
             pool: Pool::default(),
             bodies: Bodies::default(),
@@ -165,6 +171,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 self.host.peer_gone(&peer);
                 self.host.gossip.up(peer, now);
                 self.send_status(peer, true);
+                self.host.gossip.direct(peer, Message::Mute { validators: 0, until: 0 });
             }
             Input::PeerDown(peer) => self.host.peer_gone(&peer),
             Input::Received { from, message } => self.receive(from, message)?,
@@ -399,6 +406,14 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.gossip.down(peer);
         self.bodies.gone(peer);
         self.sync.gone(peer);
+        self.mutes.gone(peer, self.app.height() + 1);
+        self.send_mutes();
+    }
+
+    fn send_mutes(&mut self) {
+        for (peer, mute) in self.mutes.take_news(self.app.height() + 1) {
+            self.gossip.direct(peer, mute);
+        }
     }
 
     /// The input that begins a height. `target_time` stays `None`: with one the core reads the real clock.

@@ -4,13 +4,15 @@
 use std::sync::Arc;
 
 use malachitebft_core_consensus::Input as CoreInput;
-use netsplit_core::Height;
+use netsplit_core::{Commit, Height};
 
 use super::{Engine, Host};
+use crate::context::Ctx;
+use crate::gossip::Peer;
 use crate::io::{Misbehaviour, PeerId};
 use crate::message::{Message, PolkaCertificate, Proposal, RoundCertificate, Vote};
 use crate::pool::Novelty;
-use crate::{Application, Fatal, LogStorage};
+use crate::{Application, Fatal, LogStorage, VoteKind};
 
 /// Messages of rounds further ahead are ignored; the core has the same bound.
 const ROUNDS_AHEAD: u32 = 10;
@@ -28,7 +30,13 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             Message::RoundCertificate(certificate) => self.on_round_certificate(from, certificate)?,
             Message::Status(status) => self.on_status(from, &status),
             Message::Have { height, id } => self.on_have(from, height, id),
-            Message::Want { height, id, parts } => self.host.on_want(from, height, id, parts),
+            Message::Want { height, id, parts } => self.host.on_want(from, height, id, parts)?,
+            Message::Outline(outline) => self.on_outline(from, &outline)?,
+            Message::Mute { validators, until } => {
+                if let Some(peer) = self.host.gossip.get_mut(&from) {
+                    peer.mute = Some((validators, until));
+                }
+            }
             Message::SyncRequest { from: first, count } => self.on_sync_request(from, first, count)?,
             Message::SyncResponse(response) => {
                 self.on_proof_of_height(from, &response);
@@ -49,7 +57,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 
     fn on_vote(&mut self, from: PeerId, vote: Vote) {
         if !self.is_near(vote.height, vote.round) {
-            return;
+            return self.host.pass_late_vote_on(from, vote);
         }
         let current = vote.height == self.height();
         let host = &mut self.host;
@@ -70,15 +78,18 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                     return host.blame(from, Misbehaviour::ForgedMessage);
                 }
             }
-            Novelty::New | Novelty::Conflicting => {
+            novelty @ (Novelty::New | Novelty::Conflicting) => {
                 if !host.checker().verify_vote(&vote) {
                     return host.blame(from, Misbehaviour::ForgedMessage);
                 }
                 host.pool.add_vote(vote, index);
                 host.gossip.mark(&from, &message);
-                host.gossip.spread(message, Some(from));
+                // A conflicting vote is evidence, which all get.
+                let muted_by = (novelty == Novelty::New).then_some(index);
+                host.gossip.spread_to(message, |_, peer| peer.listens(muted_by, vote.height));
             }
         }
+        host.mutes.heard(from, index, vote.height);
         // Also what the pool holds already: the core may have dropped it.
         if current {
             let vote = vote.to_core();
@@ -116,7 +127,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             }
             host.pool.add_proposal(proposal, host.now);
             host.gossip.mark(&from, &message);
-            host.gossip.spread(message, Some(from));
+            let proposer = host.members.set.index_of(&proposal.proposer);
+            host.gossip.spread_to(message, |_, peer| peer.listens(proposer, proposal.height));
             self.reconsider(&proposal)?;
         }
         if current {
@@ -178,9 +190,28 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     }
 }
 
-use crate::context::Ctx;
-
 impl<A: Application, L: LogStorage> Host<A, L> {
+    /// A neighbour that has muted this node for some validators has not got the quorum by which this node has
+    /// decided, and may need the other precommits.
+    fn pass_late_vote_on(&mut self, from: PeerId, vote: Vote) {
+        let Commit { height, round, block, .. } = self.last_commit;
+        let index = self.members.set.index_of(&vote.validator);
+        let needs =
+            |id: &PeerId, peer: &Peer| *id != from && peer.muted(height) != 0 && peer.listens(index, height);
+        if (vote.kind, vote.height, vote.round, vote.block)
+            == (VoteKind::Precommit, height, round, Some(block))
+            && index.is_some()
+            && !self.passed_on.contains(&vote.validator)
+            && self.gossip.iter().any(|(id, peer)| needs(id, peer))
+        {
+            if !self.checker().verify_vote(&vote) {
+                return self.blame(from, Misbehaviour::ForgedMessage);
+            }
+            self.passed_on.push(vote.validator);
+            self.gossip.spread_to(Message::Vote(vote), needs);
+        }
+    }
+
     fn relay(&mut self, from: PeerId, message: Message) {
         self.gossip.mark(&from, &message);
         self.gossip.spread(message, Some(from));

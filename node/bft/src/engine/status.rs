@@ -58,6 +58,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let late_at = host.decided_at.map(|at| at + host.config.block_time + every / 2);
         let left = late_at.map(|at| at.saturating_sub(host.now)).filter(|left| !left.is_zero());
         if left.is_none() {
+            self.host.mutes.lift(self.height());
+            self.host.send_mutes();
             self.send_status_to_all();
         }
         self.host.set_timer(Purpose::Status, left.unwrap_or(every).min(every));

@@ -44,11 +44,20 @@ pub struct ListApp {
     pub refuses: bool,
     pub blocks: Vec<(Bytes, Commit)>,
     pub proposals: u64,
+    pub mempool: Vec<Arc<SignedTransaction>>,
 }
 
 impl ListApp {
     pub fn new(validators: ValidatorSet, proposer: usize) -> Self {
-        Self { validators, proposer, filling: 0, refuses: false, blocks: Vec::new(), proposals: 0 }
+        Self {
+            validators,
+            proposer,
+            filling: 0,
+            refuses: false,
+            blocks: Vec::new(),
+            proposals: 0,
+            mempool: Vec::new(),
+        }
     }
 
     pub fn id(&self, height: Height) -> Hash {
@@ -118,6 +127,14 @@ impl Application for ListApp {
 
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal> {
         Ok(self.blocks.get(height as usize - 1).cloned())
+    }
+
+    fn has_relayed(&self, id: &Hash, _: Duration) -> bool {
+        self.waiting(id.short()).is_some()
+    }
+
+    fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
+        self.mempool.iter().find(|waiting| waiting.id().short() == short_id).cloned()
     }
 
     fn height(&self) -> Height {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_bft::PeerId;
 use netsplit_core::{Hash, SignedTransaction};
-use netsplit_net::{Class, NetEvent, NetHandle, SendError};
+use netsplit_net::{Class, NetEvent, NetHandle, PeerKind, SendError};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::debug;
@@ -33,6 +33,12 @@ const MAX_NEWS: usize = 20_000;
 const MAX_KNOWN: usize = 16_384;
 /// How long a peer has to answer, beside the round trip.
 const ANSWER: Duration = Duration::from_millis(500);
+
+/// After this time a transaction that was accepted here reaches a peer's pool before anything that is sent now.
+pub(crate) fn time_to_fetch(round_trip: Duration) -> Duration {
+    const CHECKS: Duration = Duration::from_millis(30);
+    COLLECT + round_trip + CHECKS
+}
 
 struct Peer {
     /// Ids that need no announcement: announced to it, or by it.
@@ -97,6 +103,7 @@ impl Relay {
 
     fn on_event(&mut self, event: NetEvent) {
         match event {
+            NetEvent::PeerUp(key) if self.net.kind(&key) == Some(PeerKind::Light) => {}
             NetEvent::PeerUp(key) => {
                 // After a partition each side has what the other lacks.
                 let news = self.pool.ids(MAX_NEWS);

@@ -60,6 +60,11 @@ impl Hash {
         &self.0
     }
 
+    /// The first 64 bits, for uses in which a collision costs only time.
+    pub fn short(&self) -> u64 {
+        u64::from_le_bytes(std::array::from_fn(|place| self.0[place]))
+    }
+
     /// The hash of `bytes` as a value of `domain`.
     pub fn of(domain: Domain, bytes: &[u8]) -> Self {
         Self::of_parts(domain, &[bytes])

@@ -5,6 +5,7 @@ pub mod commit;
 pub mod evidence;
 pub mod hash;
 pub mod key;
+pub mod outline;
 pub mod transaction;
 pub mod validator;
 
