@@ -56,6 +56,8 @@ pub enum Misbehaviour {
     WrongBody,
     /// An answer to a sync request that does not hold what was requested.
     WrongSyncAnswer,
+    /// A header, a value or a snapshot that the validators have not vouched for.
+    ForgedProof,
 }
 
 impl Misbehaviour {
@@ -66,6 +68,7 @@ impl Misbehaviour {
             Self::ForgedCertificate => "forged_certificate",
             Self::WrongBody => "wrong_body",
             Self::WrongSyncAnswer => "wrong_sync_answer",
+            Self::ForgedProof => "forged_proof",
         }
     }
 }

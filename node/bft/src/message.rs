@@ -142,6 +142,13 @@ pub struct SyncResponse {
     pub bytes: Bytes,
 }
 
+impl SyncResponse {
+    /// The node does not have this block.
+    pub fn nothing(height: Height) -> Self {
+        Self { height, index: 0, total: 0, commit: None, bytes: Bytes::new() }
+    }
+}
+
 /// A message between neighbours. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {

@@ -20,6 +20,7 @@ use tonic::{Request, Response, Status};
 use tracing::{info, warn};
 
 use crate::clock::{Adjustable, Reading};
+use crate::forget::Forget;
 use crate::limit::{Deadline, Limited};
 
 const MAX_CONNECTIONS: usize = 16;
@@ -86,6 +87,7 @@ fn listen(path: &Path, group: bool) -> io::Result<UnixListener> {
 pub(crate) async fn serve(
     socket: AdminSocket,
     clock: Arc<Adjustable>,
+    forget: Option<Forget>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let AdminSocket { listener, _file } = socket;
@@ -94,7 +96,8 @@ pub(crate) async fn serve(
         let (io, ()) = limited.next().await;
         Some((Ok::<_, io::Error>(io), limited))
     }));
-    let service = AdminServer::new(AdminService { clock }).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let service =
+        AdminServer::new(AdminService { clock, forget }).max_decoding_message_size(MAX_REQUEST_BYTES);
     let server = tonic::transport::Server::builder()
         .max_concurrent_streams(MAX_STREAMS)
         .http2_max_header_list_size(MAX_REQUEST_BYTES as u32)
@@ -113,6 +116,8 @@ pub(crate) async fn serve(
 
 struct AdminService {
     clock: Arc<Adjustable>,
+    /// `None` for a validator.
+    forget: Option<Forget>,
 }
 
 #[tonic::async_trait]
@@ -143,6 +148,14 @@ impl Admin for AdminService {
                 "the lease of {lease_ms} ms must be 1 to {} ms",
                 MAX_LEASE.as_millis()
             )));
+        }
+        if setting.forget {
+            let refusal = || Status::invalid_argument("a validator must not forget what it has signed");
+            self.forget
+                .as_ref()
+                .ok_or_else(refusal)?
+                .begin()
+                .map_err(|error| Status::internal(format!("{error:#}")))?;
         }
         let before = self.clock.read().setting;
         self.clock.set(setting);

@@ -68,8 +68,8 @@ impl Refused {
 enum Request {
     /// From a user, who waits for the answer.
     User { transactions: Vec<bytes::Bytes>, reply: oneshot::Sender<Vec<Result<Hash, Refused>>> },
-    /// Requested from a peer; already decoded.
-    Peer { from: PeerId, transactions: Vec<SignedTransaction> },
+    /// From a peer, or from a stem that ends here; already decoded.
+    Peer { from: Option<PeerId>, transactions: Vec<SignedTransaction>, is_stem: bool },
 }
 
 impl Request {
@@ -94,6 +94,8 @@ pub(crate) struct Accepted {
     /// The peer that sent them, which needs no announcement.
     pub from: Option<PeerId>,
     pub ids: Vec<Hash>,
+    /// In place of `ids`: valid, but kept out of the pool while they are on their stem.
+    pub stem: Vec<Arc<SignedTransaction>>,
 }
 
 #[derive(Default)]
@@ -178,8 +180,14 @@ impl AdmissionHandle {
     }
 
     /// Transactions from a peer; dropped when too many wait.
-    pub(crate) fn relayed(&self, from: PeerId, transactions: Vec<SignedTransaction>) -> bool {
-        transactions.is_empty() || self.0.push(Request::Peer { from, transactions })
+    pub(crate) fn relayed(&self, from: Option<PeerId>, transactions: Vec<SignedTransaction>) -> bool {
+        transactions.is_empty() || self.0.push(Request::Peer { from, transactions, is_stem: false })
+    }
+
+    /// The same for transactions on their stem.
+    pub(crate) fn stemmed(&self, from: PeerId, transactions: Vec<SignedTransaction>) -> bool {
+        transactions.is_empty()
+            || self.0.push(Request::Peer { from: Some(from), transactions, is_stem: true })
     }
 }
 
@@ -189,6 +197,7 @@ pub(crate) struct Context<S> {
     pub pool: Arc<Pool>,
     pub metrics: Arc<Metrics>,
     pub accepted: mpsc::Sender<Accepted>,
+    pub dandelion: bool,
 }
 
 impl<S> Clone for Context<S> {
@@ -198,6 +207,7 @@ impl<S> Clone for Context<S> {
             pool: self.pool.clone(),
             metrics: self.metrics.clone(),
             accepted: self.accepted.clone(),
+            dandelion: self.dandelion,
         }
     }
 }
@@ -271,21 +281,35 @@ fn admit<S: Store>(context: &Context<S>, requests: Vec<Request>) {
                         Err(error) => Some(Err(Refused::Malformed(error))),
                     });
                 }
-                sources.push((None, Some(reply)));
+                sources.push(Source {
+                    from: None,
+                    reply: Some(reply),
+                    stem: context.dandelion.then(Vec::new),
+                });
             }
-            Request::Peer { from, transactions } => {
+            Request::Peer { from, transactions, is_stem } => {
                 outcome.resize_with(transactions.len(), || None);
                 for (position, transaction) in transactions.into_iter().enumerate() {
                     decoded(position, transaction);
                 }
-                sources.push((Some(from), None));
+                sources.push(Source {
+                    from,
+                    reply: None,
+                    stem: (is_stem && context.dandelion).then(Vec::new),
+                });
             }
         }
         outcomes.push(outcome);
     }
     let items = with_accounts(context, items, &mut outcomes);
     let items = prechecked(context, items, &mut outcomes);
-    let items = verified(items, &mut outcomes);
+    let mut items = verified(items, &mut outcomes);
+    items.retain(|item| {
+        let Some(stem) = &mut sources[item.request].stem else { return true };
+        outcomes[item.request][item.position] = Some(Ok(item.transaction.id()));
+        stem.push(item.transaction.clone());
+        false
+    });
     insert(context, &items, &mut outcomes);
     answer(context, sources, outcomes);
 }
@@ -343,18 +367,33 @@ fn keep(
     kept
 }
 
-type Source = (Option<PeerId>, Option<oneshot::Sender<Vec<Result<Hash, Refused>>>>);
+struct Source {
+    from: Option<PeerId>,
+    reply: Option<oneshot::Sender<Vec<Result<Hash, Refused>>>>,
+    /// Collects its valid transactions, if they are to go on along a stem.
+    stem: Option<Vec<Arc<SignedTransaction>>>,
+}
 
 fn answer<S>(context: &Context<S>, sources: Vec<Source>, outcomes: Vec<Vec<Option<Result<Hash, Refused>>>>) {
-    for ((from, reply), outcome) in sources.into_iter().zip(outcomes) {
-        let results: Vec<_> =
+    for (Source { from, reply, stem }, outcome) in sources.into_iter().zip(outcomes) {
+        let mut results: Vec<_> =
             outcome.into_iter().map(|result| result.unwrap_or(Err(Refused::Busy))).collect();
-        let ids: Vec<Hash> = results.iter().filter_map(|result| result.as_ref().ok().copied()).collect();
+        let ids: Vec<Hash> = results
+            .iter()
+            .filter_map(|result| result.as_ref().ok().copied())
+            .filter(|_| stem.is_none())
+            .collect();
+        let (is_stem, stem) = (stem.is_some(), stem.unwrap_or_default());
         let refused = results.iter().filter_map(|result| result.as_ref().err());
         context.metrics.admitted(ids.len(), refused.map(Refused::reason));
-        if !ids.is_empty() && context.accepted.try_send(Accepted { from, ids }).is_err() {
+        if ids.len() + stem.len() > 0 && context.accepted.try_send(Accepted { from, ids, stem }).is_err() {
             // The relay is far behind; these transactions wait for this node's own turn to propose.
             context.metrics.relay_dropped.inc();
+            // Those of a stem are in no pool.
+            results
+                .iter_mut()
+                .filter(|result| is_stem && result.is_ok())
+                .for_each(|result| *result = Err(Refused::Busy));
         }
         if let Some(reply) = reply {
             // The caller may be gone.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
 use netsplit_core::{Address, Block, Commit, Hash, Height, SignedTransaction, ValidatorSet};
-use netsplit_store::{Chain, CheckError, CheckedBlock, Retention, Store};
+use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Retention, Store};
 use tracing::warn;
 
 use crate::clock::Clock;
@@ -70,6 +70,20 @@ impl<S: Store> ChainApplication<S> {
         if commit.height > 1 {
             metrics.block_interval.observe(seconds_between(parent_ms, header.time_ms));
         }
+    }
+
+    /// Returns the validators of the next height.
+    pub(crate) fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<ValidatorSet, Fatal> {
+        let (block, commit) = snapshot.last_block();
+        let ids = block.transactions.iter().map(|transaction| transaction.id()).collect();
+        let mut last = FinalBlock::new(&block.header, commit, block.to_bytes().len(), ids, Own::default());
+        self.feed.join_at(last.height);
+        self.chain.restore(snapshot).map_err(|error| Fatal::application("restore", last.height, error))?;
+        self.checked.clear();
+        self.pool.clear(last.height);
+        last.own = Own { final_at_ms: (self.clock)(), executed_root: Some(self.chain.head().state_root) };
+        self.feed.publish(last);
+        Ok((*self.chain.validators(self.next())).clone())
     }
 
     fn next(&self) -> Height {
@@ -145,7 +159,7 @@ impl<S: Store> Application for ChainApplication<S> {
         self.pool.decided(commit.height, &applied.transactions, &block.transactions);
         self.measure(&block, bytes.len(), commit, parent_ms, now_ms);
         let own = Own { final_at_ms: now_ms, executed_root: Some(applied.head.state_root) };
-        self.feed.publish(FinalBlock::new(&block, commit, bytes.len(), applied.transactions, own));
+        self.feed.publish(FinalBlock::new(&block.header, commit, bytes.len(), applied.transactions, own));
         self.chain.prune(self.retention).map_err(fatal)?;
         Ok((*applied.next_validators).clone())
     }

@@ -9,13 +9,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Engine, Fatal, Input, LogStorage, Message, Output, RoundState};
-use netsplit_net::{Class, NetEvent, NetHandle, PeerKind};
+use netsplit_net::{Class, Frame, NetEvent, NetHandle, PeerKind};
+use netsplit_store::{CheckedSnapshot, Store};
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{debug, error, info, warn};
 
+use crate::application::ChainApplication;
 use crate::inbox::{Control, Event, Inbox};
 use crate::metrics::Metrics;
+use crate::proofs::wire::is_proof;
 
 /// Requests of status that may wait; more find the engine busy.
 const MAX_CONTROL: usize = 64;
@@ -24,19 +27,31 @@ const SLOW_STEP: Duration = Duration::from_millis(500);
 
 /// A handle to the engine, which answers between two steps.
 #[derive(Clone, Debug)]
-pub(crate) struct EngineHandle(mpsc::Sender<Control>);
+pub(crate) struct EngineHandle {
+    control: mpsc::Sender<Control>,
+    /// See [`Engine::lag`].
+    pub lag: watch::Receiver<u64>,
+}
 
 impl EngineHandle {
     /// `None` when the engine has stopped or is too busy to answer within a second.
     pub(crate) async fn round_state(&self) -> Option<RoundState> {
         let (reply, answer) = oneshot::channel();
-        self.0.try_send(Control::RoundState(reply)).ok()?;
+        self.control.try_send(Control::RoundState(reply)).ok()?;
         tokio::time::timeout(Duration::from_secs(1), answer).await.ok()?.ok()
+    }
+
+    /// Returns when it is done, or the engine has stopped.
+    pub(crate) async fn restore(&self, snapshot: CheckedSnapshot) {
+        let (reply, done) = oneshot::channel();
+        if self.control.send(Control::Restore(Box::new(snapshot), reply)).await.is_ok() {
+            done.await.ok();
+        }
     }
 
     pub(crate) async fn stop(&self) {
         // The engine may have stopped already.
-        self.0.send(Control::Stop).await.ok();
+        self.control.send(Control::Stop).await.ok();
     }
 }
 
@@ -52,27 +67,32 @@ pub(crate) struct EngineThread {
 pub(crate) struct Links {
     pub consensus: mpsc::Receiver<NetEvent>,
     pub bulk: mpsc::Receiver<NetEvent>,
+    /// For the frames of `bulk` that are not the engine's.
+    pub proofs: mpsc::Sender<Frame>,
     pub net: NetHandle,
     pub metrics: Arc<Metrics>,
 }
 
 /// Boots the engine on a thread of its own.
-pub(crate) fn spawn<A, L>(
-    make: impl FnOnce() -> Engine<A, L> + Send + 'static,
+pub(crate) fn spawn<S, L>(
+    make: impl FnOnce() -> Engine<ChainApplication<S>, L> + Send + 'static,
     links: Links,
     runtime: Handle,
 ) -> std::io::Result<EngineThread>
 where
-    A: Application + 'static,
+    S: Store + 'static,
     L: LogStorage + 'static,
 {
     let (control, controls) = mpsc::channel(MAX_CONTROL);
+    let lag = watch::Sender::new(0);
+    let handle = EngineHandle { control, lag: lag.subscribe() };
     let (end, ended) = oneshot::channel();
     let thread = std::thread::Builder::new().name("engine".into()).spawn(move || {
-        let Links { consensus, bulk, net, metrics } = links;
+        let Links { consensus, bulk, proofs, net, metrics } = links;
         let inbox = Inbox::new(controls, consensus, bulk, runtime);
         let (engine, start) = (make(), Instant::now());
-        let mut driver = Driver { engine, inbox, net, metrics, start, step_entered: start, encoded: None };
+        let mut driver =
+            Driver { engine, proofs, lag, inbox, net, metrics, start, step_entered: start, encoded: None };
         let result = driver.run();
         if let Err(fatal) = &result {
             error!(error = %crate::application::chain_of(fatal), "consensus stopped");
@@ -81,11 +101,13 @@ where
         // Without a receiver the process is ending anyway.
         end.send(result).ok();
     })?;
-    Ok(EngineThread { handle: EngineHandle(control), ended, thread })
+    Ok(EngineThread { handle, ended, thread })
 }
 
-struct Driver<A, L> {
-    engine: Engine<A, L>,
+struct Driver<S, L> {
+    engine: Engine<ChainApplication<S>, L>,
+    proofs: mpsc::Sender<Frame>,
+    lag: watch::Sender<u64>,
     inbox: Inbox,
     net: NetHandle,
     metrics: Arc<Metrics>,
@@ -96,7 +118,7 @@ struct Driver<A, L> {
     encoded: Option<(Message, Bytes)>,
 }
 
-impl<A: Application, L: LogStorage> Driver<A, L> {
+impl<S: Store, L: LogStorage> Driver<S, L> {
     fn run(&mut self) -> Result<(), Fatal> {
         let outputs = self.engine.boot(Duration::ZERO)?;
         self.perform(outputs);
@@ -109,6 +131,11 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
             match self.inbox.next() {
                 // Peers come and go with their consensus connection, not with this one.
                 Event::Bulk(NetEvent::PeerUp(_) | NetEvent::PeerDown(_)) => {}
+                Event::Bulk(NetEvent::Frame(frame)) if is_proof(&frame.bytes) => {
+                    if let Err(error) = self.proofs.try_send(frame) {
+                        debug!(%error, "frame of proofs dropped");
+                    }
+                }
                 Event::Consensus(event) | Event::Bulk(event) => self.receive(event)?,
                 Event::Timer(id) => self.step(Input::Timer(id))?,
                 Event::Tick => {
@@ -122,12 +149,25 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
                     // The caller may be gone.
                     reply.send(self.engine.round_state()).ok();
                 }
+                Event::Control(Control::Restore(snapshot, _done)) => self.restore(*snapshot)?,
                 Event::Control(Control::Stop) | Event::Closed => {
                     info!(height = self.engine.app().height(), "consensus stops");
                     return self.engine.app_mut().sync();
                 }
             }
         }
+    }
+
+    fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<(), Fatal> {
+        let commit = snapshot.last_block().1.clone();
+        // Value sync may have been quicker.
+        if commit.height > self.engine.app().height() + 1 {
+            let validators = self.engine.app_mut().restore(snapshot)?;
+            info!(height = commit.height, "snapshot restored");
+            let outputs = self.engine.skip_to(self.start.elapsed(), commit, validators)?;
+            self.perform(outputs);
+        }
+        Ok(())
     }
 
     fn receive(&mut self, event: NetEvent) -> Result<(), Fatal> {
@@ -174,6 +214,8 @@ impl<A: Application, L: LogStorage> Driver<A, L> {
     }
 
     fn perform(&mut self, outputs: Vec<Output>) {
+        let lag = self.engine.lag();
+        self.lag.send_if_modified(|known| std::mem::replace(known, lag) != lag);
         for output in outputs {
             match output {
                 Output::Send { to, message: Message::Mute { .. } }

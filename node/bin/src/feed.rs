@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use netsplit_core::{Address, Block, Commit, Hash, Height};
+use netsplit_core::{Address, Commit, Hash, Header, Height};
 use tokio::sync::watch;
 
 /// Transaction ids held by the blocks in memory (32 bytes each), and the number of blocks.
@@ -40,15 +40,15 @@ pub(crate) struct Own {
 }
 
 impl FinalBlock {
-    pub(crate) fn new(block: &Block, commit: &Commit, size: usize, ids: Vec<Hash>, own: Own) -> Self {
+    pub(crate) fn new(header: &Header, commit: &Commit, size: usize, ids: Vec<Hash>, own: Own) -> Self {
         Self {
-            height: block.header.height,
+            height: header.height,
             id: commit.block,
-            time_ms: block.header.time_ms,
-            proposer: block.header.proposer,
+            time_ms: header.time_ms,
+            proposer: header.proposer,
             round: commit.round,
             own,
-            state_root: block.header.state_root,
+            state_root: header.state_root,
             size,
             transactions: ids,
         }
@@ -59,6 +59,7 @@ impl FinalBlock {
 pub(crate) struct Feed {
     head: watch::Sender<Height>,
     inner: Mutex<Inner>,
+    max_blocks: usize,
 }
 
 #[derive(Debug, Default)]
@@ -68,11 +69,31 @@ struct Inner {
     /// Of consecutive heights, the first of which is `first_own`.
     own: VecDeque<Own>,
     first_own: Height,
+    joined_height: Height,
 }
 
 impl Feed {
     pub(crate) fn new(head: Height) -> Self {
-        Self { head: watch::Sender::new(head), inner: Mutex::default() }
+        Self::keeping(MAX_BLOCKS, head)
+    }
+
+    pub(crate) fn keeping(max_blocks: usize, head: Height) -> Self {
+        Self { head: watch::Sender::new(head), inner: Mutex::default(), max_blocks }
+    }
+
+    /// The next block is of this height: the node has skipped those before it.
+    pub(crate) fn join_at(&self, height: Height) {
+        *self.lock() = Inner { joined_height: height, ..Inner::default() };
+    }
+
+    /// 0 if the node has skipped no block.
+    pub(crate) fn joined_height(&self) -> Height {
+        self.lock().joined_height
+    }
+
+    /// The oldest height in memory.
+    pub(crate) fn first(&self) -> Option<Height> {
+        self.lock().blocks.front().map(|block| block.height)
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -93,7 +114,7 @@ impl Feed {
         }
         inner.ids += block.transactions.len();
         inner.blocks.push_back(Arc::new(block));
-        while inner.blocks.len() > 1 && (inner.blocks.len() > MAX_BLOCKS || inner.ids > MAX_IDS) {
+        while inner.blocks.len() > 1 && (inner.blocks.len() > self.max_blocks || inner.ids > MAX_IDS) {
             if let Some(oldest) = inner.blocks.pop_front() {
                 inner.ids -= oldest.transactions.len();
             }

@@ -10,48 +10,50 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use netsplit_core::Address;
 use netsplit_metrics::{Process, TEXT_FORMAT};
-use netsplit_net::{Class, NetHandle};
-use netsplit_store::{Chain, Store};
+use netsplit_net::Class;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::engine::EngineHandle;
+use crate::api::About;
 use crate::limit::{Deadline, Limited};
 use crate::metrics::Metrics;
-use crate::pool::Pool;
 use crate::scrape::{Disk, Reading};
 
 const MAX_CONNECTIONS: usize = 64;
 /// A scraper reconnects.
 const CONNECTION_TIME: Duration = Duration::from_mins(1);
 
-pub(crate) struct HttpContext<S> {
-    pub name: String,
-    pub chain_name: String,
-    pub validator: Option<Address>,
+/// A full or a light node, as probes and scrapes see it.
+#[tonic::async_trait]
+pub(crate) trait Watched: Send + Sync {
+    /// Whether a block is final here and no peer is far ahead; `None` while the node does not answer.
+    async fn is_ready(&self) -> Option<bool>;
+
+    /// The figures of its chain.
+    async fn reading(&self) -> Reading;
+}
+
+pub(crate) struct HttpContext {
+    pub about: Arc<About>,
     /// The folder of the database and the log.
     pub data: PathBuf,
     pub process: Process,
     pub metrics: Arc<Metrics>,
-    pub chain: Arc<Chain<S>>,
-    pub pool: Arc<Pool>,
-    pub net: NetHandle,
-    pub engine: EngineHandle,
+    pub node: Arc<dyn Watched>,
     pub ready: Arc<AtomicBool>,
 }
 
-pub(crate) async fn serve<S: Store + 'static>(
+pub(crate) async fn serve(
     listener: TcpListener,
-    context: Arc<HttpContext<S>>,
+    context: Arc<HttpContext>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let router = Router::new()
-        .route("/metrics", get(metrics::<S>))
-        .route("/metrics/labelled", get(labelled_metrics::<S>))
-        .route("/live", get(live::<S>))
-        .route("/ready", get(ready::<S>))
+        .route("/metrics", get(metrics))
+        .route("/metrics/labelled", get(labelled_metrics))
+        .route("/live", get(live))
+        .route("/ready", get(ready))
         .with_state(context);
     let limited = Limited::new(listener, MAX_CONNECTIONS, Deadline::Whole(CONNECTION_TIME));
     let server = axum::serve(limited, router).with_graceful_shutdown(stop.clone().cancelled_owned());
@@ -67,8 +69,8 @@ pub(crate) async fn serve<S: Store + 'static>(
 }
 
 /// Live: the engine answers.
-async fn live<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) -> Response {
-    if context.engine.round_state().await.is_some() {
+async fn live(State(context): State<Arc<HttpContext>>) -> Response {
+    if context.node.is_ready().await.is_some() {
         (StatusCode::OK, "live\n").into_response()
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "consensus does not answer\n").into_response()
@@ -76,7 +78,7 @@ async fn live<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) ->
 }
 
 /// Ready: a block is final here and no neighbour is far ahead.
-async fn ready<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) -> Response {
+async fn ready(State(context): State<Arc<HttpContext>>) -> Response {
     if context.ready.load(Ordering::Relaxed) {
         (StatusCode::OK, "ready\n").into_response()
     } else {
@@ -85,16 +87,16 @@ async fn ready<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) -
     }
 }
 
-async fn metrics<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) -> Response {
+async fn metrics(State(context): State<Arc<HttpContext>>) -> Response {
     context.scrape(&[]).await
 }
 
 /// For a Prometheus that finds nodes by annotations, and so cannot name them itself.
-async fn labelled_metrics<S: Store + 'static>(State(context): State<Arc<HttpContext<S>>>) -> Response {
-    context.scrape(&[("testnet", &context.chain_name), ("node", &context.name)]).await
+async fn labelled_metrics(State(context): State<Arc<HttpContext>>) -> Response {
+    context.scrape(&[("testnet", &context.about.chain_name), ("node", &context.about.name)]).await
 }
 
-impl<S: Store> HttpContext<S> {
+impl HttpContext {
     async fn scrape(&self, labels: &[(&str, &str)]) -> Response {
         match self.text(labels).await {
             Ok(text) => ([(header::CONTENT_TYPE, TEXT_FORMAT)], text).into_response(),
@@ -107,14 +109,11 @@ impl<S: Store> HttpContext<S> {
         let (disk, process) =
             tokio::task::spawn_blocking(move || (Disk::read(&data), process.read())).await?;
         let reading = Reading {
-            round: self.engine.round_state().await,
-            height: self.chain.height(),
-            first_height: self.chain.first_block(),
-            validator: self.validator,
-            mempool: self.pool.size(),
-            peers: self.net.peers(),
-            traffic: Class::ALL.map(|class| self.net.traffic(class)),
+            validator: self.about.validator,
+            peers: self.about.net.peers(),
+            traffic: Class::ALL.map(|class| self.about.net.traffic(class)),
             disk: disk.inspect_err(|error| tracing::warn!(%error, "cannot measure the disk")).ok(),
+            ..self.node.reading().await
         };
         let parts = [&self.metrics.registry, &reading.metrics()?, &process?];
         Ok(netsplit_metrics::text(parts.iter().flat_map(|part| part.gather(labels)).collect())?)

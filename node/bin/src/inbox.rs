@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use netsplit_bft::{RoundState, TimerId};
 use netsplit_net::NetEvent;
+use netsplit_store::CheckedSnapshot;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout_at;
@@ -19,6 +20,7 @@ const IN_A_ROW: u32 = 16;
 #[derive(Debug)]
 pub(crate) enum Control {
     RoundState(oneshot::Sender<RoundState>),
+    Restore(Box<CheckedSnapshot>, oneshot::Sender<()>),
     Stop,
 }
 

@@ -143,6 +143,14 @@ impl Pool {
         }
     }
 
+    /// After a snapshot it is not known which transactions the skipped blocks held.
+    pub(crate) fn clear(&self, height: Height) {
+        let mut inner = self.lock();
+        inner.mempool.clear();
+        inner.by_short_id.clear();
+        inner.height = height;
+    }
+
     /// Transactions and encoded bytes.
     pub(crate) fn size(&self) -> (usize, usize) {
         let inner = self.lock();

@@ -39,6 +39,10 @@ impl Disk {
     pub(crate) fn read(data: &Path) -> io::Result<Self> {
         // A file may be deleted while its folder is read.
         let used = |folder| -> io::Result<u64> {
+            // A light node has neither folder.
+            if !data.join(folder).exists() {
+                return Ok(0);
+            }
             Ok(fs::read_dir(data.join(folder))?
                 .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()))
                 .sum())

@@ -2,11 +2,13 @@
 //! of a chain, and the node's own configuration (TOML). Unknown fields are errors; every problem of a file is
 //! reported at once, with its field.
 
+mod byzantine;
 mod discovery;
 mod genesis;
 mod node;
 mod problems;
 
+pub use byzantine::Attack;
 pub use discovery::DiscoveryConfig;
 pub use genesis::{ConsensusParams, Genesis, GenesisAccount, GenesisValidator};
 pub use netsplit_core::mempool::MempoolLimits;

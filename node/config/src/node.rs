@@ -9,7 +9,7 @@ use netsplit_core::mempool::MempoolLimits;
 use serde::{Deserialize, Serialize};
 
 use crate::problems::{Checks, ConfigError, Problem, is_host_port, read};
-use crate::{API_PORT, DiscoveryConfig, HTTP_PORT, PEER_PORT};
+use crate::{API_PORT, Attack, DiscoveryConfig, HTTP_PORT, PEER_PORT};
 
 const NAME_RULE: &str = "must have 1 to 63 characters a-z, 0-9 and -";
 
@@ -60,6 +60,8 @@ pub struct NodeConfig {
     /// The node's test controls; absent: it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminConfig>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub byzantine: Option<Attack>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,11 +84,20 @@ pub struct PeerConfig {
     /// With it the node finds further peers, and accepts every node of its chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoveryConfig>,
+    /// Transactions of users pass from peer to peer before they are announced, which hides their origin.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dandelion: bool,
 }
 
 impl Default for PeerConfig {
     fn default() -> Self {
-        Self { listen: any(PEER_PORT), limits: PeerLimits::default(), peers: Vec::new(), discovery: None }
+        Self {
+            listen: any(PEER_PORT),
+            limits: PeerLimits::default(),
+            peers: Vec::new(),
+            discovery: None,
+            dandelion: false,
+        }
     }
 }
 
@@ -159,15 +170,17 @@ impl Default for HttpConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetentionConfig {
-    /// Blocks; a node that was away for longer cannot fetch what it lacks.
     pub blocks: u64,
+    /// A node that is further behind than this, or than `blocks`, fetches a snapshot and drops its own blocks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_lag: Option<u64>,
     /// Versions of the state that proofs can be made for.
     pub states: u64,
 }
 
 impl Default for RetentionConfig {
     fn default() -> Self {
-        Self { blocks: 100_000, states: 100 }
+        Self { blocks: 100_000, snapshot_lag: None, states: 100 }
     }
 }
 
@@ -223,6 +236,11 @@ impl NodeConfig {
         self.roles.contains(&role)
     }
 
+    /// Any other role needs the blocks.
+    pub fn is_light(&self) -> bool {
+        self.roles == [Role::Light]
+    }
+
     /// Every rule that this configuration breaks.
     pub fn validate(&self) -> Result<(), Vec<Problem>> {
         let mut checks = Checks::default();
@@ -254,6 +272,11 @@ impl NodeConfig {
         checks.require(!self.roles.is_empty(), "roles", "is empty, needs at least one, such as \"full\"");
         let distinct: BTreeSet<Role> = self.roles.iter().copied().collect();
         checks.require(distinct.len() == self.roles.len(), "roles", "names a role twice");
+        checks.require(
+            self.byzantine.is_none() || !self.is_light(),
+            "byzantine",
+            "is set, and a light node cannot attack",
+        );
         let validates = self.has_role(Role::Validator);
         checks.require(
             !validates || self.validator_key_file.is_some(),

@@ -13,7 +13,7 @@ pub mod sign_bytes;
 mod types;
 pub mod verify;
 
-pub use types::block::{Block, BodyMismatch, Header, Seal};
+pub use types::block::{Block, BodyMismatch, CertifiedHeader, Header, Seal};
 pub use types::commit::{Commit, CommitError};
 pub use types::evidence::{Evidence, EvidenceError, SignedVote};
 pub use types::hash::{Domain, Hash};

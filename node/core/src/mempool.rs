@@ -132,6 +132,10 @@ impl Mempool {
         }
     }
 
+    pub fn clear(&mut self) {
+        *self = Self::new(self.chain_id, self.limits);
+    }
+
     /// Transactions held.
     pub fn len(&self) -> usize {
         self.ids.len()

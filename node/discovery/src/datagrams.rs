@@ -98,7 +98,9 @@ impl Discovery {
     /// What is malformed, unasked for or above the rate is dropped without an answer.
     pub fn datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Millis) {
         match wire::read(bytes) {
-            Some(Datagram::Ping { nonce, .. }) if self.exchanges.admit(from, now) => {
+            Some(Datagram::Ping { nonce, .. })
+                if self.config.is_listed && self.exchanges.admit(from, now) =>
+            {
                 let signature = self.config.key.sign(&sign_bytes::pong(&self.config.chain_id, nonce));
                 let token = self.exchanges.token(from, now);
                 self.send(from, &Datagram::Pong { nonce, signature, token, sender: self.own.clone() });

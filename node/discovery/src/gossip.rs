@@ -51,7 +51,9 @@ impl Discovery {
     }
 
     pub(crate) fn introduce_to(&mut self, peer: PublicKey) {
-        self.outputs.push(Output::Gossip(peer, wire::write(&Gossip::Own(self.own.clone()))));
+        if self.config.is_listed {
+            self.outputs.push(Output::Gossip(peer, wire::write(&Gossip::Own(self.own.clone()))));
+        }
     }
 
     pub(crate) fn introduce_to_all(&mut self) {

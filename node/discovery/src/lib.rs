@@ -47,6 +47,8 @@ pub struct Config {
     /// Where other nodes reach this one, by TCP and UDP.
     pub address: SocketAddr,
     pub chain_id: Hash,
+    /// Whether others are to dial this node. One that relays nothing would waste their slots.
+    pub is_listed: bool,
     /// Whether records of other nodes are exchanged in sessions.
     pub gossip: bool,
     /// Whether they are exchanged over UDP.

@@ -107,6 +107,17 @@ pub struct Inbound {
     pub bulk: mpsc::Receiver<NetEvent>,
 }
 
+impl Inbound {
+    /// The next event of any class; `None` when the network has ended.
+    pub async fn next(&mut self) -> Option<NetEvent> {
+        tokio::select! {
+            event = self.consensus.recv() => event,
+            event = self.relay.recv() => event,
+            event = self.bulk.recv() => event,
+        }
+    }
+}
+
 /// A peer and the state of its session.
 #[derive(Clone, Debug)]
 pub struct PeerStatus {
@@ -165,7 +176,15 @@ pub struct Net {
 
 /// A cheap handle to send and to ask for the state of peers.
 #[derive(Clone, Debug)]
-pub struct NetHandle(Arc<registry::Registry>);
+pub struct NetHandle {
+    registry: Arc<registry::Registry>,
+    interceptor: Option<Arc<dyn Interceptor>>,
+}
+
+/// Takes frames in place of the sessions. With it a test makes a correct node misbehave.
+pub trait Interceptor: std::fmt::Debug + Send + Sync {
+    fn send(&self, peer: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError>;
+}
 
 impl Net {
     /// Listens, and dials the configured peers for ever. Panics outside a tokio runtime.
@@ -180,7 +199,7 @@ impl Net {
         tracker.close();
         let caller = Caller { registry: registry.clone(), tls, tracker };
         caller.dial_configured_peers();
-        Ok((Self { handle: NetHandle(registry), caller }, inbound))
+        Ok((Self { handle: NetHandle { registry, interceptor: None }, caller }, inbound))
     }
 
     pub fn caller(&self) -> Caller {
@@ -193,61 +212,74 @@ impl Net {
 
     /// Closes every session and stops listening; returns when all has ended.
     pub async fn stop(self) {
-        self.handle.0.stop.cancel();
+        self.handle.registry.stop.cancel();
         self.caller.tracker.wait().await;
     }
 
     /// Cancelled when the network is to stop.
     pub fn stopping(&self) -> CancellationToken {
-        self.handle.0.stop.clone()
+        self.handle.registry.stop.clone()
     }
 }
 
 impl NetHandle {
     /// Queues `bytes` for `peer`. Never waits: a full queue is an error, and the caller decides what to drop.
     pub fn send(&self, peer: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError> {
-        self.0.send(peer, class, bytes)
+        match &self.interceptor {
+            Some(interceptor) => interceptor.send(peer, class, bytes),
+            None => self.registry.send(peer, class, bytes),
+        }
+    }
+
+    #[must_use]
+    pub fn intercepted_by(self, interceptor: Arc<dyn Interceptor>) -> Self {
+        Self { interceptor: Some(interceptor), ..self }
+    }
+
+    /// Keys of the peers of this kind whose session is up.
+    pub fn connected_of(&self, kind: PeerKind) -> Vec<PublicKey> {
+        self.connected().into_iter().filter(|peer| self.kind(peer) == Some(kind)).collect()
     }
 
     /// Keys of the peers whose session is up.
     pub fn connected(&self) -> Vec<PublicKey> {
-        self.0.connected()
+        self.registry.connected()
     }
 
     /// The round trip to a peer; zero without a session.
     pub fn round_trip(&self, peer: &PublicKey) -> Duration {
-        self.0.session(peer).map_or(Duration::ZERO, |session| session.distance.round_trip())
+        self.registry.session(peer).map_or(Duration::ZERO, |session| session.distance.round_trip())
     }
 
     /// Ends the session with `peer`, if there is one.
     pub fn disconnect(&self, peer: &PublicKey) {
-        if let Some(session) = self.0.session(peer) {
+        if let Some(session) = self.registry.session(peer) {
             session.closed.cancel();
         }
     }
 
     /// Ends the session with `peer`, and refuses new ones for [`Timing::ban`].
     pub fn ban(&self, peer: &PublicKey) {
-        self.0.ban(peer);
+        self.registry.ban(peer);
         self.disconnect(peer);
     }
 
     /// `None` without a session.
     pub fn kind(&self, peer: &PublicKey) -> Option<PeerKind> {
-        self.0.session(peer).map(|session| session.kind)
+        self.registry.session(peer).map(|session| session.kind)
     }
 
     /// The configured peers and all others with a session, by name.
     pub fn peers(&self) -> Vec<PeerStatus> {
-        self.0.peers()
+        self.registry.peers()
     }
 
     pub fn traffic(&self, class: Class) -> Traffic {
-        self.0.traffic(class)
+        self.registry.traffic(class)
     }
 
     /// The address that the listener is bound to (the port is chosen when the configuration says 0).
     pub fn local_address(&self) -> SocketAddr {
-        self.0.local_address()
+        self.registry.local_address()
     }
 }

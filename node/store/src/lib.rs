@@ -17,11 +17,12 @@ mod store;
 mod tree;
 
 pub use chain::{
-    Applied, Chain, CheckError, CheckedBlock, HeadInfo, InvalidBlock, Pruned, Refused, Retention,
-    SCHEMA_VERSION, StoredState,
+    Applied, Chain, CheckError, CheckedBlock, CheckedSnapshot, HeadInfo, InvalidBlock, InvalidSnapshot,
+    Pruned, Refused, Retention, SCHEMA_VERSION, StoredState,
 };
 pub use error::StoreError;
 pub use memory::MemoryStore;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb::RocksStore;
 pub use store::{Batch, Column, Pairs, Store};
+pub use tree::ProvenValue;

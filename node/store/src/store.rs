@@ -74,6 +74,10 @@ impl Batch {
         self.operations.push((column, key.into(), None));
     }
 
+    pub fn append(&mut self, later: Self) {
+        self.operations.extend(later.operations);
+    }
+
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }

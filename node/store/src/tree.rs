@@ -1,13 +1,16 @@
 //! The state tree: a Jellyfish Merkle tree with BLAKE3 whose versions are heights. It proves what the flat
 //! state holds; values are read from the flat state, so the tree stores none.
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
+use jmt::proof::SparseMerkleProof;
 use jmt::storage::{LeafNode, NibblePath, Node, NodeKey, TreeReader};
-use jmt::{JellyfishMerkleTree, KeyHash, OwnedValue, SimpleHasher};
+use jmt::{JellyfishMerkleTree, KeyHash, OwnedValue, RootHash, SimpleHasher};
 use netsplit_core::ledger::Diff;
-use netsplit_core::{Domain, Hash, Height};
+use netsplit_core::{Domain, Hash, Height, encode};
 
 use crate::error::StoreError;
+use crate::memory::MemoryStore;
 use crate::store::{Batch, Column, Store};
 
 /// BLAKE3 as the tree's hash. The tree separates its own leaves and nodes.
@@ -54,6 +57,46 @@ pub(crate) fn update(
         mark_stale(batch, version, &root_key(version - 1));
     }
     Ok(Hash::from_bytes(root.0))
+}
+
+/// As [`update`], for a tree that begins at `version` with all of `state`.
+pub(crate) fn plant(version: Height, state: &Diff, batch: &mut Batch) -> Result<Hash, StoreError> {
+    let (empty, mut root) = (MemoryStore::new(), Batch::default());
+    root.put(Column::TreeNodes, root_key(version.saturating_sub(1)), encode(&Node::Null));
+    empty.commit(root)?;
+    update(&empty, version, state, batch)
+}
+
+/// What the state holds under a key after the block at `height`, and the path from there to the state's root.
+#[derive(Debug, BorshSerialize, BorshDeserialize)]
+pub struct ProvenValue {
+    pub height: Height,
+    pub value: Option<Vec<u8>>,
+    proof: SparseMerkleProof<Blake3>,
+}
+
+impl ProvenValue {
+    /// Claims `value`, which the tree does not store: it holds only if that was the value at `height`.
+    pub(crate) fn new(
+        store: &impl Store,
+        height: Height,
+        key: &[u8],
+        value: Option<Vec<u8>>,
+    ) -> Result<Self, StoreError> {
+        let (_, proof) = JellyfishMerkleTree::<_, Blake3>::new(&Reader(store))
+            .get_with_proof(key_hash(key), height)
+            .map_err(|source| StoreError::Tree {
+                operation: "read",
+                version: height,
+                source: source.into(),
+            })?;
+        Ok(Self { height, value, proof })
+    }
+
+    /// `root` is in the header after `height`.
+    pub fn holds(&self, key: &[u8], root: &Hash) -> bool {
+        self.proof.verify(RootHash(*root.as_bytes()), key_hash(key), self.value.as_ref()).is_ok()
+    }
 }
 
 /// The root at `version`.
@@ -127,7 +170,8 @@ impl<S: Store> TreeReader for Reader<'_, S> {
     }
 
     fn get_value_option(&self, _max: u64, _key: KeyHash) -> anyhow::Result<Option<OwnedValue>> {
-        anyhow::bail!("values are not stored in the tree")
+        // The tree asks for it beside a proof, which does not depend on it.
+        Ok(Some(Vec::new()))
     }
 
     fn get_rightmost_leaf(&self) -> anyhow::Result<Option<(NodeKey, LeafNode)>> {

@@ -201,7 +201,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 break;
             }
             let Some((bytes, commit)) = host.app.block(height)? else {
-                let missing = SyncResponse { height, index: 0, total: 0, commit: None, bytes: Bytes::new() };
+                let missing = SyncResponse::nothing(height);
                 host.gossip.direct(from, Message::SyncResponse(Arc::new(missing)));
                 continue;
             };

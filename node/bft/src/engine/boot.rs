@@ -100,6 +100,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         let height = host.app.height();
         if let Some(contents) = host.log.open()? {
+            // Only a snapshot leaves a block without its parent: the node has crashed before `skip_to`.
+            if contents.decided < height && height > 1 && host.app.block(height - 1)?.is_none() {
+                host.log.rotate(height + 1)?;
+                return Ok(Vec::new());
+            }
             if contents.decided < height {
                 return Err(Fatal::Inconsistent(format!(
                     "it ends at height {}, but the chain is at height {height}: it is older than the store; restore both \

@@ -17,7 +17,7 @@ use malachitebft_core_consensus::{Input as CoreInput, Params, Resume, State, han
 use malachitebft_core_types::{
     NilOrVal, ThresholdParams, Timeout, ValuePayload, VoteExtensionPolicy, VoteType,
 };
-use netsplit_core::{Address, Commit, Domain, Hash, Height, SecretKey};
+use netsplit_core::{Address, Commit, Domain, Hash, Height, SecretKey, ValidatorSet};
 
 use crate::bodies::Bodies;
 use crate::certificates::Checker;
@@ -183,6 +183,26 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             Input::Tick => self.host.gossip.tick(),
         }
         self.settle()
+    }
+
+    /// Goes on after the application has durably restored a snapshot, whose block `commit` has decided.
+    pub fn skip_to(
+        &mut self,
+        now: Duration,
+        commit: Commit,
+        next: ValidatorSet,
+    ) -> Result<Vec<Output>, Fatal> {
+        self.begin(now)?;
+        let (host, height) = (&mut self.host, commit.height + 1);
+        host.log.rotate(height)?;
+        (host.last_commit, host.next_members, host.decided_at) = (commit, Some(Members::new(next)), None);
+        self.start_height(height)?;
+        self.settle()
+    }
+
+    /// The blocks by which a neighbour has proven to be ahead.
+    pub fn lag(&self) -> u64 {
+        (self.host.proven_height + 1).saturating_sub(self.height())
     }
 
     /// Sets the measured round trip to a neighbour, which is added to the time that its answers may take.

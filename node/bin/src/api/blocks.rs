@@ -80,7 +80,7 @@ fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<Fina
     if own.executed_root.is_none() {
         own.executed_root = chain.state_root(height).map_err(|error| store_error(&error))?;
     }
-    Ok(FinalBlock::new(&block, &commit, bytes.len(), ids, own))
+    Ok(FinalBlock::new(&block.header, &commit, bytes.len(), ids, own))
 }
 
 /// The details are for the operator's log, not for the user.

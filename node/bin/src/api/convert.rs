@@ -1,13 +1,29 @@
 //! Conversion between the node's types and the API's.
 
-use netsplit_core::Hash;
 use netsplit_core::mempool::Refusal;
+use netsplit_core::{Address, Hash, KeyError};
 use netsplit_net::PeerStatus;
 use netsplit_proto::node as wire;
 use tonic::Status;
 
 use crate::admission::Refused;
 use crate::feed::FinalBlock;
+
+/// Transactions in one call.
+const MAX_SUBMIT: usize = 1000;
+
+pub(super) fn batch_of(request: wire::SubmitTransactionsRequest) -> Result<Vec<bytes::Bytes>, Status> {
+    match request.transactions.len() {
+        ..=MAX_SUBMIT => Ok(request.transactions),
+        count => Err(Status::invalid_argument(format!(
+            "{count} transactions in one call, the most allowed are {MAX_SUBMIT}"
+        ))),
+    }
+}
+
+pub(super) fn address_of(text: &str) -> Result<Address, Status> {
+    text.parse().map_err(|error: KeyError| Status::invalid_argument(crate::application::chain_of(&error)))
+}
 
 pub(super) fn bytes_of(hash: &Hash) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(hash.as_bytes())

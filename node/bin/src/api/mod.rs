@@ -1,21 +1,24 @@
 //! The gRPC API: node service, health, reflection, and the limits of all three.
 
+mod about;
 mod blocks;
 mod convert;
+mod followers;
+mod light;
 mod service;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream;
-use netsplit_proto::node::node_server::NodeServer;
-use netsplit_store::Store;
+use netsplit_proto::node::node_server::{Node, NodeServer};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 use tower::util::MapResponseLayer;
 
-pub(crate) use service::{ApiContext, NodeService, is_behind};
+pub(crate) use about::About;
+pub(crate) use light::LightService;
+pub(crate) use service::{ApiContext, NodeService};
 
 use crate::limit::{Deadline, Limited};
 use crate::unread;
@@ -44,13 +47,13 @@ const CALL_TIME: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves until `stop`; open calls get a second to end.
-pub(crate) async fn serve<S: Store + 'static>(
+pub(crate) async fn serve(
     listener: TcpListener,
-    context: Arc<ApiContext<S>>,
+    service: impl Node,
     health: HealthReporter,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let node = NodeServer::new(NodeService::new(context, stop.clone()))
+    let node = NodeServer::new(service)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_ANSWER_BYTES);
     let health_server = tonic_health::pb::health_server::HealthServer::new(

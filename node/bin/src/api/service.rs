@@ -1,32 +1,28 @@
 //! The calls of the node service.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::{Stream, StreamExt, stream};
-use netsplit_core::{Height, PublicKey};
-use netsplit_net::NetHandle;
+use netsplit_core::Height;
 use netsplit_proto::node as wire;
 use netsplit_proto::node::node_server::Node;
 use netsplit_store::{Chain, Store};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
+use super::About;
 use super::blocks::{Blocks, store_error};
-use super::convert::{bytes_of, final_block, hash_of, peer, submit_result};
+use super::convert::{address_of, batch_of, bytes_of, final_block, hash_of, submit_result};
+use super::followers::{BlockStream, Followers};
 use crate::admission::AdmissionHandle;
-use crate::clock::Clock;
+use crate::byzantine::Attacker;
 use crate::engine::EngineHandle;
 use crate::feed::Feed;
+use crate::http::Watched;
 use crate::pool::Pool;
+use crate::scrape::Reading;
 use crate::unread::Turns;
 
-/// Transactions in one call.
-const MAX_SUBMIT: usize = 1000;
-/// Followers of blocks.
-const MAX_FOLLOWERS: usize = 256;
 /// How long a submission may wait for its signatures to be verified: less than a call may last, so that the
 /// client gets the reason.
 const SUBMIT_TIME: Duration = Duration::from_secs(5);
@@ -38,31 +34,22 @@ pub(crate) struct ApiContext<S> {
     pub feed: Arc<Feed>,
     pub admission: AdmissionHandle,
     pub engine: EngineHandle,
-    pub net: NetHandle,
-    pub started: Instant,
-    pub clock: Clock,
-    pub name: String,
-    pub roles: Vec<String>,
-    pub chain_name: String,
-    pub node_key: PublicKey,
-    pub validator: Option<PublicKey>,
+    pub about: Arc<About>,
+    pub attacker: Option<Arc<Attacker>>,
 }
 
 pub(crate) struct NodeService<S> {
     context: Arc<ApiContext<S>>,
     blocks: Arc<Blocks<S>>,
-    followers: Arc<Semaphore>,
-    stop: CancellationToken,
+    followers: Followers,
 }
 
 impl<S: Store + 'static> NodeService<S> {
     pub(crate) fn new(context: Arc<ApiContext<S>>, stop: CancellationToken) -> Self {
         let blocks = Arc::new(Blocks::new(context.chain.clone(), context.feed.clone()));
-        Self { context, blocks, followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)), stop }
+        Self { followers: Followers::new(context.feed.head(), stop), context, blocks }
     }
 }
-
-type BlockStream = Pin<Box<dyn Stream<Item = Result<wire::FinalBlock, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl<S: Store + 'static> Node for NodeService<S> {
@@ -77,11 +64,6 @@ impl<S: Store + 'static> Node for NodeService<S> {
         let head = context.chain.head();
         let (count, bytes) = context.pool.size();
         Ok(Response::new(wire::Status {
-            name: context.name.clone(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            roles: context.roles.clone(),
-            chain_name: context.chain_name.clone(),
-            genesis_hash: bytes_of(&context.chain.chain_id()),
             height: round.height,
             round: round.round.unwrap_or(0),
             step: round.step.to_owned(),
@@ -90,13 +72,12 @@ impl<S: Store + 'static> Node for NodeService<S> {
             final_time_ms: head.time_ms,
             state_root: bytes_of(&head.state_root),
             first_height: context.chain.first_block(),
-            peers: context.net.peers().into_iter().map(peer).collect(),
+
             mempool: Some(wire::Mempool { count: count as u64, bytes: bytes as u64 }),
             catching_up: is_behind(head.height, round.best_peer_height),
-            uptime_ms: context.started.elapsed().as_millis() as u64,
-            validator_address: context.validator.map(|key| key.to_string()).unwrap_or_default(),
-            node_key: context.node_key.to_string(),
-            time_ms: (context.clock)(),
+            joined_height: context.feed.joined_height(),
+            attack_acts: context.attacker.as_ref().map_or(0, |attacker| attacker.acts()),
+            ..context.about.status()
         }))
     }
 
@@ -146,9 +127,7 @@ impl<S: Store + 'static> Node for NodeService<S> {
         request: Request<wire::GetAccountRequest>,
     ) -> Result<Response<wire::Account>, Status> {
         let address = request.into_inner().address;
-        let key: PublicKey = address.parse().map_err(|error: netsplit_core::KeyError| {
-            Status::invalid_argument(crate::application::chain_of(&error))
-        })?;
+        let key = address_of(&address)?;
         // The height first: the account is then as of this height or a later one, never an earlier one.
         let at_height = self.context.chain.height();
         let account = self.context.chain.account(&key).map_err(|error| store_error(&error))?;
@@ -165,13 +144,7 @@ impl<S: Store + 'static> Node for NodeService<S> {
         request: Request<wire::SubmitTransactionsRequest>,
     ) -> Result<Response<wire::SubmitTransactionsResponse>, Status> {
         let turns = Turns::of(&request);
-        let transactions = request.into_inner().transactions;
-        let count = transactions.len();
-        if count > MAX_SUBMIT {
-            return Err(Status::invalid_argument(format!(
-                "{count} transactions in one call, the most allowed are {MAX_SUBMIT}"
-            )));
-        }
+        let transactions = batch_of(request.into_inner())?;
         let results = tokio::time::timeout(SUBMIT_TIME, self.context.admission.submit(transactions))
             .await
             .map_err(|_| Status::unavailable("the node is too busy to verify the signatures; try again"))?;
@@ -183,47 +156,44 @@ impl<S: Store + 'static> Node for NodeService<S> {
         &self,
         request: Request<wire::StreamBlocksRequest>,
     ) -> Result<Response<BlockStream>, Status> {
-        let wire::StreamBlocksRequest { from_height, include_transactions } = request.into_inner();
-        let context = &self.context;
-        let first = context.chain.first_block();
-        let from = if from_height == 0 { context.chain.height() + 1 } else { from_height };
-        if from < first {
-            return Err(Status::out_of_range(format!(
-                "block {from} is pruned here; the first one kept is {first}"
-            )));
-        }
-        let place = self.followers.clone().try_acquire_owned().map_err(|_| {
-            Status::resource_exhausted(format!("{MAX_FOLLOWERS} followers are connected, the most allowed"))
-        })?;
-        let head = context.feed.head();
         let blocks = self.blocks.clone();
-        let follow = stream::unfold(Some((from, head, place)), move |state| {
+        let read = move |height| {
             let blocks = blocks.clone();
-            async move {
-                let (height, mut head, place) = state?;
-                // An error means that the feed has ended, and with it the node.
-                head.wait_for(|head| *head >= height).await.ok()?;
-                match blocks.get(height).await {
-                    Ok(block) => {
-                        Some((Ok(final_block(&block, include_transactions)), Some((height + 1, head, place))))
-                    }
-                    Err(status) if status.code() == tonic::Code::NotFound => {
-                        let text =
-                            format!("the follower is too slow: block {height} was pruned before it was read");
-                        Some((Err(Status::out_of_range(text)), None))
-                    }
-                    Err(status) => Some((Err(status), None)),
-                }
-            }
-        });
-        let stop = self.stop.clone();
-        let until_stop = follow.take_until(stop.cancelled_owned());
-        Ok(Response::new(Box::pin(until_stop)))
+            async move { blocks.get(height).await }
+        };
+        self.followers.add(request.into_inner(), self.context.chain.first_block(), read)
+    }
+
+    async fn take_sightings(
+        &self,
+        _: Request<wire::TakeSightingsRequest>,
+    ) -> Result<Response<wire::Sightings>, Status> {
+        let sightings =
+            self.context.attacker.as_ref().map(|attacker| attacker.spy.take()).unwrap_or_default();
+        Ok(Response::new(wire::Sightings { sightings }))
+    }
+}
+
+#[tonic::async_trait]
+impl<S: Store> Watched for ApiContext<S> {
+    async fn is_ready(&self) -> Option<bool> {
+        let (round, height) = (self.engine.round_state().await?, self.chain.height());
+        Some(height > 0 && !is_behind(height, round.best_peer_height))
+    }
+
+    async fn reading(&self) -> Reading {
+        Reading {
+            round: self.engine.round_state().await,
+            height: self.chain.height(),
+            first_height: self.chain.first_block(),
+            mempool: self.pool.size(),
+            ..Reading::default()
+        }
     }
 }
 
 /// Whether a neighbour has decided more than this node, beyond the block that is just arriving.
-pub(crate) fn is_behind(final_height: Height, best_peer_height: Height) -> bool {
+fn is_behind(final_height: Height, best_peer_height: Height) -> bool {
     // A peer that decides height h + 2 has h + 1 final; one step apart is the rule, not a lag.
     best_peer_height > final_height + 2
 }

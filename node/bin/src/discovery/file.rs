@@ -39,10 +39,7 @@ impl BookFile {
     pub(super) async fn write(&mut self, stored: &Stored) -> anyhow::Result<()> {
         let bytes = stored.to_bytes();
         if bytes != self.written {
-            let next = self.path.with_extension("next");
-            let failed = || format!("cannot write {}", self.path.display());
-            fs::write(&next, &bytes).await.with_context(failed)?;
-            fs::rename(&next, &self.path).await.with_context(failed)?;
+            crate::file::replace(&self.path, &bytes).await?;
             self.written = bytes;
         }
         Ok(())

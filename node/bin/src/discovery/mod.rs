@@ -11,12 +11,11 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use bytes::Bytes;
 use netsplit_config::{DiscoveryConfig, Genesis, NodeConfig};
-use netsplit_core::{PublicKey, SecretKey};
+use netsplit_core::{Hash, Height, PublicKey, SecretKey};
 use netsplit_discovery::{Config, Discovery, MAX_DATAGRAM_BYTES, Millis, Output, Session, TICK};
-use netsplit_net::{Caller, Class, Direction, Net, NetHandle, PeerStatus, StaticPeer};
-use netsplit_store::{Chain, RocksStore};
+use netsplit_net::{Caller, Class, Direction, Frame, Net, NetHandle, PeerStatus, StaticPeer};
 use tokio::net::UdpSocket;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Interval, MissedTickBehavior};
 use tracing::{debug, info};
@@ -26,10 +25,30 @@ use self::seeds::Seeds;
 use crate::metrics::Metrics;
 
 /// Frames of gossip that may wait.
-pub(crate) const MAX_GOSSIP: usize = 256;
+const MAX_GOSSIP: usize = 256;
 const SAVE_EVERY: Millis = 2_000;
 /// Beside two block times: a round may be lost to a proposer that is down.
 const STALE_MARGIN: Millis = 2_000;
+
+/// The way from sessions to discovery, whose frames share the relay's class of traffic.
+#[derive(Clone)]
+pub(crate) struct Gossip(mpsc::Sender<(PublicKey, Bytes)>);
+
+impl Gossip {
+    pub(crate) fn channel() -> (Self, mpsc::Receiver<(PublicKey, Bytes)>) {
+        let (sender, receiver) = mpsc::channel(MAX_GOSSIP);
+        (Self(sender), receiver)
+    }
+
+    /// False if the frame is not for discovery.
+    pub(crate) fn takes(&self, frame: &Frame) -> bool {
+        let is_gossip = netsplit_discovery::is_gossip(&frame.bytes);
+        if is_gossip && let Err(error) = self.0.try_send((frame.peer, Bytes::copy_from_slice(&frame.bytes))) {
+            debug!(peer = %frame.peer, %error, "gossip dropped");
+        }
+        is_gossip
+    }
+}
 
 pub(crate) struct Host {
     config: Config,
@@ -48,7 +67,7 @@ impl Host {
     pub(crate) async fn bind(
         node: &NodeConfig,
         settings: &DiscoveryConfig,
-        genesis: &Genesis,
+        (genesis, chain_id): (&Genesis, Hash),
         key: &SecretKey,
         net: &Net,
     ) -> anyhow::Result<Self> {
@@ -57,7 +76,8 @@ impl Host {
             key: key.clone(),
             name: node.name.clone(),
             address,
-            chain_id: genesis.hash(),
+            chain_id,
+            is_listed: !node.is_light(),
             gossip: settings.gossip,
             find_node: settings.find_node,
             outbound: settings.outbound,
@@ -89,7 +109,7 @@ impl Host {
     pub(crate) async fn run(
         mut self,
         mut gossip: mpsc::Receiver<(PublicKey, Bytes)>,
-        chain: Arc<Chain<RocksStore>>,
+        head: watch::Receiver<Height>,
         metrics: Arc<Metrics>,
     ) -> anyhow::Result<()> {
         // Neither a clock fault nor a step of the system's clock expires records.
@@ -107,7 +127,7 @@ impl Host {
             tokio::select! {
                 _ = tick.tick() => {
                     discovery.sessions(&self.sessions(), now());
-                    discovery.tick(chain.height(), now());
+                    discovery.tick(*head.borrow(), now());
                 }
                 _ = save.tick() => {
                     self.file.write(&discovery.stored()).await?;

@@ -2,8 +2,9 @@
 //! it lacks from one of the nodes that announced them, then from the next if no answer arrives. Transactions
 //! that were not requested are dropped.
 
+mod dandelion;
 mod requests;
-mod wire;
+pub(crate) mod wire;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,14 +13,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_bft::PeerId;
 use netsplit_core::{Hash, SignedTransaction};
-use netsplit_net::{Class, NetEvent, NetHandle, PeerKind, SendError};
+use netsplit_net::{Class, Direction, NetEvent, NetHandle, PeerKind, SendError};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::debug;
 
 use crate::admission::{Accepted, AdmissionHandle};
+use crate::discovery::Gossip;
 use crate::metrics::Metrics;
 use crate::pool::{Generations, Pool};
+use dandelion::Dandelion;
 use requests::Requests;
 use wire::RelayMessage;
 
@@ -31,6 +34,10 @@ const ENOUGH: usize = 512;
 const MAX_NEWS: usize = 20_000;
 /// Ids that a peer is known to have, twice as many at most (8 bytes each).
 const MAX_KNOWN: usize = 16_384;
+/// So a peer that announces what it does not have fills only its share of the open requests.
+const MAX_OWED: usize = 8192;
+/// An honest peer owes what became final before it was asked.
+const FORGIVE_EVERY: Duration = Duration::from_secs(2);
 /// How long a peer has to answer, beside the round trip.
 const ANSWER: Duration = Duration::from_millis(500);
 
@@ -44,6 +51,8 @@ struct Peer {
     /// Ids that need no announcement: announced to it, or by it.
     known: Generations,
     news: Vec<Hash>,
+    /// Transactions that it has announced and not delivered when asked, lately.
+    owed: usize,
 }
 
 pub(crate) struct Relay {
@@ -51,8 +60,10 @@ pub(crate) struct Relay {
     pub pool: Arc<Pool>,
     pub admission: AdmissionHandle,
     pub metrics: Arc<Metrics>,
-    /// For discovery, whose frames share this class of traffic.
-    gossip: mpsc::Sender<(PeerId, Bytes)>,
+    gossip: Gossip,
+    dandelion: Dandelion,
+    /// Spies can then become inbound peers at will, so no stem leads to those.
+    accepts_strangers: bool,
     peers: HashMap<PeerId, Peer>,
     requests: Requests,
 }
@@ -63,9 +74,20 @@ impl Relay {
         pool: Arc<Pool>,
         admission: AdmissionHandle,
         metrics: Arc<Metrics>,
-        gossip: mpsc::Sender<(PeerId, Bytes)>,
+        gossip: Gossip,
+        accepts_strangers: bool,
     ) -> Self {
-        Self { net, pool, admission, metrics, gossip, peers: HashMap::new(), requests: Requests::default() }
+        Self {
+            net,
+            pool,
+            admission,
+            metrics,
+            gossip,
+            dandelion: Dandelion::new(rand::random(), Instant::now()),
+            accepts_strangers,
+            peers: HashMap::new(),
+            requests: Requests::default(),
+        }
     }
 
     /// Runs until the network or the admission ends.
@@ -76,21 +98,31 @@ impl Relay {
     ) {
         // Set while something waits to be announced; an idle node sleeps.
         let mut flush_at: Option<Instant> = None;
+        let mut forgiven = Instant::now();
         loop {
-            let wake = [flush_at, self.requests.next_deadline()].into_iter().flatten().min();
+            let wake = [flush_at, self.requests.next_deadline(), self.dandelion.next_deadline()]
+                .into_iter()
+                .flatten()
+                .min();
             tokio::select! {
                 event = frames.recv() => match event {
                     Some(event) => self.on_event(event),
                     None => return,
                 },
                 news = accepted.recv() => match news {
-                    Some(news) => self.on_accepted(&news),
+                    Some(news) => self.on_accepted(news),
                     None => return,
                 },
                 () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
             }
             let now = Instant::now();
             self.request_overdue(now);
+            let overdue = self.dandelion.overdue(now);
+            self.end_stem(overdue);
+            if now >= forgiven + FORGIVE_EVERY {
+                self.peers.values_mut().for_each(|peer| peer.owed = 0);
+                forgiven = now;
+            }
             let most = self.peers.values().map(|peer| peer.news.len()).max().unwrap_or(0);
             if most >= ENOUGH || flush_at.is_some_and(|at| at <= now) {
                 self.announce();
@@ -107,21 +139,23 @@ impl Relay {
             NetEvent::PeerUp(key) => {
                 // After a partition each side has what the other lacks.
                 let news = self.pool.ids(MAX_NEWS);
-                self.peers.insert(key, Peer { known: Generations::new(MAX_KNOWN), news });
+                self.peers.insert(key, Peer { known: Generations::new(MAX_KNOWN), news, owed: 0 });
             }
             NetEvent::PeerDown(key) => {
                 self.peers.remove(&key);
+                self.dandelion.gone(key);
             }
-            NetEvent::Frame(frame) if netsplit_discovery::is_gossip(&frame.bytes) => {
-                if let Err(error) = self.gossip.try_send((frame.peer, Bytes::copy_from_slice(&frame.bytes))) {
-                    debug!(peer = %frame.peer, %error, "gossip dropped");
-                }
-            }
+            NetEvent::Frame(frame) if self.gossip.takes(&frame) => {}
             NetEvent::Frame(frame) => match RelayMessage::from_bytes(&frame.bytes) {
                 Ok(RelayMessage::Announce(ids)) => self.on_announce(frame.peer, &ids),
                 Ok(RelayMessage::Want(ids)) => self.on_want(frame.peer, &ids),
                 Ok(RelayMessage::Transactions(transactions)) => {
                     self.on_transactions(frame.peer, transactions);
+                }
+                Ok(RelayMessage::Stem(transactions)) => {
+                    if !self.admission.stemmed(frame.peer, transactions) {
+                        self.metrics.relay_dropped.inc();
+                    }
                 }
                 Err(error) => {
                     self.metrics.malformed.inc();
@@ -131,8 +165,39 @@ impl Relay {
         }
     }
 
-    fn on_accepted(&mut self, accepted: &Accepted) {
-        accepted.ids.iter().for_each(|id| self.requests.admitted(id));
+    fn extend_stem(&mut self, from: Option<PeerId>, transactions: Vec<Arc<SignedTransaction>>) {
+        let chosen = self
+            .net
+            .peers()
+            .into_iter()
+            .filter(|peer| !self.accepts_strangers || peer.direction == Some(Direction::Outbound));
+        let peers: Vec<_> =
+            chosen.map(|peer| peer.key).filter(|peer| self.net.kind(peer) == Some(PeerKind::Full)).collect();
+        let now = Instant::now();
+        let Some(relay) = self.dandelion.route(from, &peers, now) else { return self.end_stem(transactions) };
+        let (onward, ended): (Vec<_>, _) =
+            transactions.into_iter().partition(|one| self.dandelion.hold(one, from, now));
+        self.end_stem(ended);
+        if wire::stem(&onward).into_iter().any(|frame| self.send(relay, frame).is_err()) {
+            self.end_stem(onward);
+        }
+    }
+
+    fn end_stem(&self, mut transactions: Vec<Arc<SignedTransaction>>) {
+        transactions.retain(|transaction| !self.pool.unknown(&[transaction.id()]).is_empty());
+        if !self.admission.relayed(None, transactions.into_iter().map(Arc::unwrap_or_clone).collect()) {
+            self.metrics.relay_dropped.inc();
+        }
+    }
+
+    fn on_accepted(&mut self, accepted: Accepted) {
+        if !accepted.stem.is_empty() {
+            return self.extend_stem(accepted.from, accepted.stem);
+        }
+        for id in &accepted.ids {
+            self.requests.admitted(id);
+            self.dandelion.release(id);
+        }
         for (key, peer) in &mut self.peers {
             if accepted.from == Some(*key) {
                 continue;
@@ -152,8 +217,9 @@ impl Relay {
         }
         let deadline = Instant::now() + ANSWER + self.net.round_trip(&from);
         let unknown = self.pool.unknown(ids);
-        let want: Vec<Hash> =
-            unknown.into_iter().filter(|id| self.requests.announced(*id, from, deadline)).collect();
+        let new = unknown.into_iter().filter(|id| self.requests.announced(*id, from, deadline));
+        let want: Vec<Hash> = new.take(MAX_OWED.saturating_sub(peer.owed)).collect();
+        peer.owed += want.len();
         self.want(from, &want);
     }
 
@@ -184,7 +250,8 @@ impl Relay {
                 self.requests.arrived(&id)
             })
             .collect();
-        if !self.admission.relayed(from, requested) {
+        peer.owed = peer.owed.saturating_sub(requested.len());
+        if !self.admission.relayed(Some(from), requested) {
             self.metrics.relay_dropped.inc();
         }
     }

@@ -21,9 +21,12 @@ pub(crate) enum RelayMessage {
     /// The sender lacks these.
     Want(Vec<Hash>),
     Transactions(Vec<SignedTransaction>),
+    /// Since peer protocol 2: not announced yet, and for this peer alone.
+    Stem(Vec<SignedTransaction>),
 }
 
 const TRANSACTIONS: u8 = 2;
+const STEM: u8 = 3;
 
 impl RelayMessage {
     pub(crate) fn from_bytes(bytes: &[u8]) -> io::Result<Self> {
@@ -56,6 +59,14 @@ fn encode(message: &RelayMessage) -> Bytes {
 
 /// Frames that hold `transactions`, in their order.
 pub(crate) fn transactions(transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
+    frames(TRANSACTIONS, transactions)
+}
+
+pub(crate) fn stem(transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
+    frames(STEM, transactions)
+}
+
+fn frames(tag: u8, transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
     let mut frames = Vec::new();
     let mut rest = transactions;
     while !rest.is_empty() {
@@ -71,7 +82,7 @@ pub(crate) fn transactions(transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes
         let (now, later) = rest.split_at(count);
         // As `RelayMessage::Transactions` is encoded, without cloning the transactions.
         let mut out = Vec::with_capacity(bytes.min(FRAME_BYTES) + 8);
-        out.extend_from_slice(&[VERSION, TRANSACTIONS]);
+        out.extend_from_slice(&[VERSION, tag]);
         out.extend_from_slice(&u32::try_from(count).expect("a frame holds few transactions").to_le_bytes());
         for transaction in now {
             transaction.serialize(&mut out).expect("writing to memory does not fail");

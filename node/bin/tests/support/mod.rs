@@ -187,6 +187,13 @@ impl Network {
 }
 
 impl Node {
+    pub fn configure(&self, change: impl FnOnce(&mut NodeConfig)) {
+        let file = self.folder.join("node.toml");
+        let mut config = NodeConfig::load(&file).expect("a valid configuration");
+        change(&mut config);
+        std::fs::write(file, config.to_toml()).expect("a writable file");
+    }
+
     pub fn start(&mut self) {
         self.start_with(Command::new(env!("CARGO_BIN_EXE_netsplit-node")));
     }

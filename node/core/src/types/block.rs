@@ -8,11 +8,12 @@ use std::sync::Arc;
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
 
-use super::commit::Commit;
+use super::commit::{Commit, CommitError};
 use super::evidence::Evidence;
 use super::hash::{Domain, Hash};
 use super::key::Address;
 use super::transaction::SignedTransaction;
+use super::validator::ValidatorSet;
 use super::{DecodeError, Height, decode, encode};
 use crate::merkle;
 
@@ -51,6 +52,20 @@ pub enum Seal {
 impl Header {
     pub fn id(&self) -> Hash {
         Hash::of(Domain::Header, &encode(self))
+    }
+}
+
+/// A header with the commit that made it final.
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct CertifiedHeader {
+    pub header: Header,
+    pub commit: Commit,
+}
+
+impl CertifiedHeader {
+    pub fn verify(&self, chain_id: &Hash, validators: &ValidatorSet) -> Result<(), CommitError> {
+        // The genesis has no header, and its commit needs no signature.
+        self.commit.verify(chain_id, self.header.height.max(1), &self.header.id(), validators)
     }
 }
 

@@ -20,6 +20,7 @@ fn config(node: usize, seed: u64) -> Config {
         name: format!("node-{node}"),
         address: SocketAddr::from(([10, (node >> 8) as u8, node as u8, 1], 26600)),
         chain_id: Hash::ZERO,
+        is_listed: true,
         gossip: true,
         find_node: true,
         outbound: 4,

@@ -69,7 +69,7 @@ pub(super) fn put_state(batch: &mut Batch, changes: &Diff) {
     }
 }
 
-fn put_index(batch: &mut Batch, height: Height, ids: &[Hash]) {
+pub(super) fn put_index(batch: &mut Batch, height: Height, ids: &[Hash]) {
     for (index, id) in (0_u32..).zip(ids) {
         batch.put(Column::Transactions, id.as_ref(), record::encode_place(height, index));
     }

@@ -9,17 +9,18 @@ mod check;
 mod commit;
 mod prune;
 mod record;
+mod snapshot;
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use netsplit_core::ledger::{Account, GenesisParts, Limits, StateError, StateView, read_account};
-use netsplit_core::{Address, Commit, Hash, Header, Height, ValidatorSet, encode};
+use netsplit_core::{Address, CertifiedHeader, Commit, Hash, Header, Height, ValidatorSet, encode};
 
 use crate::error::StoreError;
 use crate::store::{Batch, Column, Store};
-use crate::tree;
+use crate::tree::{self, ProvenValue};
 
 pub use build::Refused;
 pub use check::{CheckError, CheckedBlock, InvalidBlock};
@@ -27,6 +28,7 @@ pub use commit::Applied;
 pub use prune::{Pruned, Retention};
 pub use record::SCHEMA_VERSION;
 use record::{ChainRecord, HeadRecord, PruneRecord};
+pub use snapshot::{CheckedSnapshot, InvalidSnapshot};
 
 /// The last decided block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +141,26 @@ impl<S: Store> Chain<S> {
     pub fn header(&self, height: Height) -> Result<Option<Header>, StoreError> {
         let block = self.store.get(Column::Blocks, &height.to_be_bytes())?;
         block.map(|bytes| record::decode_header(&bytes)).transpose()
+    }
+
+    pub fn certified_header(&self, height: Height) -> Result<Option<CertifiedHeader>, StoreError> {
+        let Some((block, commit)) = self.block(height)? else { return Ok(None) };
+        Ok(Some(CertifiedHeader { header: record::decode_header(&block)?, commit }))
+    }
+
+    /// The value of `key` at the head. No header has the head's root yet, so a value that the last block has not
+    /// changed is proven for the height before.
+    pub fn prove(&self, key: &[u8]) -> Result<ProvenValue, StoreError> {
+        let _unchanging = self.writer();
+        let (head, value) = (self.height(), self.store.get(Column::State, key)?.map(Vec::from));
+        let before = head.saturating_sub(1);
+        if let Some(root) = self.state_root(before)? {
+            let proven = ProvenValue::new(&self.store, before, key, value.clone())?;
+            if proven.holds(key, &root) {
+                return Ok(proven);
+            }
+        }
+        ProvenValue::new(&self.store, head, key, value)
     }
 
     /// The state's root after the block at `height`, as this node computed it when it took the block; `None`

@@ -1,0 +1,147 @@
+//! A node that checks and stores every block, from its start to its end.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow};
+use netsplit_bft::Engine;
+use netsplit_bft::wal::file::FileStorage;
+use netsplit_store::{Chain, Retention, RocksStore};
+use tokio::sync::mpsc;
+use tracing::{error, info};
+
+use crate::admission::{self, Admission};
+use crate::api::{ApiContext, NodeService};
+use crate::application::ChainApplication;
+use crate::byzantine::Attacker;
+use crate::engine::{self, EngineThread, Links};
+use crate::feed::Feed;
+use crate::pool::Pool;
+use crate::proofs;
+use crate::relay::Relay;
+use crate::run::Setup;
+use crate::services::Services;
+use crate::settings::engine_config;
+use crate::wal::Measured;
+
+/// Batches of accepted transactions that may wait for the relay.
+const MAX_ACCEPTED: usize = 1024;
+
+pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
+    let (config, data) = (&setup.config, &setup.config.data_dir);
+    let cannot_open = |what| format!("cannot open the {what} in {}", data.display());
+    // First, since its lock keeps a second node out of the folder.
+    let store = RocksStore::open(&data.join("db")).with_context(|| cannot_open("database"))?;
+    let chain = Arc::new(Chain::open(store, &setup.parts).with_context(|| cannot_open("chain"))?);
+    let log = FileStorage::open(&data.join("wal")).with_context(|| cannot_open("consensus log"))?;
+    let pool = Arc::new(Pool::new(chain.chain_id(), config.mempool));
+    let feed = Arc::new(Feed::new(chain.height()));
+
+    let (mut services, listeners, mut inbound) = Services::start(setup, feed.head()).await?;
+    let (about, metrics) = (services.about.clone(), services.metrics.clone());
+    let attacker = Attacker::start(setup, &feed, &mut services, &mut inbound);
+    let net = match &attacker {
+        Some(attacker) => about.net.clone().intercepted_by(attacker.clone()),
+        None => about.net.clone(),
+    };
+
+    let application = ChainApplication {
+        chain: chain.clone(),
+        pool: pool.clone(),
+        feed: feed.clone(),
+        metrics: metrics.clone(),
+        clock: about.clock.clone(),
+        proposer: about.validator,
+        retention: Retention { blocks: config.retention.blocks, states: config.retention.states },
+        checked: Vec::new(),
+    };
+    let log = Measured { inner: log, metrics: metrics.clone(), adjustable: services.adjustable.clone() };
+    let (proofs, questions) = mpsc::channel(proofs::MAX_FRAMES);
+    let links = Links {
+        consensus: inbound.consensus,
+        bulk: inbound.bulk,
+        proofs,
+        net: net.clone(),
+        metrics: metrics.clone(),
+    };
+    let settings = engine_config(&setup.genesis, &chain, setup.identity.validator.clone());
+    let engine =
+        engine::spawn(|| Engine::new(settings, application, log), links, tokio::runtime::Handle::current())?;
+
+    let client = proofs::Client::new(net.clone(), metrics.clone());
+    let max_lag = config.retention.snapshot_lag.unwrap_or(u64::MAX).min(config.retention.blocks);
+    services.spawn("serving proofs", proofs::serve(questions, chain.clone(), feed.head(), client.clone()));
+    services.spawn(
+        "fetching snapshots",
+        proofs::snapshot::keep_up(max_lag, chain.clone(), client, engine.handle.clone()),
+    );
+
+    let (accepted, news) = mpsc::channel(MAX_ACCEPTED);
+    let context = admission::Context {
+        chain: chain.clone(),
+        pool: pool.clone(),
+        metrics: metrics.clone(),
+        accepted,
+        dandelion: config.peer.dandelion,
+    };
+    let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let admission = Admission::start(&context, cores.min(4)).context("cannot start a thread")?;
+    let relay = Relay::new(
+        net,
+        pool.clone(),
+        admission.handle(),
+        metrics,
+        services.gossip.clone(),
+        config.peer.discovery.is_some(),
+    );
+    services.spawn("the relay", async {
+        relay.run(inbound.relay, news).await;
+        Ok(())
+    });
+
+    let api = Arc::new(ApiContext {
+        chain: chain.clone(),
+        pool,
+        feed,
+        admission: admission.handle(),
+        engine: engine.handle.clone(),
+        about,
+        attacker,
+    });
+    services.serve(listeners, NodeService::new(api.clone(), setup.stop.clone()), api).await;
+
+    let ended = until_stop(setup, &mut services, engine).await;
+    services.stop().await;
+    // Ends the threads that still read the chain, so that the database is closed.
+    drop((admission, context));
+    chain.sync().context("the chain could not be made durable")?;
+    ended
+}
+
+/// Waits until the node is to stop or a part of it fails, and then for the engine's thread.
+async fn until_stop(
+    setup: &Setup,
+    services: &mut Services<'_>,
+    mut engine: EngineThread,
+) -> anyhow::Result<()> {
+    let mut ended = tokio::select! {
+        ended = services.watch() => ended,
+        ended = &mut engine.ended => Err(match ended {
+            Ok(Ok(())) => anyhow!("consensus ended"),
+            Ok(Err(fatal)) => anyhow::Error::new(fatal).context("consensus stopped"),
+            Err(_) => anyhow!("the consensus thread panicked"),
+        }),
+    };
+    setup.stop.cancel();
+    if !engine.ended.is_terminated() {
+        info!("node stops");
+        engine.handle.stop().await;
+        if let Ok(Err(fatal)) = (&mut engine.ended).await {
+            ended = Err(anyhow::Error::new(fatal).context("the chain could not be made durable"));
+        }
+    }
+    if tokio::task::spawn_blocking(move || engine.thread.join()).await.is_ok_and(|joined| joined.is_err()) {
+        error!("the consensus thread panicked");
+    }
+    ended
+}

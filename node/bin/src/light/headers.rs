@@ -1,0 +1,134 @@
+//! Follows the headers. Every peer is asked, so one honest peer is enough; each header is verified once.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use netsplit_bft::PeerId;
+use netsplit_core::{CertifiedHeader, CommitError, Hash, ValidatorSet, decode, encode};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::Light;
+use crate::clock::Clock;
+use crate::feed::{FinalBlock, Own};
+use crate::metrics::Metrics;
+use crate::proofs::wire::{Answer, Question};
+use crate::run::Setup;
+use crate::services::Services;
+
+/// Between two looks for new peers, and before a peer without news is asked again.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Headers are skipped when no peer has had the next one for so long: all have pruned it.
+const SKIP_AFTER: Duration = Duration::from_secs(1);
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// So many new headers at once show that the node is behind.
+const BEHIND: u64 = 8;
+
+pub(super) struct Follower {
+    light: Arc<Light>,
+    chain_id: Hash,
+    validators: ValidatorSet,
+    clock: Clock,
+    metrics: Arc<Metrics>,
+    /// Has a recent header, so that no peer can show a restarted node an older state.
+    file: PathBuf,
+    unsaved: Option<CertifiedHeader>,
+    /// Since when peers offer only later headers than the next.
+    gap_since: Option<Instant>,
+}
+
+impl Follower {
+    pub(super) fn open(setup: &Setup, services: &Services<'_>, light: Arc<Light>) -> anyhow::Result<Self> {
+        let file = setup.config.data_dir.join("header");
+        let stored = match std::fs::read(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            read => Some(read.with_context(|| format!("cannot read {}", file.display()))?),
+        };
+        let mut follower = Self {
+            light,
+            chain_id: setup.parts.chain_id,
+            validators: setup.parts.validators.clone(),
+            clock: services.about.clock.clone(),
+            metrics: services.metrics.clone(),
+            file,
+            unsaved: None,
+            gap_since: None,
+        };
+        if stored.is_some_and(|bytes| {
+            !decode("header", &bytes).is_ok_and(|header| follower.accept(header).is_ok())
+        }) {
+            warn!(file = %follower.file.display(), "the stored header is damaged or of another chain: starting from the genesis");
+        }
+        Ok(follower)
+    }
+
+    /// Ends only with an error, which stops the node.
+    pub(super) async fn run(mut self) -> anyhow::Result<()> {
+        let (mut asked, mut answers, mut saved) = (BTreeSet::new(), JoinSet::new(), Instant::now());
+        loop {
+            for peer in self.light.client.servers().into_iter().filter(|peer| asked.insert(*peer)) {
+                answers.spawn(ask(self.light.clone(), peer));
+            }
+            if answers.is_empty() {
+                sleep(PAUSE).await;
+            }
+            if let Ok(Some(answered)) = timeout(PAUSE, answers.join_next()).await {
+                let (peer, headers) = answered?;
+                asked.remove(&peer);
+                if let Err(error) = self.take(headers) {
+                    self.light.client.blame(&peer, "header", &error);
+                }
+            }
+            if let Some(header) = self.unsaved.take_if(|_| saved.elapsed() >= SAVE_EVERY) {
+                crate::file::replace(&self.file, &encode(&header)).await?;
+                saved = Instant::now();
+            }
+        }
+    }
+
+    fn take(&mut self, headers: Vec<CertifiedHeader>) -> Result<(), CommitError> {
+        let before = self.light.height();
+        for certified in headers {
+            let (height, next) = (certified.header.height, self.light.height() + 1);
+            if height == next
+                || (height > next && self.gap_since.get_or_insert_with(Instant::now).elapsed() >= SKIP_AFTER)
+            {
+                self.accept(certified)?;
+            }
+        }
+        self.light.is_catching_up.store(self.light.height() - before >= BEHIND, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// The validators never change, so a commit proves its header without those before it.
+    fn accept(&mut self, certified: CertifiedHeader) -> Result<(), CommitError> {
+        certified.verify(&self.chain_id, &self.validators)?;
+        let CertifiedHeader { header, commit } = &certified;
+        if header.height > self.light.height() + 1 {
+            self.light.feed.join_at(header.height);
+        }
+        let own = Own { final_at_ms: (self.clock)(), executed_root: None };
+        self.light.feed.publish(FinalBlock::new(header, commit, 0, Vec::new(), own));
+        self.metrics.blocks.inc();
+        (self.unsaved, self.gap_since) = (Some(certified), None);
+        Ok(())
+    }
+}
+
+async fn ask(light: Arc<Light>, peer: PeerId) -> (PeerId, Vec<CertifiedHeader>) {
+    let from = light.height() + 1;
+    let headers = match light.client.ask(peer, Question::Headers { from }).await {
+        Some(Answer::Headers(headers)) => headers,
+        _ => Vec::new(),
+    };
+    if headers.first().is_none_or(|first| first.header.height != from) {
+        sleep(PAUSE).await;
+    }
+    (peer, headers)
+}

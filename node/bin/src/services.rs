@@ -1,0 +1,178 @@
+//! What full and light nodes both run: sessions, discovery, and the servers for users, probes and tests.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow};
+use netsplit_core::{Height, SecretKey};
+use netsplit_metrics::Process;
+use netsplit_net::{Inbound, Net};
+use netsplit_proto::node::node_server::{Node, SERVICE_NAME};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
+use tracing::{info, warn};
+
+use crate::api::{self, About};
+use crate::clock::Adjustable;
+use crate::discovery::{self, Gossip};
+use crate::forget::Forget;
+use crate::http::{self, HttpContext, Watched};
+use crate::metrics::Metrics;
+use crate::run::Setup;
+use crate::settings::net_config;
+use crate::{admin, limit};
+
+const READY_EVERY: Duration = Duration::from_millis(250);
+
+pub(crate) struct Services<'a> {
+    pub about: Arc<About>,
+    pub metrics: Arc<Metrics>,
+    pub adjustable: Arc<Adjustable>,
+    pub gossip: Gossip,
+    setup: &'a Setup,
+    net: Net,
+    /// An error of one stops the node.
+    tasks: JoinSet<anyhow::Result<()>>,
+    /// They end by themselves when the node stops.
+    servers: JoinSet<anyhow::Result<()>>,
+}
+
+/// Bound before the node signs anything, since a taken port stops it.
+pub(crate) struct Listeners {
+    api: TcpListener,
+    http: TcpListener,
+}
+
+impl<'a> Services<'a> {
+    pub(crate) async fn start(
+        setup: &'a Setup,
+        head: watch::Receiver<Height>,
+    ) -> anyhow::Result<(Self, Listeners, Inbound)> {
+        let Setup { config, genesis, identity, stop, .. } = setup;
+        let (chain_id, validator) =
+            (setup.parts.chain_id, identity.validator.as_ref().map(SecretKey::public));
+        let bind = |what, address| {
+            limit::bind(address).with_context(|| format!("cannot listen for {what} on {address}"))
+        };
+        let listeners =
+            Listeners { api: bind("the API", config.api.listen)?, http: bind("HTTP", config.http.listen)? };
+        let (adjustable, mut servers) = (Adjustable::new(setup.clock.clone()), JoinSet::new());
+        if let Some(admin) = &config.admin {
+            let forget =
+                validator.is_none().then(|| Forget { data: config.data_dir.clone(), stop: stop.clone() });
+            servers.spawn(admin::serve(admin::bind(admin)?, adjustable.clone(), forget, stop.clone()));
+        }
+        let (net, inbound) = Net::start(net_config(config, genesis, &identity.node, chain_id))?;
+        info!(
+            name = config.name,
+            chain = genesis.chain_name,
+            genesis = %chain_id,
+            height = *head.borrow(),
+            node_key = %identity.node.public(),
+            validator = validator.map(|key| key.to_string()),
+            peers = config.peer.peers.len(),
+            "node starts"
+        );
+        let about = Arc::new(About {
+            name: config.name.clone(),
+            roles: config.roles.clone(),
+            chain_name: genesis.chain_name.clone(),
+            chain_id,
+            node_key: identity.node.public(),
+            validator,
+            net: net.handle(),
+            started: Instant::now(),
+            clock: adjustable.clock(),
+        });
+        let (metrics, (gossip, gossiped)) = (Arc::new(Metrics::new()?), Gossip::channel());
+        let mut services =
+            Self { about, metrics, adjustable, gossip, setup, net, tasks: JoinSet::new(), servers };
+        if let Some(settings) = &config.peer.discovery {
+            let host =
+                discovery::Host::bind(config, settings, (genesis, chain_id), &identity.node, &services.net)
+                    .await?;
+            services.spawn("discovery", host.run(gossiped, head, services.metrics.clone()));
+        }
+        Ok((services, listeners, inbound))
+    }
+
+    pub(crate) fn spawn(
+        &mut self,
+        what: &'static str,
+        task: impl Future<Output = anyhow::Result<()>> + Send + 'static,
+    ) {
+        self.tasks.spawn(async move { task.await.with_context(|| format!("{what} stopped")) });
+    }
+
+    pub(crate) async fn serve(&mut self, listeners: Listeners, service: impl Node, node: Arc<dyn Watched>) {
+        let (health, stop) = (HealthReporter::new(), &self.setup.stop);
+        report(&health, false).await;
+        let context = Arc::new(HttpContext {
+            about: self.about.clone(),
+            data: self.setup.config.data_dir.clone(),
+            process: Process::started_now(),
+            metrics: self.metrics.clone(),
+            node,
+            ready: Arc::new(AtomicBool::new(false)),
+        });
+        self.servers.spawn(watch_readiness(context.clone(), health.clone(), stop.clone()));
+        self.servers.spawn(api::serve(listeners.api, service, health, stop.clone()));
+        self.servers.spawn(http::serve(listeners.http, context, stop.clone()));
+    }
+
+    /// Returns when the node is to stop.
+    pub(crate) async fn watch(&mut self) -> anyhow::Result<()> {
+        let net_ended = self.net.stopping();
+        loop {
+            tokio::select! {
+                () = self.setup.stop.cancelled() => return Ok(()),
+                () = net_ended.cancelled() => return Err(anyhow!("the peer network ended")),
+                Some(ended) = self.tasks.join_next() => ended??,
+            }
+        }
+    }
+
+    pub(crate) async fn stop(mut self) {
+        self.setup.stop.cancel();
+        self.tasks.shutdown().await;
+        self.net.stop().await;
+        while let Some(ended) = self.servers.join_next().await {
+            if let Err(error) = ended.unwrap_or_else(|panic| Err(panic.into())) {
+                warn!(error = format!("{error:#}"), "a server failed");
+            }
+        }
+    }
+}
+
+async fn watch_readiness(
+    context: Arc<HttpContext>,
+    health: HealthReporter,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let watch = async {
+        loop {
+            if let Some(ready) = context.node.is_ready().await
+                && context.ready.swap(ready, Ordering::Relaxed) != ready
+            {
+                info!(ready, "readiness changed");
+                report(&health, ready).await;
+            }
+            tokio::time::sleep(READY_EVERY).await;
+        }
+    };
+    stop.run_until_cancelled(watch).await;
+    report(&health, false).await;
+    Ok(())
+}
+
+async fn report(health: &HealthReporter, ready: bool) {
+    let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
+    for service in ["", SERVICE_NAME] {
+        health.set_service_status(service, status).await;
+    }
+}

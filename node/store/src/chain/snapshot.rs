@@ -1,0 +1,121 @@
+//! Snapshots: the last block and the whole state after it, from which a node goes on without the blocks before.
+
+use std::sync::PoisonError;
+
+use bytes::Bytes;
+use netsplit_core::ledger::Diff;
+use netsplit_core::{
+    Block, BodyMismatch, CertifiedHeader, Commit, CommitError, DecodeError, Hash, Height, decode, encode,
+};
+
+use super::commit::{put_index, put_state};
+use super::record::{self, HeadRecord, PruneRecord};
+use super::{Chain, HeadInfo, Pruned, Retention};
+use crate::error::StoreError;
+use crate::store::{Batch, Column, Pairs, Store};
+use crate::tree;
+
+type Contents = (Block, Commit, Vec<(Vec<u8>, Vec<u8>)>);
+
+/// A snapshot for which the validators vouch.
+#[derive(Debug)]
+pub struct CheckedSnapshot {
+    block: Block,
+    commit: Commit,
+    head: HeadInfo,
+    batch: Batch,
+}
+
+impl CheckedSnapshot {
+    pub fn last_block(&self) -> (&Block, &Commit) {
+        (&self.block, &self.commit)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidSnapshot {
+    #[error(transparent)]
+    Malformed(#[from] DecodeError),
+    #[error(transparent)]
+    Commit(#[from] CommitError),
+    #[error(transparent)]
+    Body(#[from] BodyMismatch),
+    #[error("its block and its state are not those that header {0} follows")]
+    Other(Height),
+    #[error("its state makes no tree")]
+    Tree(#[from] StoreError),
+}
+
+impl<S: Store> Chain<S> {
+    /// The snapshot of the head, with its height; `None` at the genesis. A commit waits while the state is read.
+    pub fn snapshot(&self) -> Result<Option<(Height, Bytes)>, StoreError> {
+        let unchanging = self.writer();
+        let Some((block, commit)) = self.block(self.height())? else { return Ok(None) };
+        let state = self.all_of(Column::State)?;
+        drop(unchanging);
+        let state: Vec<(&[u8], &[u8])> = state.iter().map(|(key, value)| (&key[..], &value[..])).collect();
+        Ok(Some((commit.height, [block, encode(&(commit, state))].concat().into())))
+    }
+
+    /// `next` is the header after the snapshot's block, which has the root of its state.
+    pub fn check_snapshot(
+        &self,
+        bytes: &[u8],
+        next: &CertifiedHeader,
+    ) -> Result<CheckedSnapshot, InvalidSnapshot> {
+        next.verify(&self.id, &self.validators(next.header.height))?;
+        let (block, commit, pairs): Contents = decode("snapshot", bytes)?;
+        let (height, id) = (next.header.height - 1, block.id());
+        commit.verify(&self.id, height, &id, &self.validators(height))?;
+        block.check_body()?;
+
+        let (mut state, mut batch) = (Diff::default(), Batch::default());
+        for (key, value) in pairs {
+            state.set(key, Some(value.into()));
+        }
+        let state_root = tree::plant(height, &state, &mut batch)?;
+        if (id, state_root) != (next.header.parent, next.header.state_root) {
+            return Err(InvalidSnapshot::Other(next.header.height));
+        }
+        let ids: Vec<Hash> = block.transactions.iter().map(|transaction| transaction.id()).collect();
+        put_state(&mut batch, &state);
+        put_index(&mut batch, height, &ids);
+        batch.put(Column::Blocks, height.to_be_bytes(), block.to_bytes());
+        batch.put(Column::Commits, height.to_be_bytes(), commit.to_bytes());
+        let head = HeadInfo { height, id, time_ms: block.header.time_ms, state_root };
+        Ok(CheckedSnapshot { block, commit, head, batch })
+    }
+
+    /// Replaces all blocks and the state, durably. After a crash the chain has its old head or the new one.
+    pub fn restore(&self, snapshot: CheckedSnapshot) -> Result<(), StoreError> {
+        let CheckedSnapshot { head, batch: new, .. } = snapshot;
+        if head.height <= self.height() {
+            return Err(StoreError::AlreadyStored { height: head.height, head: self.height() });
+        }
+        // Keeps the last batch small.
+        while self.prune(Retention { blocks: 2, states: 1 })? != Pruned::default() {}
+
+        let mut writer = self.writer();
+        let mut batch = Batch::default();
+        for column in
+            Column::ALL.into_iter().filter(|column| !matches!(column, Column::Meta | Column::Validators))
+        {
+            for (key, _) in self.all_of(column)? {
+                batch.delete(column, key);
+            }
+        }
+        batch.append(new);
+        let pruned = PruneRecord { first_block: head.height };
+        record::put(&mut batch, &HeadRecord::from(head));
+        record::put(&mut batch, &pruned);
+        self.store.commit(batch)?;
+        writer.pruned = pruned;
+        *self.head.write().unwrap_or_else(PoisonError::into_inner) = head;
+        self.sync()
+    }
+
+    fn all_of(&self, column: Column) -> Result<Pairs, StoreError> {
+        const ABOVE_ALL_KEYS: [u8; 64] = [0xFF; 64];
+        self.store.scan(column, &[], &ABOVE_ALL_KEYS, usize::MAX)
+    }
+}
