@@ -45,6 +45,11 @@ pub trait ChainClient: Send + Sync {
     /// Whether the node considers itself ready to serve.
     async fn health(&self) -> Result<Health, ClientError>;
 
+    /// What a spy has heard since the last call.
+    async fn take_sightings(&self) -> Result<Vec<Sighting>, ClientError> {
+        Ok(Vec::new())
+    }
+
     /// Most transactions that one [`submit`](Self::submit) may carry.
     fn max_batch(&self) -> usize;
 }
@@ -104,7 +109,7 @@ pub struct BlockSeen {
 }
 
 /// The status that a node reports.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeState {
     pub name: String,
     /// See [`identity`](crate::ChainArtifacts::identity).
@@ -123,6 +128,22 @@ pub struct NodeState {
     pub mempool: u64,
     /// The time of its clock, Unix milliseconds; none if it does not report it.
     pub time_ms: Option<u64>,
+    /// It has skipped the blocks before this height; 0 if none.
+    pub joined_height: u64,
+    /// The [`identity`](Self::identity) of each connected peer that it has dialled.
+    pub dialled: Vec<String>,
+    /// What a Byzantine node has done so far.
+    pub attack_acts: u64,
+}
+
+/// From which peer a spy first heard of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sighting {
+    pub transaction: Id,
+    /// See [`NodeState::identity`].
+    pub peer: String,
+    /// Unix microseconds.
+    pub time_us: u64,
 }
 
 /// A neighbour of a node.

@@ -22,7 +22,7 @@ pub use artifacts::{
 };
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, Health, Id, Io, NodeState,
-    PeerState, Refusal, RefusalKind, StartAt, Submission,
+    PeerState, Refusal, RefusalKind, Sighting, StartAt, Submission,
 };
 pub use load::{Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, SignedTransfer, Wallet};
 

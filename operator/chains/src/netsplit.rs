@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_config::{
-    API_PORT, AdminConfig, ApiConfig, ConsensusParams, Genesis, GenesisAccount, GenesisValidator, HTTP_PORT,
-    HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem, RetentionConfig, Role,
+    API_PORT, AdminConfig, ApiConfig, Attack, ConsensusParams, Genesis, GenesisAccount, GenesisValidator,
+    HTTP_PORT, HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem, RetentionConfig, Role,
 };
 use netsplit_core::PROTOCOL_VERSION;
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -25,7 +25,7 @@ use self::wallet::{BALANCE, LoadWallet};
 use crate::Chain;
 use crate::artifacts::{
     AdminPlace, ArtifactFile, ArtifactsError, ChainArtifacts, NodeArtifacts, NodeHost, Port, Ports, Program,
-    Protocol, hosts_fit,
+    Protocol, at_port, hosts_fit,
 };
 use crate::client::{ChainClient, Connector};
 use crate::load::Wallet;
@@ -140,7 +140,11 @@ fn node_artifacts(
     let validates = node.role == spec::Role::Validator;
     let config = NodeConfig {
         name: node.name.clone(),
-        roles: vec![if validates { Role::Validator } else { Role::Full }],
+        roles: vec![match node.role {
+            spec::Role::Validator => Role::Validator,
+            spec::Role::Full => Role::Full,
+            spec::Role::Light => Role::Light,
+        }],
         data_dir: DATA_DIR.into(),
         genesis_file: GENESIS_FILE.into(),
         node_key_file: NODE_KEY_FILE.into(),
@@ -149,10 +153,12 @@ fn node_artifacts(
         api: ApiConfig { listen: SocketAddr::new(hosts[node.index].bind, API_PORT) },
         http: HttpConfig { listen: SocketAddr::new(hosts[node.index].bind, HTTP_PORT) },
         mempool: MempoolLimits::default(),
-        retention: plan.retention.map_or_else(RetentionConfig::default, |kept| RetentionConfig {
-            blocks: kept.blocks,
+        retention: RetentionConfig {
+            blocks: plan.retention.map_or(RetentionConfig::default().blocks, |kept| kept.blocks),
+            snapshot_lag: plan.snapshot_lag,
             ..RetentionConfig::default()
-        }),
+        },
+        byzantine: attack(plan, hosts, &node.conduct),
         log: LogConfig::default(),
         admin: match &hosts[node.index].admin {
             AdminPlace::Nowhere => None,
@@ -175,6 +181,23 @@ fn node_artifacts(
     let command = [PROGRAM, "--config", CONFIG_FILE].map(String::from).to_vec();
     let admin_socket = config.admin.map(|admin| admin.socket);
     Ok(NodeArtifacts { node: node.name.clone(), files, command, environment: Vec::new(), admin_socket })
+}
+
+fn attack(plan: &TestnetPlan, hosts: &[NodeHost], conduct: &spec::Conduct) -> Option<Attack> {
+    let identities = conduct.identities.unwrap_or(spec::Attack::DEFAULT_IDENTITIES) as u16;
+    Some(match conduct.byzantine? {
+        spec::Attack::Equivocate => Attack::Equivocate,
+        spec::Attack::Withhold => Attack::Withhold,
+        spec::Attack::Flood => Attack::Flood,
+        spec::Attack::Slow => Attack::Slow,
+        spec::Attack::Lie => Attack::Lie,
+        spec::Attack::Spy => Attack::Spy,
+        spec::Attack::Sybil => Attack::Sybil { identities },
+        spec::Attack::Eclipse => {
+            let victim = plan.node(conduct.victim.as_ref()?)?;
+            Attack::Eclipse { identities, victim: at_port(&hosts[victim.index].host, PEER_PORT) }
+        }
+    })
 }
 
 fn invalid(plan: &TestnetPlan, file: &'static str, problems: &[Problem]) -> ArtifactsError {

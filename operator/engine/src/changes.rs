@@ -5,7 +5,7 @@ use std::{
     fmt,
 };
 
-use netsplit_spec::{Load, PodFields, Role, Testnet};
+use netsplit_spec::{Load, PodFields, Role, Testnet, Topology};
 use serde_json::Value;
 
 /// What it takes to change a field, from the least to the most.
@@ -92,7 +92,8 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         _ if PodFields::NAMES.contains(&of_pods) => Takes::Nothing,
         // `faults` and `storage` have no effect on running nodes here.
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
-        ("topology" | "discovery" | "retention" | "ipFamily", ..) | ("nodes", _, "regions") => Takes::Restart,
+        ("topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "ipFamily", ..)
+        | ("nodes", _, "regions" | "byzantine" | "identities" | "victim") => Takes::Restart,
         ("nodes", group, _) if !validates(group) => Takes::Restart,
         _ => Takes::Genesis,
     }
@@ -108,6 +109,9 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         }
     }
     fields.remove("name");
+    if testnet.topology() == Topology::Mesh {
+        fields.insert("topology".to_owned(), "mesh".into());
+    }
     fields.insert("seed".to_owned(), testnet.seed().into());
     fields.retain(|field, _| !field.starts_with("chain"));
     fields.insert("chain".to_owned(), testnet.chain.as_str().into());

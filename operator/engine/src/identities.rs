@@ -18,6 +18,10 @@ impl Identities {
         Self(plan.nodes.iter().map(|node| (node.name.clone(), chain.identity(plan, node))).collect())
     }
 
+    pub(super) fn name_of(&self, identity: &str) -> Option<&String> {
+        self.0.iter().find(|(_, known)| *known == identity).map(|(name, _)| name)
+    }
+
     /// The first node at whose address another one answered, as a sentence.
     pub(super) fn exchanged(&self, nodes: &[NodeView]) -> Option<String> {
         let answered = nodes.iter().filter(|node| !node.identity.is_empty());
@@ -28,8 +32,8 @@ impl Identities {
     }
 
     fn words(&self, NodeView { name, identity, .. }: &NodeView) -> String {
-        match self.0.iter().find(|(_, known)| *known == identity) {
-            Some((other, _)) => format!("{other} is answering at {name}'s address (public key mismatch)"),
+        match self.name_of(identity) {
+            Some(other) => format!("{other} is answering at {name}'s address (public key mismatch)"),
             None => format!("an unknown node is answering at {name}'s address (public key {identity})"),
         }
     }

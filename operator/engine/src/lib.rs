@@ -22,6 +22,7 @@ mod record;
 mod run_view;
 mod session;
 mod shutdown;
+mod spies;
 pub mod table;
 
 pub use clock::unix_ms;

@@ -12,16 +12,18 @@ use netsplit_chains::{Chain, ChainClient, Connector};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
-    TestnetPlan,
-    experiment::{Observed, State as Run},
+    PlannedNode, TestnetPlan,
+    experiment::{ConductObserved, Observed, State as Run},
 };
-use netsplit_spec::{IpFamily, Testnet as Spec};
+use netsplit_spec::{Attack, IpFamily, Role, Testnet as Spec};
 use tokio::{
     sync::{Mutex, MutexGuard, RwLock},
     task::JoinSet,
 };
 
-use crate::{RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot};
+use crate::{
+    RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot, spies::Spies,
+};
 
 /// How often the backend's nodes are read.
 const NODES_EVERY: Duration = Duration::from_millis(200);
@@ -68,6 +70,7 @@ pub struct Session {
     pub load: LoadSlot,
     clients: Vec<Arc<dyn ChainClient>>,
     identities: Identities,
+    spies: Arc<Spies>,
     observer: OnceLock<Arc<Observer>>,
     /// Locked by the running experiment, whose name is in the state.
     turn: Mutex<()>,
@@ -94,15 +97,28 @@ impl Session {
         lease: Duration,
     ) -> Result<Arc<Self>> {
         let api = chain.ports().api;
-        let client = |node: &netsplit_plan::PlannedNode| {
-            chain.client(&node.name, connector(&backend, &node.name, api))
-        };
+        let client = |node: &PlannedNode| chain.client(&node.name, connector(&backend, &node.name, api));
         let clients: Vec<_> = plan.nodes.iter().map(client).collect();
+        let client_of = |node: &PlannedNode| Arc::clone(&clients[node.index]);
+        let spies = Spies::new(
+            plan.nodes
+                .iter()
+                .filter(|node| node.conduct.byzantine == Some(Attack::Spy))
+                .map(client_of)
+                .collect(),
+        );
+        let loaded = plan
+            .nodes
+            .iter()
+            .filter(|node| node.serves_honestly())
+            .map(|node| spies.noting(client_of(node), &chain.identity(&plan, node)))
+            .collect();
         let wallet = chain.wallet(&plan)?;
         let book = LinkBook::new(&spec);
         Ok(Arc::new(Self {
             faults: FaultTable::new(Arc::clone(&backend), book, lease),
-            load: LoadSlot::new(wallet, clients.clone()),
+            load: LoadSlot::new(wallet, loaded),
+            spies,
             identities: Identities::of(chain.as_ref(), &plan),
             spec,
             plan,
@@ -141,6 +157,7 @@ impl Session {
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         self.faults.observe(observer);
+        tasks.spawn(Arc::clone(&self.spies).follow());
         tasks.spawn(Arc::clone(&self.faults).keep());
         Ok(())
     }
@@ -244,8 +261,18 @@ impl Session {
         };
         let processes: Vec<ProcessState> = state.nodes.iter().map(process).collect();
         let mut observed = watch.snapshot(&processes, faults);
+        let views = self.views();
+        for ((seen, view), planned) in observed.nodes.iter_mut().zip(&views).zip(&self.plan.nodes) {
+            seen.has_honest_peer = self.has_honest_peer(view);
+            seen.conduct = match planned.role {
+                _ if !planned.is_honest() => ConductObserved::Byzantine(view.attack_acts),
+                Role::Light => ConductObserved::Light,
+                _ => ConductObserved::Honest,
+            };
+        }
+        observed.guesses = self.spies.guesses();
         let links = self.faults.links_seen();
-        observed.link_problem = self.identities.exchanged(&self.views()).or(links.review.base_problem);
+        observed.link_problem = self.identities.exchanged(&views).or(links.review.base_problem);
         observed.emulation_faults = links.emulation_faults;
         observed.abort = match state.phase {
             Phase::Running => None,
@@ -253,6 +280,15 @@ impl Session {
             phase => Some(format!("the testnet is {}: {}", phase.as_str(), state.problem)),
         };
         observed
+    }
+
+    /// With discovery, peers choose their names, and inbound ones choose themselves.
+    fn has_honest_peer(&self, view: &NodeView) -> bool {
+        let is_honest = |name: &String| self.plan.node(name).is_some_and(PlannedNode::serves_honestly);
+        match self.plan.discovery {
+            Some(_) => view.dialled.iter().filter_map(|peer| self.identities.name_of(peer)).any(is_honest),
+            None => view.neighbours.iter().any(is_honest),
+        }
     }
 
     /// The lock of a running experiment, if none runs.

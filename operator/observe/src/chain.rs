@@ -40,6 +40,8 @@ impl ChainLog {
         let new = ChainBlock { height, id, transactions, final_at_ms, is_forked: false };
         let first = self.blocks.entry(height).or_insert(new);
         first.final_at_ms = first.final_at_ms.min(final_at_ms);
+        // A light node does not know them.
+        first.transactions = first.transactions.max(transactions);
         if first.id != id && !first.is_forked {
             first.is_forked = true;
             self.forks += 1;

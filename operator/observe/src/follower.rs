@@ -79,6 +79,11 @@ impl Follower {
     /// oldest kept block might be pruned, too, before the stream opens.
     async fn skip(&mut self, client: &dyn ChainClient) {
         match client.status().await {
+            // It has never had those blocks.
+            Ok(state) if state.joined_height > self.next_height => {
+                self.node.joined(state.joined_height);
+                self.next_height = state.joined_height;
+            }
             Ok(state) if state.final_height > self.next_height => {
                 let (from, to) = (self.next_height, state.final_height - 1);
                 self.node.skipped(state.final_height - self.next_height);

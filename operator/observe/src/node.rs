@@ -36,8 +36,13 @@ pub struct NodeView {
     /// Their names.
     #[serde(skip)]
     pub neighbours: Arc<[String]>,
-    /// Neighbours that it should be connected to.
-    pub peers_wanted: u32,
+    /// As in [`NodeState`].
+    #[serde(skip)]
+    pub dialled: Arc<[String]>,
+    #[serde(skip)]
+    pub joined_height: u64,
+    #[serde(skip)]
+    pub attack_acts: u64,
     pub catching_up: bool,
     /// Transactions that wait at it.
     pub mempool: u64,
@@ -156,6 +161,7 @@ impl Node {
     pub fn disconnected(&self, reason: &str) {
         let view = &mut self.lock().view;
         view.following = false;
+        view.dialled = Arc::default();
         view.error = Some(reason.to_owned());
     }
 
@@ -176,7 +182,8 @@ impl Node {
         view.clock = state.time_ms.map(|reported_ms| ToldTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
         view.height = state.height;
-        view.peers_wanted = state.peers.len() as u32;
+        view.dialled = state.dialled.into();
+        view.attack_acts = state.attack_acts;
         view.neighbours =
             state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name).collect();
         view.peers = view.neighbours.len() as u32;
@@ -200,6 +207,10 @@ impl Node {
         view.last_final_at_ms = Some(at_ms);
         view.block_clock = block.final_at_ms.map(|reported_ms| ToldTime::new(now_ms, reported_ms, now_ms));
         at_ms
+    }
+
+    pub fn joined(&self, height: u64) {
+        self.lock().view.joined_height = height;
     }
 
     pub fn skipped(&self, blocks: u64) {

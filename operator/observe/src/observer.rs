@@ -222,7 +222,9 @@ impl Watch {
                 new_blocks: news.blocks.iter().map(final_block).collect(),
                 lost_blocks: news.lost,
                 peers: news.view.peers,
+                joined_height: news.view.joined_height,
                 name: news.view.name,
+                ..NodeObserved::default()
             }
         });
         Observed {

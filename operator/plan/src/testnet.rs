@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use netsplit_spec::{
-    BaseLinks, Chain, Consensus, Discovery, Load, NodeIndex, Retention, Role, Testnet, Timeouts, Topology,
-    units,
+    BaseLinks, Chain, Conduct, Consensus, Discovery, Load, NodeIndex, Retention, Role, Testnet, Timeouts,
+    Topology, units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,10 @@ pub struct TestnetPlan {
     pub load: Option<Load>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_lag: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dandelion: bool,
     /// By index: `nodes[i].index == i`.
     pub nodes: Vec<PlannedNode>,
 }
@@ -43,6 +47,8 @@ pub struct PlannedNode {
     pub name: String,
     pub group: String,
     pub role: Role,
+    #[serde(flatten)]
+    pub conduct: Conduct,
     /// Index in its group.
     pub ordinal: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,6 +57,17 @@ pub struct PlannedNode {
     pub index: NodeIndex,
     /// Its neighbours, ascending; symmetric.
     pub peers: Vec<NodeIndex>,
+}
+
+impl PlannedNode {
+    pub fn is_honest(&self) -> bool {
+        self.conduct.byzantine.is_none()
+    }
+
+    /// It has whole blocks, and passes on what it gets.
+    pub fn serves_honestly(&self) -> bool {
+        self.is_honest() && self.role != Role::Light
+    }
 }
 
 impl TestnetPlan {
@@ -87,6 +104,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             name: format!("{}-{ordinal}", group.name),
             group: group.name.clone(),
             role: group.role,
+            conduct: group.conduct.clone(),
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
             index,
@@ -99,12 +117,14 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         seed: testnet.seed(),
         block_time,
         timeouts,
-        topology: testnet.topology.clone(),
+        topology: testnet.topology(),
         discovery: testnet.discovery.clone(),
         seed_nodes: testnet.discovery.iter().flat_map(|found| found.seed_nodes(testnet)).flatten().collect(),
         links: testnet.links.clone(),
         load: testnet.load,
         retention: testnet.retention,
+        snapshot_lag: testnet.snapshot_lag,
+        dandelion: testnet.dandelion,
         nodes,
     }
 }

@@ -31,7 +31,7 @@ fn the_plan_of_the_quickstart() {
 fn neighbours_by_topology() {
     let peers = |topology: Topology, sizes: [u32; 2]| {
         let mut testnet = quickstart();
-        testnet.topology = topology;
+        testnet.topology = Some(topology);
         testnet.nodes[0].count = sizes[0];
         testnet.nodes[1].count = sizes[1];
         plan_testnet(&testnet).nodes.into_iter().map(|node| node.peers).collect::<Vec<_>>()

@@ -144,6 +144,14 @@ pub enum FaultKind<N = String> {
         /// These nodes are terminated, and started again with their data after the fault.
         restart: Vec<N>,
     },
+    Leave {
+        /// As `restart`, but each repeat picks anew.
+        leave: Vec<N>,
+    },
+    Join {
+        /// These nodes are away during the fault, and then join without data. Each repeat picks anew.
+        join: Vec<N>,
+    },
     Clock {
         /// The wall clocks of these nodes are off by `offset` during the fault.
         clock: Vec<N>,
@@ -171,6 +179,8 @@ impl<N> FaultKind<N> {
             Self::Kill { kill } => Some((NodeFault::Kill, kill)),
             Self::Pause { pause } => Some((NodeFault::Pause, pause)),
             Self::Restart { restart } => Some((NodeFault::Restart, restart)),
+            Self::Leave { leave } => Some((NodeFault::Leave, leave)),
+            Self::Join { join } => Some((NodeFault::Join, join)),
             Self::FullDisk { disk, .. } => Some((NodeFault::FullDisk, disk)),
             Self::Partition { .. }
             | Self::Cut { .. }
@@ -189,6 +199,10 @@ pub enum NodeFault {
     Pause,
     /// It exits, since it cannot write.
     FullDisk,
+    /// It exits, and forgets its data.
+    Join,
+    /// As `Restart`.
+    Leave,
     /// It is terminated (SIGTERM).
     Restart,
     /// It is killed (SIGKILL).
@@ -202,6 +216,8 @@ impl NodeFault {
             Self::Pause => "pause",
             Self::FullDisk => "full disk",
             Self::Restart => "restart",
+            Self::Leave => "leave",
+            Self::Join => "join",
             Self::Kill => "kill",
         }
     }
@@ -211,7 +227,7 @@ impl NodeFault {
         match self {
             Self::Pause => "paused",
             Self::FullDisk => "exited (1)",
-            Self::Restart => "exited",
+            Self::Restart | Self::Leave | Self::Join => "exited",
             Self::Kill => "killed (9)",
         }
     }
@@ -220,7 +236,7 @@ impl NodeFault {
     pub fn is_gradual(self) -> bool {
         match self {
             Self::Pause | Self::Kill => false,
-            Self::FullDisk | Self::Restart => true,
+            Self::FullDisk | Self::Restart | Self::Leave | Self::Join => true,
         }
     }
 }
@@ -282,6 +298,15 @@ pub enum Expectation {
     /// From the baseline's end to the run's: how many of the load's transfers are finalized a second.
     #[serde(rename_all = "camelCase")]
     Throughput { at_least: u32 },
+    /// None of these nodes is without an honest outbound peer for longer than `within`.
+    HonestPeer {
+        of: Vec<String>,
+        #[serde(with = "units::serde_duration")]
+        within: Duration,
+    },
+    /// Spies guess the origin of at most this share of the load's transfers.
+    #[serde(rename_all = "camelCase")]
+    Anonymity { guessed_at_most: Share },
 }
 
 /// The longest time from the submission of a transfer to its finality, by percentile.

@@ -4,6 +4,7 @@
 //! line, its path, what is wrong and what to write instead. [`validate`] checks an experiment against its
 //! testnet: after that, planning cannot fail. This crate is pure: no clock, no files, no network.
 
+mod attack;
 mod characters;
 mod check;
 pub mod crd;
@@ -25,6 +26,7 @@ pub mod units;
 mod valid;
 pub mod wan;
 
+pub use attack::{Attack, Conduct};
 pub use check::{MAX_VALIDATORS, select};
 pub use discovery::{Discovery, DiscoveryMethod};
 pub use experiment::{

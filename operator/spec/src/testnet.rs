@@ -5,6 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::attack::Conduct;
 use crate::discovery::Discovery;
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
@@ -25,10 +26,14 @@ pub struct Testnet {
     pub chain: Chain,
     pub consensus: Consensus,
     pub nodes: Vec<NodeGroup>,
-    #[serde(default)]
-    pub topology: Topology,
+    /// See [`Self::topology`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topology: Option<Topology>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
+    /// Transfers pass along a stem of single peers before they are announced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dandelion: bool,
     /// Family of the nodes' addresses. By default IPv4 on one machine, and that of a pod's first address on
     /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,6 +45,9 @@ pub struct Testnet {
     pub load: Option<Load>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
+    /// A node that is more blocks behind fetches a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_lag: Option<u64>,
     /// Whether the links between its nodes can be broken.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub faults: bool,
@@ -59,6 +67,11 @@ impl Testnet {
     /// The given seed, else one that follows from the name, so that a rerun creates the same network.
     pub fn seed(&self) -> u64 {
         self.seed.unwrap_or_else(|| seed_of(&self.name))
+    }
+
+    /// The given topology, else one that suits the number of nodes.
+    pub fn topology(&self) -> Topology {
+        self.topology.clone().unwrap_or_else(|| Topology::default_for(self))
     }
 
     /// A group's pod settings, laid over those of all nodes.
@@ -154,6 +167,8 @@ pub struct NodeGroup {
     /// The regions of its nodes; see [`Self::region`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<String>,
+    #[serde(flatten)]
+    pub conduct: Conduct,
     /// Pod settings of this group; see [`Testnet::pods_of`].
     #[serde(flatten)]
     pub pods: PodFields,
@@ -178,15 +193,18 @@ pub enum Role {
     Validator,
     /// Follows and relays, never signs.
     Full,
+    /// Verifies headers, and relays nothing.
+    Light,
 }
 
 impl Role {
-    pub const ALL: [Self; 2] = [Self::Validator, Self::Full];
+    pub const ALL: [Self; 3] = [Self::Validator, Self::Full, Self::Light];
 
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Validator => "validator",
             Self::Full => "full",
+            Self::Light => "light",
         }
     }
 }

@@ -90,4 +90,12 @@ pub enum ValidExpectation {
     Throughput {
         at_least: u32,
     },
+    HonestPeer {
+        of: Vec<NodeIndex>,
+        #[serde(with = "units::serde_duration")]
+        within: Duration,
+    },
+    Anonymity {
+        guessed_at_most: units::Share,
+    },
 }

@@ -49,7 +49,7 @@ fn the_examples_are_valid_and_show_the_same_testnet() {
         testnet.nodes.iter().map(|group| (group.role, group.count)).collect::<Vec<_>>(),
         [(Role::Validator, 4), (Role::Full, 2)]
     );
-    assert_eq!(testnet.topology, Topology::Mesh);
+    assert_eq!(testnet.topology(), Topology::Mesh);
     let valid = validate(&experiments[0], testnet).unwrap();
     assert_eq!(valid.nodes, ["validator-0", "validator-1", "validator-2", "validator-3", "full-0", "full-1"]);
     assert_eq!((valid.baseline, valid.settle), (seconds(5), seconds(2)));

@@ -11,7 +11,7 @@ use futures::stream::{self, StreamExt};
 use hyper_util::rt::TokioIo;
 use netsplit_proto::node::node_client::NodeClient;
 use netsplit_proto::node::{
-    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest,
+    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest, TakeSightingsRequest,
 };
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
@@ -23,7 +23,8 @@ use tower::service_fn;
 
 use super::wire;
 use crate::client::{
-    BlockStream, BlocksQuery, ChainClient, ClientError, Connector, Health, NodeState, StartAt, Submission,
+    BlockStream, BlocksQuery, ChainClient, ClientError, Connector, Health, NodeState, Sighting, StartAt,
+    Submission,
 };
 
 /// The limit for a new connection.
@@ -174,6 +175,13 @@ impl ChainClient for NetsplitClient {
             ServingStatus::Serving => Health::Serving,
             _ => Health::NotServing,
         })
+    }
+
+    async fn take_sightings(&self) -> Result<Vec<Sighting>, ClientError> {
+        let mut api = self.api.clone();
+        let answer = self.call("sightings", api.take_sightings(TakeSightingsRequest {})).await?;
+        let read = |seen| wire::sighting(seen).map_err(|malformed| malformed.from(&self.node, "sightings"));
+        answer.sightings.into_iter().map(read).collect()
     }
 
     fn max_batch(&self) -> usize {

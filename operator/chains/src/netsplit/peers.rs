@@ -30,7 +30,13 @@ pub(super) fn config(
     let kept = discovery.as_ref().map_or(0, |discovery| discovery.inbound);
     // A mesh of many nodes needs room for all of them.
     let limits = PeerLimits { max_peers: defaults.max_peers.max(peers.len()) + kept, ..defaults };
-    Ok(PeerConfig { listen: SocketAddr::new(hosts[node.index].bind, PEER_PORT), limits, peers, discovery })
+    Ok(PeerConfig {
+        listen: SocketAddr::new(hosts[node.index].bind, PEER_PORT),
+        limits,
+        peers,
+        discovery,
+        dandelion: plan.dandelion,
+    })
 }
 
 fn discovery(

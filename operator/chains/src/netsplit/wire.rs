@@ -3,7 +3,9 @@
 use netsplit_proto::node::submit_result::Outcome;
 use netsplit_proto::node::{FinalBlock, RefusalCode, Status, SubmitResult};
 
-use crate::client::{BlockSeen, ClientError, Id, NodeState, PeerState, Refusal, RefusalKind, Submission};
+use crate::client::{
+    BlockSeen, ClientError, Id, NodeState, PeerState, Refusal, RefusalKind, Sighting, Submission,
+};
 
 /// A malformed answer, with what is wrong.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,6 +28,12 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         0 => None,
         _ => Some(id("the newest final block's id", &status.final_id)?),
     };
+    let dialled = status
+        .peers
+        .iter()
+        .filter(|peer| peer.direction == "outbound")
+        .map(|peer| peer.key.clone())
+        .collect();
     let peers = status
         .peers
         .into_iter()
@@ -46,6 +54,9 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         peers,
         mempool: status.mempool.map_or(0, |mempool| mempool.count),
         time_ms: (status.time_ms != 0).then_some(status.time_ms),
+        joined_height: status.joined_height,
+        dialled,
+        attack_acts: status.attack_acts,
     })
 }
 
@@ -68,6 +79,14 @@ pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malf
         state_root,
         transactions: block.transaction_count,
         transaction_ids,
+    })
+}
+
+pub(super) fn sighting(seen: netsplit_proto::node::Sighting) -> Result<Sighting, Malformed> {
+    Ok(Sighting {
+        transaction: id("a transaction id", &seen.transaction_id)?,
+        peer: seen.peer,
+        time_us: seen.time_us,
     })
 }
 

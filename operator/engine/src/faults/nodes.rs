@@ -23,8 +23,8 @@ pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
 fn hold(what: NodeFault) -> Hold {
     match what {
         NodeFault::Pause => Hold::Paused,
-        NodeFault::FullDisk => Hold::Failed,
-        NodeFault::Restart => Hold::Ended,
+        NodeFault::FullDisk | NodeFault::Join => Hold::Failed,
+        NodeFault::Restart | NodeFault::Leave => Hold::Ended,
         NodeFault::Kill => Hold::Killed,
     }
 }

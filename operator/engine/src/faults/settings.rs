@@ -42,7 +42,10 @@ fn add(setting: &mut Setting, effect: &Effect<String>) {
     match effect {
         Effect::Clock(clock) => setting.offset_ms += clock.offset.as_millis(),
         Effect::Disk(disk) => setting.write_delay_ms += disk.delay_ms,
-        Effect::Process(process) => setting.disk_full |= process.what == NodeFault::FullDisk,
+        Effect::Process(process) => {
+            setting.disk_full |= process.what == NodeFault::FullDisk;
+            setting.forget |= process.what == NodeFault::Join;
+        }
         Effect::Cut(_) | Effect::Link(_) => {}
     }
 }

@@ -1,6 +1,8 @@
 //! The expectations of an experiment, one a file: what each records, and how it is judged.
 
 mod agreement;
+mod anonymity;
+mod honest_peer;
 mod latency;
 mod progress;
 mod recover;
@@ -12,9 +14,11 @@ use netsplit_spec::{LatencyLimits, NodeIndex, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{agreement::fork_text, validity::states_text};
-use self::{progress::Progress, recover::Recover, stall::Stall};
+use self::{
+    anonymity::Anonymity, honest_peer::HonestPeer, progress::Progress, recover::Recover, stall::Stall,
+};
 use crate::experiment::{
-    ExpectationResult, Outcome, Reason,
+    ExpectationResult, Observed, Outcome, Reason,
     agreement::{Agreement, Conflict},
     faults::FaultState,
     load::LoadSeen,
@@ -41,6 +45,8 @@ enum Rule {
     Validity,
     Latency(LatencyLimits),
     Throughput { at_least: u32 },
+    HonestPeer(HonestPeer),
+    Anonymity(Anonymity),
 }
 
 /// What the rules read.
@@ -119,6 +125,12 @@ impl Judge {
             ValidExpectation::Progress { within } => {
                 (progress::text(within), Rule::Progress(Progress::new(within)))
             }
+            ValidExpectation::HonestPeer { ref of, within } => {
+                (honest_peer::text(within), Rule::HonestPeer(HonestPeer::new(of, within)))
+            }
+            ValidExpectation::Anonymity { guessed_at_most } => {
+                (anonymity::text(guessed_at_most), Rule::Anonymity(Anonymity::new(guessed_at_most)))
+            }
             ValidExpectation::Agreement => ("agreement".to_owned(), Rule::Agreement),
             ValidExpectation::Validity => ("validity".to_owned(), Rule::Validity),
             ValidExpectation::Latency(limits) => (latency::text(&limits), Rule::Latency(limits)),
@@ -147,10 +159,19 @@ impl Judge {
         }
     }
 
-    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState]) {
+    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState], nodes: &Nodes) {
         match &mut self.rule {
             Rule::Stall(stall) => stall.see(fresh, faults),
-            Rule::Recover(recover) => recover.see(fresh, faults),
+            Rule::Recover(recover) => recover.see(fresh, faults, nodes),
+            _ => {}
+        }
+    }
+
+    /// At each step after the baseline.
+    pub fn watch(&mut self, now_ms: u64, observed: &Observed, faults: &[FaultState], nodes: &Nodes) {
+        match &mut self.rule {
+            Rule::HonestPeer(rule) => rule.watch(now_ms, observed, faults, nodes),
+            Rule::Anonymity(rule) => rule.watch(observed.guesses),
             _ => {}
         }
     }
@@ -171,6 +192,8 @@ impl Judge {
             Rule::Stall(stall) => stall.judge(view),
             Rule::Recover(recover) => recover.judge(view),
             Rule::Progress(progress) => progress.judge(view),
+            Rule::HonestPeer(rule) => rule.judge(view),
+            Rule::Anonymity(rule) => rule.judge(view),
             Rule::Agreement => agreement::judge(view),
             Rule::Validity => validity::judge(view),
             Rule::Latency(limits) => latency::judge(view, limits),
@@ -193,7 +216,11 @@ impl Judge {
 
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
-        !matches!(self.rule, Rule::Stall(_) | Rule::Recover(_))
+        match &self.rule {
+            Rule::Stall(_) | Rule::Recover(_) => false,
+            Rule::HonestPeer(rule) => rule.can_end(),
+            _ => true,
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::experiment::{
     faults::FaultState,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
-    nodes::Fresh,
+    nodes::{Fresh, NodeState, Nodes},
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub(super) struct Recover {
     target: Option<u64>,
     /// By node: when it first finalized a block above the target.
     back_ms: Vec<Option<u64>>,
-    /// Nodes that other faults held when this one was healed: nothing is expected of them. `None` before the
+    /// Byzantine nodes, and those that other faults held when this one was healed: nothing is expected of them. `None` before the
     /// heal.
     #[serde(default)]
     excused: Option<Vec<NodeIndex>>,
@@ -48,9 +48,9 @@ impl Recover {
         }
     }
 
-    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState]) {
+    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState], nodes: &Nodes) {
         let Some(target) = self.target else { return };
-        self.see_held(faults);
+        self.see_held(faults, nodes);
         let since = faults[self.fault].heal_requested_at_ms.unwrap_or(u64::MAX);
         for block in fresh {
             if block.height > target && block.at_ms >= since {
@@ -60,11 +60,11 @@ impl Recover {
     }
 
     /// Notes the nodes of which no recovery can be expected.
-    fn see_held(&mut self, faults: &[FaultState]) {
+    fn see_held(&mut self, faults: &[FaultState], nodes: &Nodes) {
         let Self { fault, back_ms, excused, taken, .. } = self;
         let by_another =
             |node: &NodeIndex| faults.iter().enumerate().any(|(n, other)| n != *fault && other.holds(*node));
-        let mut held = (0..back_ms.len()).filter(by_another);
+        let mut held = (0..back_ms.len()).filter(|node| !nodes.list[*node].is_honest() || by_another(node));
         match excused {
             None => *excused = Some(held.collect()),
             Some(excused) => {
@@ -94,7 +94,13 @@ impl Recover {
             let slowest_ms =
                 self.expected().filter_map(|(_, at)| at).max().map_or(0, |at| at.saturating_sub(healed_ms));
             let is_excused = self.excused.as_ref().is_some_and(|excused| !excused.is_empty());
-            let nodes = if is_excused { "every node that no other fault held" } else { "every node" };
+            let nodes = if !view.nodes.list.iter().all(NodeState::is_honest) {
+                "every honest node that no other fault held"
+            } else if is_excused {
+                "every node that no other fault held"
+            } else {
+                "every node"
+            };
             return Some(Ruling::passed(
                 format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms)),
                 Some(slowest_ms),
@@ -153,12 +159,12 @@ mod tests {
         let faults = [fault];
         let mut recover = Recover::new(Duration::from_secs(5), 0, 1);
         recover.heal_requested(0, 20);
-        recover.see(&[Fresh { node: 0, height: 20, at_ms: 2_100 }], &faults);
+        let nodes = Nodes::new(&["a", "b", "c"].map(String::from));recover.see(&[Fresh { node: 0, height: 20, at_ms: 2_100 }], &faults, &nodes);
         assert_eq!(recover.back_ms, [None], "catching up is not progress");
-        recover.see(&[Fresh { node: 0, height: 21, at_ms: 1_900 }], &faults);
+        recover.see(&[Fresh { node: 0, height: 21, at_ms: 1_900 }], &faults, &nodes);
         assert_eq!(recover.back_ms, [None], "a block from before the heal proves nothing");
-        recover.see(&[Fresh { node: 0, height: 22, at_ms: 2_200 }], &faults);
-        recover.see(&[Fresh { node: 0, height: 23, at_ms: 2_300 }], &faults);
+        recover.see(&[Fresh { node: 0, height: 22, at_ms: 2_200 }], &faults, &nodes);
+        recover.see(&[Fresh { node: 0, height: 23, at_ms: 2_300 }], &faults, &nodes);
         assert_eq!(recover.back_ms, [Some(2_200)], "the first one counts");
     }
 }

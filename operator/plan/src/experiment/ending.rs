@@ -74,7 +74,7 @@ impl State {
     }
 
     /// Derives the outcome from the expectations, all of which are judged.
-    pub(super) fn conclude(&mut self) {
+    pub(super) fn conclude(&mut self, log: &mut Log<'_>) {
         let results: Vec<ExpectationResult> = self.expect.iter().map(Judge::result).collect();
         let problem = |result: &ExpectationResult| Problem {
             reason: result.reason.clone().unwrap_or(Reason::Unspecified),
@@ -83,7 +83,19 @@ impl State {
         let of = |outcome: Outcome| {
             results.iter().filter(|result| result.outcome == outcome).map(problem).collect::<Vec<_>>()
         };
-        let (failed, invalid) = (of(Outcome::Failed), of(Outcome::Invalid));
+        let (failed, mut invalid) = (of(Outcome::Failed), of(Outcome::Invalid));
+        for node in self.nodes.list.iter().filter(|_| !self.is_plain()) {
+            match node.attack_acts {
+                None => {}
+                Some(0) => invalid.push(Problem::new(
+                    Reason::AttackNotSeen,
+                    format!("{} is Byzantine, but has not attacked", node.name),
+                )),
+                Some(acts) => {
+                    log.note(TimelineKind::Note, format!("{} has attacked {acts} times", node.name))
+                }
+            }
+        }
         let phase = if !failed.is_empty() {
             Phase::Failed
         } else if invalid.is_empty() {

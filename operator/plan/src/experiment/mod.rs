@@ -40,7 +40,9 @@ mod verdict;
 
 pub use faults::FaultState;
 pub use load::Spread;
-pub use observed::{FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved, Observed};
+pub use observed::{
+    ConductObserved, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed,
+};
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 
@@ -259,11 +261,14 @@ impl State {
         }
         let fresh = self.nodes.see(log, observed, &ended, &mut self.agreement, self.validity.as_mut());
         for judge in &mut self.expect {
-            judge.see(&fresh, &self.faults);
+            judge.see(&fresh, &self.faults, &self.nodes);
         }
         self.note_finality(log, &fresh);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
             self.load.see(log.now_ms, observed.load.as_ref());
+            for judge in &mut self.expect {
+                judge.watch(log.now_ms, observed, &self.faults, &self.nodes);
+            }
         }
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));

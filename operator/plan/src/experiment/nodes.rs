@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::agreement::Agreement;
 use super::log::Log;
-use super::observed::{NodeObserved, Observed};
+use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::validity::Validity;
 use super::verdict::TimelineKind;
 
@@ -29,6 +29,9 @@ pub(crate) struct NodeState {
     /// The highest height that it has reported.
     pub height: u64,
     pub last_final_at_ms: Option<u64>,
+    /// Of a Byzantine node, of which nothing else is believed or expected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attack_acts: Option<u64>,
 }
 
 /// A block above every height that its node has reported before.
@@ -60,15 +63,21 @@ impl Nodes {
         for (index, node) in self.list.iter_mut().enumerate() {
             let seen = observed.nodes.iter().find(|seen| seen.name == node.name).unwrap_or(&gone);
             node.see(log, seen, ended.get(index).copied().unwrap_or_default());
+            if let ConductObserved::Byzantine(acts) = seen.conduct {
+                node.attack_acts = node.attack_acts.max(Some(acts));
+                continue;
+            }
             let mut skipped = 0;
             for block in &seen.new_blocks {
                 agreement.see(index, node.height, block.height, &block.id);
-                if let Some(validity) = &mut validity {
+                if let Some(validity) = &mut validity
+                    && seen.conduct == ConductObserved::Honest
+                {
                     validity.see(index, node.height, block);
                 }
                 if block.height > node.height {
                     if node.height > 0 {
-                        skipped += block.height - node.height - 1;
+                        skipped += block.height.saturating_sub(seen.joined_height.max(node.height + 1));
                     }
                     node.height = block.height;
                     node.last_final_at_ms = node.last_final_at_ms.max(Some(block.at_ms));
@@ -82,7 +91,8 @@ impl Nodes {
                 validity.lost(lost);
             }
         }
-        let slowest = self.list.iter().map(|node| node.height).min().unwrap_or(0);
+        let slowest =
+            self.list.iter().filter(|node| node.is_honest()).map(|node| node.height).min().unwrap_or(0);
         agreement.prune(slowest);
         if let Some(validity) = validity {
             validity.prune(slowest);
@@ -117,6 +127,10 @@ impl Nodes {
 }
 
 impl NodeState {
+    pub fn is_honest(&self) -> bool {
+        self.attack_acts.is_none()
+    }
+
     fn see(&mut self, log: &mut Log<'_>, seen: &NodeObserved, is_ended: bool) {
         let now_ms = log.now_ms;
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);

@@ -21,6 +21,8 @@ pub struct Observed {
     /// The testnet's own load since it started, if there is one.
     #[serde(default)]
     pub load: Option<LoadObserved>,
+    #[serde(default)]
+    pub guesses: Guesses,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
@@ -47,6 +49,28 @@ pub struct NodeObserved {
     pub lost_blocks: u64,
     /// Connected neighbours.
     pub peers: u32,
+    /// One of them is honest, and was chosen by this node or by its topology.
+    pub has_honest_peer: bool,
+    /// It has skipped the blocks before this height, so their absence is no loss.
+    pub joined_height: u64,
+    pub conduct: ConductObserved,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ConductObserved {
+    #[default]
+    Honest,
+    /// Honest, and computes no state.
+    Light,
+    /// With the acts of its attack so far.
+    Byzantine(u64),
+}
+
+/// Transfers whose origin the spies have guessed, since the testnet's start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guesses {
+    pub all: u64,
+    pub right: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -56,7 +56,7 @@ impl State {
         let fresh_ms = FRESH_MS.max(4 * self.block_time_ms);
         let stalled = self.nodes.list.iter().zip(&self.baseline_heights).find(|(node, height)| {
             let is_fresh = node.last_final_at_ms.is_some_and(|at| now_ms.saturating_sub(at) <= fresh_ms);
-            node.up && (node.height <= **height || !is_fresh)
+            node.up && node.is_honest() && (node.height <= **height || !is_fresh)
         });
         let none_runs = !self.nodes.list.iter().any(|node| node.up);
         if stalled.is_none() && !none_runs {
@@ -103,7 +103,7 @@ impl State {
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided {
             self.judge(log, true);
-            self.conclude();
+            self.conclude(log);
         }
     }
 

@@ -19,11 +19,14 @@ pub enum Reason {
     LatencyTooHigh,
     ThroughputTooLow,
     NoTransferFinalized,
+    NoHonestPeer,
+    OriginsGuessed,
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,
     NodeExited,
     PodReplaced,
+    AttackNotSeen,
     // What a fault did.
     FaultNotApplied,
     FaultNotProven,
@@ -51,6 +54,7 @@ pub enum Reason {
     StatesNotReported,
     NoLoad,
     LoadReplaced,
+    TooFewGuesses,
     /// Decided by a release without codes.
     Unspecified,
     /// Written by another release.

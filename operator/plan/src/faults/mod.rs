@@ -97,6 +97,8 @@ impl<N: Clone + Ord> Effect<N> {
             FaultKind::Kill { kill } => process(NodeFault::Kill, kill),
             FaultKind::Pause { pause } => process(NodeFault::Pause, pause),
             FaultKind::Restart { restart } => process(NodeFault::Restart, restart),
+            FaultKind::Leave { leave } => process(NodeFault::Leave, leave),
+            FaultKind::Join { join } => process(NodeFault::Join, join),
             FaultKind::Clock { clock, offset } => {
                 Self::Clock(ClockFault { nodes: clock.clone(), offset: *offset })
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{NodeSelector, NodeTable, fault, label};
+use crate::attack::Attack;
 use crate::experiment::{Experiment, FaultKind, Ramp};
 use crate::read::experiment::{Draft, ExpectDraft, FaultDraft};
 use crate::report::Report;
@@ -68,25 +69,24 @@ pub(crate) fn check(
         let path = format!("spec.faults[{n}]");
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
-        let kind = match (&fault.kind, context) {
-            (Some(kind), Some(context)) => {
-                let mut selection = NodeSelector::new(context.table, &draft.name);
-                let valid = fault::check(report, &path, kind, context.chain, &mut selection);
-                let pick = |(selector, nodes)| Pick { fault: ids[n].clone(), selector, nodes };
-                picks.extend(selection.picks.into_iter().map(pick));
-                valid
-            }
-            _ => None,
+        let mut resolve = |report: &mut Report, scope: &str, id: &str| {
+            let mut selection = NodeSelector::new(context?.table, scope);
+            let valid = fault::check(report, &path, fault.kind.as_ref()?, context?.chain, &mut selection);
+            let pick = |(selector, nodes)| Pick { fault: id.to_owned(), selector, nodes };
+            picks.extend(selection.picks.into_iter().map(pick));
+            valid
         };
+        let is_churn = matches!(fault.kind, Some(FaultKind::Leave { .. } | FaultKind::Join { .. }));
+        let mut kind = resolve(report, &draft.name, &ids[n]);
         if let Some(ramp) = &fault.ramp {
             ramp_of(report, &format!("{path}.ramp"), ramp, fault);
         }
-        let (Some(lasts), Some(kind)) = (fault.lasts, kind) else {
-            whole = false;
-            continue;
-        };
-        for occurrence in occurrences.iter().filter(|occurrence| occurrence.fault == n) {
-            let (id, kind) = (occurrence.id.clone(), kind.clone());
+        for (turn, occurrence) in occurrences.iter().filter(|occurrence| occurrence.fault == n).enumerate() {
+            let id = occurrence.id.clone();
+            if is_churn && turn > 0 && kind.is_some() {
+                kind = resolve(report, &format!("{}/{turn}", draft.name), &id);
+            }
+            let (Some(lasts), Some(kind)) = (fault.lasts, kind.clone()) else { break };
             faults.extend(occurrence.at.map(|at| ValidFault { id, at, lasts, ramp: fault.ramp, kind }));
         }
     }
@@ -270,7 +270,7 @@ fn expectation_of(
     match draft.word {
         "agreement" => Some(vec![ValidExpectation::Agreement]),
         "validity" => Some(vec![ValidExpectation::Validity]),
-        "latency" | "throughput" if context.is_some_and(|context| !context.load) => {
+        "latency" | "throughput" | "anonymity" if context.is_some_and(|context| !context.load) => {
             report.problem(&path, format!("`{}` needs a load: add `load` to the testnet", draft.word));
             None
         }
@@ -282,6 +282,18 @@ fn expectation_of(
             Some(vec![ValidExpectation::Latency(draft.latency)])
         }
         "throughput" => Some(vec![ValidExpectation::Throughput { at_least: draft.at_least? }]),
+        "honestPeer" => {
+            let mut selection = NodeSelector::new(context?.table, &experiment.name);
+            let of = fault::selected(report, &format!("{path}.of"), draft.of.as_ref()?, &mut selection)?;
+            Some(vec![ValidExpectation::HonestPeer { of, within: draft.within? }])
+        }
+        "anonymity" => {
+            let table = context?.table;
+            if !(0..table.nodes().len()).any(|node| table.attack(node) == Some(Attack::Spy)) {
+                report.problem(&path, "needs spies: add a group with `byzantine: spy` to the testnet");
+            }
+            Some(vec![ValidExpectation::Anonymity { guessed_at_most: draft.share? }])
+        }
         "progress" => {
             check_longer_than_block_time(report, &path, draft, context);
             Some(vec![ValidExpectation::Progress { within: draft.within? }])

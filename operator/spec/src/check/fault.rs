@@ -8,7 +8,7 @@ use crate::experiment::{Cut, FaultKind, Rest};
 use crate::links::LinkChange;
 use crate::report::Report;
 use crate::suggest;
-use crate::testnet::Chain;
+use crate::testnet::{Chain, Role};
 use crate::units::{Offset, clip, format_duration};
 use crate::valid::NodeIndex;
 
@@ -39,6 +39,21 @@ pub(crate) fn check(
             .map(|pause| FaultKind::Pause { pause }),
         FaultKind::Restart { restart } => selected(report, &format!("{path}.restart"), restart, selection)
             .map(|restart| FaultKind::Restart { restart }),
+        FaultKind::Leave { leave } => selected(report, &format!("{path}.leave"), leave, selection)
+            .map(|leave| FaultKind::Leave { leave }),
+        FaultKind::Join { join } => {
+            let path = format!("{path}.join");
+            if !chain.has_admin_socket() {
+                report.problem(
+                    &path,
+                    format!("netsplit cannot make {} nodes forget their data: write `leave`", chain.as_str()),
+                );
+            }
+            let nodes = selected(report, &path, join, selection)?;
+            let why = "a validator without its data could sign twice: name other nodes, or write `leave`";
+            without_role(report, &path, nodes, (Role::Validator, why), selection.table)
+                .map(|join| FaultKind::Join { join })
+        }
         FaultKind::Clock { clock, offset } => clock_of(report, path, clock, *offset, chain, selection),
         FaultKind::SlowDisk { disk, delay } => {
             let (least, most) = DELAYS;
@@ -71,7 +86,26 @@ fn disk_of(
             format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.as_str());
         report.problem(&path, message);
     }
-    selected(report, &path, disk, selection).filter(|_| can_be_set)
+    let nodes = selected(report, &path, disk, selection).filter(|_| can_be_set)?;
+    without_role(
+        report,
+        &path,
+        nodes,
+        (Role::Light, "a light node writes no log: name other nodes"),
+        selection.table,
+    )
+}
+
+fn without_role(
+    report: &mut Report,
+    path: &str,
+    nodes: Vec<NodeIndex>,
+    (role, why): (Role, &str),
+    table: &NodeTable,
+) -> Nodes {
+    let Some(node) = nodes.iter().find(|node| table.role(**node) == role) else { return Some(nodes) };
+    report.problem(path, format!("names `{}`, but {why}", table.name(*node)));
+    None
 }
 
 fn clock_of(
@@ -156,7 +190,7 @@ fn ends(
 }
 
 /// Sorted and without duplicates: a node may be named by itself and by its group.
-fn selected(
+pub(super) fn selected(
     report: &mut Report,
     path: &str,
     selectors: &[String],

@@ -7,6 +7,7 @@ mod node_table;
 mod peers;
 mod pods;
 pub(crate) mod regions;
+mod roles;
 mod selector;
 pub(crate) mod testnet;
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::attack::Attack;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
 use crate::units::clip;
@@ -13,6 +14,7 @@ pub(crate) struct NodeTable {
     groups: BTreeMap<String, std::ops::Range<NodeIndex>>,
     /// By index.
     roles: Vec<Role>,
+    attacks: Vec<Option<Attack>>,
     /// Includes regions without a node.
     regions: BTreeMap<String, Vec<NodeIndex>>,
     /// The testnet's.
@@ -28,7 +30,7 @@ impl NodeTable {
         let nodes = crate::node_names(testnet);
         let by_name = nodes.iter().enumerate().map(|(index, name)| (name.clone(), index)).collect();
         let mut groups = BTreeMap::new();
-        let mut roles = Vec::new();
+        let (mut roles, mut attacks) = (Vec::new(), Vec::new());
         let mut regions: BTreeMap<String, Vec<NodeIndex>> = BTreeMap::new();
         for group in &testnet.nodes {
             let first = roles.len();
@@ -40,10 +42,11 @@ impl NodeTable {
                     regions.entry(region.to_owned()).or_default().push(roles.len());
                 }
                 roles.push(group.role);
+                attacks.push(group.conduct.byzantine);
             }
             groups.insert(group.name.clone(), first..roles.len());
         }
-        Self { nodes, by_name, groups, roles, regions, seed: testnet.seed() }
+        Self { nodes, by_name, groups, roles, attacks, regions, seed: testnet.seed() }
     }
 
     pub fn nodes(&self) -> &[String] {
@@ -52,6 +55,14 @@ impl NodeTable {
 
     pub fn name(&self, index: NodeIndex) -> &str {
         &self.nodes[index]
+    }
+
+    pub fn role(&self, index: NodeIndex) -> Role {
+        self.roles[index]
+    }
+
+    pub fn attack(&self, index: NodeIndex) -> Option<Attack> {
+        self.attacks[index]
     }
 
     /// A node by its name.

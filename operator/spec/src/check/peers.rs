@@ -4,7 +4,7 @@ use super::NodeTable;
 use super::testnet::between;
 use crate::discovery::DiscoveryMethod;
 use crate::report::Report;
-use crate::testnet::{Chain, Testnet};
+use crate::testnet::{Chain, Role, Testnet};
 use crate::topology::{Graph, Topology};
 
 /// Each node asks all of them.
@@ -12,14 +12,17 @@ const MAX_SEEDS: usize = 16;
 
 /// The size of the testnet must have been checked.
 pub(super) fn topology(report: &mut Report, testnet: &Testnet) {
-    let Topology::Layers(layers) = &testnet.topology else { return };
+    let Some(layers) = &testnet.topology.as_ref().map(Topology::layers) else { return };
     let table = NodeTable::of(testnet);
     let (graph, problems) = Graph::of(layers, &table);
-    let unreached = graph.unreached();
+    let relays = |node| table.role(node) != Role::Light;
+    let Some(first) = (0..table.nodes().len()).find(|node| relays(*node)) else { return };
+    let unreached = graph.unreached(first, relays);
+    let why = if (0..table.nodes().len()).all(relays) { "" } else { " (light nodes relay nothing)" };
     if let Some(node) = unreached.first().filter(|_| problems.is_empty()) {
-        let (first, node, count) = (table.name(0), table.name(*node), unreached.len());
+        let (first, node, count) = (table.name(first), table.name(*node), unreached.len());
         let message = format!(
-            "no path leads from {first} to {count} of the nodes, such as {node}: add a layer like `{{edges: [[{first}, {node}]]}}`"
+            "no path leads from {first} to {count} of the nodes, such as {node}{why}: add a layer like `{{edges: [[{first}, {node}]]}}`"
         );
         report.problem("spec.topology", message);
     }
@@ -38,7 +41,7 @@ pub(super) fn discovery(report: &mut Report, testnet: &Testnet) {
             "spec.discovery",
             "only the chain `netsplit` has it: give the nodes a `topology` instead",
         );
-    } else if testnet.topology != Topology::default() {
+    } else if testnet.topology() != Topology::Mesh {
         report.problem(
             "spec.discovery",
             "nodes that find their peers have no `topology`: remove one of the two",
@@ -47,7 +50,15 @@ pub(super) fn discovery(report: &mut Report, testnet: &Testnet) {
     if !discovery.uses(DiscoveryMethod::List) && !discovery.uses(DiscoveryMethod::Dns) {
         report.problem("spec.discovery.by", "no node would find its first peer: add `list` or `dns`");
     }
-    match discovery.seed_nodes(testnet).map(|seeds| seeds.len()) {
+    let (table, seeds) = (NodeTable::of(testnet), discovery.seed_nodes(testnet));
+    let light = table.find("role:light").unwrap_or_default();
+    if let Some(seed) = seeds.iter().flatten().find(|seed| light.contains(seed)) {
+        report.problem(
+            "spec.discovery.seeds",
+            format!("{} is a light node, which takes no calls: name another seed", table.name(*seed)),
+        );
+    }
+    match seeds.map(|seeds| seeds.len()) {
         Ok(..=MAX_SEEDS) => {}
         Ok(seeds) => report.problem(
             "spec.discovery.seeds",

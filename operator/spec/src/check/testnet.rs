@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{MAX_NAME, label, peers, pods, regions};
+use super::{MAX_NAME, label, peers, pods, regions, roles};
 use crate::report::Report;
 use crate::testnet::{Chain, Consensus, Role, Testnet};
 use crate::units::{clip, format_duration};
@@ -41,6 +41,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     if with_nodes && is_bounded(testnet) {
         peers::topology(report, testnet);
         peers::discovery(report, testnet);
+        roles::check(report, testnet);
     }
     regions::check(report, testnet, with_nodes);
     if testnet.links.is_some() && !testnet.faults {

@@ -98,8 +98,8 @@ pub struct AbortSpec {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.clock), has(self.disk)].filter(given, given).size() == 1",
-        "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `clock` and `disk`",
+        "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk)].filter(given, given).size() == 1",
+        "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock` and `disk`",
     },
     {
         "rule": "has(self.clock) == has(self.offset)",
@@ -168,6 +168,14 @@ pub struct FaultSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::selectors")]
     pub restart: Option<Vec<String>>,
+    /// As `restart`, but each repeat picks its random nodes anew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::selectors")]
+    pub leave: Option<Vec<String>>,
+    /// Nodes or groups that are away during the fault, and then join without data; no validators.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::selectors")]
+    pub join: Option<Vec<String>>,
     /// Nodes or groups whose wall clocks are off by `offset` during the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::selectors")]
@@ -241,6 +249,7 @@ pub struct LinkSpec {
 /// One expectation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
+#[serde(rename_all = "camelCase")]
 pub struct ExpectSpec {
     /// From `within` after the fault's start until its heal, no node finalizes a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -263,6 +272,30 @@ pub struct ExpectSpec {
     /// How many of the load's transfers are finalized a second, from the baseline's end to the run's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throughput: Option<ThroughputSpec>,
+    /// These nodes keep an honest outbound peer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub honest_peer: Option<HonestPeerSpec>,
+    /// Spies seldom guess at which node a transfer of the load was handed in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymity: Option<AnonymitySpec>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct HonestPeerSpec {
+    /// Nodes or groups.
+    #[schemars(schema_with = "schema::selectors")]
+    pub of: Vec<String>,
+    /// The longest time without one, such as 5s.
+    #[schemars(schema_with = "schema::duration")]
+    pub within: TextOrNumber,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AnonymitySpec {
+    /// The largest share of right guesses, such as 30%.
+    #[schemars(schema_with = "schema::share")]
+    pub guessed_at_most: TextOrNumber,
 }
 
 /// The longest time from the submission of a transfer to its finality; at least one limit, each up to 1h.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
 use super::status::Condition;
+use crate::attack::Attack;
 use crate::discovery::DiscoveryMethod;
 use crate::problem::Problems;
 use crate::testnet::{Chain, IpFamily, Role};
@@ -95,7 +96,7 @@ pub struct TestnetSpec {
     /// Groups of nodes with the same configuration.
     #[schemars(length(min = 1, max = 100), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub nodes: Vec<NodeGroupSpec>,
-    /// Which nodes are neighbours: `mesh` (the default), `ring`, `star`, a layer such as
+    /// Which nodes are neighbours: `mesh` (the default up to 16 nodes), `ring`, `star`, a layer such as
     /// `{regular: {degree: 4}}`, or a list of layers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::topology")]
@@ -103,6 +104,9 @@ pub struct TestnetSpec {
     /// Nodes find their peers themselves, in place of a topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoverySpec>,
+    /// Transfers pass along a stem of single peers before they are announced, which hides their origin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dandelion: Option<bool>,
     /// Family of the nodes' addresses; by default that of a pod's first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family: Option<IpFamily>,
@@ -119,6 +123,10 @@ pub struct TestnetSpec {
     /// How much history a node keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionSpec>,
+    /// A node that is more blocks behind fetches a snapshot; by default as many as nodes keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 20))]
+    pub snapshot_lag: Option<i64>,
     /// `off` leaves out the link agents beside the nodes. Then pods are admitted where Pod Security is
     /// restricted, but an Experiment cannot have faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -200,7 +208,7 @@ pub struct NodeGroupSpec {
     /// Its nodes are called name-0, name-1, ...
     #[schemars(length(min = 1, max = 40), regex(pattern = "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$"))]
     pub name: String,
-    /// `validator` signs votes; `full` follows and relays.
+    /// `validator` signs votes; `full` follows and relays; `light` verifies headers.
     pub role: Role,
     /// The number of nodes; 1 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -217,6 +225,17 @@ pub struct NodeGroupSpec {
         inner(length(min = 1, max = 40), regex(pattern = "^[A-Za-z0-9._:-]+$"))
     )]
     pub regions: Option<Vec<String>>,
+    /// Its nodes attack the testnet, and nothing is expected of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub byzantine: Option<Attack>,
+    /// For `sybil` and `eclipse`: the further nodes that each poses as; 10 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub identities: Option<i32>,
+    /// For `eclipse`: the name of one honest node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 50))]
+    pub victim: Option<String>,
     #[serde(flatten)]
     pub pods: PodFieldsSpec,
 }

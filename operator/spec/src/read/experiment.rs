@@ -8,7 +8,7 @@ use crate::experiment::{Abort, Cut, Expectation, Experiment, Fault, FaultKind, L
 use crate::links::LinkChange;
 use crate::report::Report;
 use crate::tree::{Node, Value};
-use crate::units::{self, clip};
+use crate::units::{self, Share, clip};
 
 pub(crate) const FIELDS: &[&str] =
     &["testnet", "faults", "expect", "baseline", "settle", "abort", "ttlSecondsAfterFinished"];
@@ -45,11 +45,21 @@ pub(crate) struct ExpectDraft {
     pub after: Option<String>,
     pub latency: LatencyLimits,
     pub at_least: Option<u32>,
+    pub of: Option<Vec<String>>,
+    pub share: Option<Share>,
 }
 
 impl ExpectDraft {
     fn new(word: &'static str) -> Self {
-        Self { word, within: None, after: None, latency: LatencyLimits::default(), at_least: None }
+        Self {
+            word,
+            within: None,
+            after: None,
+            latency: LatencyLimits::default(),
+            at_least: None,
+            of: None,
+            share: None,
+        }
     }
 }
 
@@ -93,6 +103,12 @@ impl From<&Expectation> for ExpectDraft {
                 Self { within: Some(*within), after: after.clone(), ..Self::new("recover") }
             }
             Expectation::Progress { within } => Self { within: Some(*within), ..Self::new("progress") },
+            Expectation::HonestPeer { of, within } => {
+                Self { of: Some(of.clone()), within: Some(*within), ..Self::new("honestPeer") }
+            }
+            Expectation::Anonymity { guessed_at_most } => {
+                Self { share: Some(*guessed_at_most), ..Self::new("anonymity") }
+            }
             Expectation::Agreement {} => Self::new("agreement"),
             Expectation::Validity {} => Self::new("validity"),
             Expectation::Latency(limits) => Self { latency: *limits, ..Self::new("latency") },
@@ -126,6 +142,8 @@ impl Draft {
                 "validity" => Expectation::Validity {},
                 "latency" => Expectation::Latency(draft.latency),
                 "throughput" => Expectation::Throughput { at_least: draft.at_least? },
+                "honestPeer" => Expectation::HonestPeer { of: draft.of.clone()?, within: draft.within? },
+                "anonymity" => Expectation::Anonymity { guessed_at_most: draft.share? },
                 _ => return None,
             })
         };
@@ -197,6 +215,8 @@ fn read_fault(report: &mut Report, node: &Node, path: &str) -> FaultDraft {
         "kill",
         "pause",
         "restart",
+        "leave",
+        "join",
         "clock",
         "offset",
         "disk",
@@ -219,7 +239,7 @@ fn read_fault(report: &mut Report, node: &Node, path: &str) -> FaultDraft {
                 .problem(&fault.path(given), format!("needs `{wanted}`, too: write for example `{example}`"));
         }
     }
-    let kinds = ["partition", "cut", "link", "kill", "pause", "restart", "clock", "disk"];
+    let kinds = ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk"];
     let kinds = kinds.map(|kind| fault.get(kind).map(|node| (kind, node)));
     let given: Vec<(&str, &Node)> = kinds.into_iter().flatten().collect();
     if fault.get("rest").is_some() && fault.get("partition").is_none() && !given.is_empty() {
@@ -243,6 +263,10 @@ fn read_fault(report: &mut Report, node: &Node, path: &str) -> FaultDraft {
         [("restart", node)] => {
             selectors(report, node, &fault.path("restart")).map(|restart| FaultKind::Restart { restart })
         }
+        [("leave", node)] => {
+            selectors(report, node, &fault.path("leave")).map(|leave| FaultKind::Leave { leave })
+        }
+        [("join", node)] => selectors(report, node, &fault.path("join")).map(|join| FaultKind::Join { join }),
         [("clock", node)] => read_clock(report, &fault, node),
         [("disk", node)] => read_disk(report, &fault, node),
         [(_, node)] => read_link(report, node, &fault.path("link")).map(|link| FaultKind::Link { link }),
@@ -255,7 +279,7 @@ fn read_fault(report: &mut Report, node: &Node, path: &str) -> FaultDraft {
                 path,
                 "does nothing: write `partition: [[a, b], [c, d]]`, `cut: {from: [a], to: [b]}`, \
                  `link: {from: [a], to: [b], latency: 80ms}`, `kill: [a]`, `pause: [a]`, `restart: [a]`, \
-                 `clock: [a]` with `offset: 2s` or `disk: [a]` with `delay: 200ms`",
+                 `leave: [a]`, `join: [a]`, `clock: [a]` with `offset: 2s` or `disk: [a]` with `delay: 200ms`",
             );
             None
         }
@@ -380,19 +404,48 @@ fn selector(report: &mut Report, node: &Node, path: &str) -> Option<String> {
     text(report, node, path, "a node's or a group's name")
 }
 
-const WORDS: [&str; 7] = ["stall", "recover", "progress", "agreement", "validity", "latency", "throughput"];
+const WORDS: [&str; 9] = [
+    "stall",
+    "recover",
+    "progress",
+    "agreement",
+    "validity",
+    "latency",
+    "throughput",
+    "honestPeer",
+    "anonymity",
+];
 
-/// Only for the expectations about a load.
+/// Only for the expectations that [`read_limits`] reads.
 fn example_of(word: &str) -> Option<&'static str> {
     match word {
         "latency" => Some("{p99: 500ms}"),
         "throughput" => Some("{atLeast: 90/s}"),
+        "honestPeer" => Some("{of: [full-0], within: 5s}"),
+        "anonymity" => Some("{guessedAtMost: 30%}"),
         _ => None,
     }
 }
 
-/// Reads the limits of `latency` or `throughput`.
 fn read_limits(report: &mut Report, node: &Node, path: &str, draft: &mut ExpectDraft) {
+    if draft.word == "honestPeer" {
+        let Some(inner) = fields(report, node, path, &["of", "within"]) else { return };
+        draft.of = inner
+            .need(report, "of", "of: [full-0]")
+            .and_then(|node| selectors(report, node, &inner.path("of")));
+        draft.within = inner
+            .need(report, "within", "within: 5s")
+            .and_then(|node| duration(report, node, &inner.path("within")));
+        return;
+    }
+    if draft.word == "anonymity" {
+        let Some(inner) = fields(report, node, path, &["guessedAtMost"]) else { return };
+        let node = inner.need(report, "guessedAtMost", "guessedAtMost: 30%");
+        draft.share = node.and_then(|node| {
+            unit(report, node, &inner.path("guessedAtMost"), "a share such as `30%`", units::parse_share)
+        });
+        return;
+    }
     if draft.word == "throughput" {
         let Some(inner) = fields(report, node, path, &["atLeast"]) else { return };
         let node = inner.need(report, "atLeast", "atLeast: 90/s");

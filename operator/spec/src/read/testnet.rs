@@ -6,12 +6,12 @@ use super::{
     Fields, choice, count, discovery, duration, fields, links, list, number, pods, rate, switch, text,
     topology,
 };
+use crate::attack::{Attack, Conduct};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::files::Files;
 use crate::pods::PodFields;
 use crate::report::Report;
 use crate::testnet::{Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts};
-use crate::topology::Topology;
 use crate::tree::{Node, Value};
 
 pub(crate) const FIELDS: &[&str] = &[
@@ -20,11 +20,13 @@ pub(crate) const FIELDS: &[&str] = &[
     "nodes",
     "topology",
     "discovery",
+    "dandelion",
     "ipFamily",
     "links",
     "load",
     "seed",
     "retention",
+    "snapshotLag",
     "faults",
     "storage",
 ];
@@ -48,7 +50,9 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
             chain: Chain::default(),
             consensus: Consensus::Bft { block_time: PLACEHOLDER_BLOCK_TIME, timeouts: Timeouts::default() },
             nodes: Vec::new(),
-            topology: Topology::default(),
+            topology: None,
+            dandelion: false,
+            snapshot_lag: None,
             discovery: None,
             ip_family: None,
             links: None,
@@ -75,9 +79,10 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
     if let Some(node) = spec.need(report, "nodes", "nodes: [{name: validator, role: validator, count: 4}]") {
         draft.nodes_known = read_nodes(report, node, &mut testnet.nodes);
     }
-    if let Some(node) = spec.get("topology") {
-        testnet.topology = topology::read(report, node).unwrap_or_default();
-    }
+    testnet.topology = spec.get("topology").and_then(|node| topology::read(report, node));
+    testnet.dandelion =
+        spec.get("dandelion").and_then(|node| switch(report, node, "spec.dandelion")).unwrap_or(false);
+    testnet.snapshot_lag = spec.get("snapshotLag").and_then(|node| number(report, node, "spec.snapshotLag"));
     testnet.discovery = spec.get("discovery").and_then(|node| discovery::read(report, node));
     testnet.ip_family = spec.get("ipFamily").and_then(|node| {
         let choices = IpFamily::ALL.map(|family| (family.as_str(), family));
@@ -151,7 +156,7 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
     let Some(items) = list(report, node, "spec.nodes", "node groups", MAX_GROUPS) else {
         return false;
     };
-    let own = ["name", "role", "count", "region", "regions"];
+    let own = ["name", "role", "count", "region", "regions", "byzantine", "identities", "victim"];
     let known: Vec<&str> = own.into_iter().chain(PodFields::NAMES).collect();
     let mut whole = true;
     for (path, item) in items {
@@ -162,6 +167,7 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
                 role: Role::Validator,
                 count: 1,
                 regions: Vec::new(),
+                conduct: Conduct::default(),
                 pods: PodFields::default(),
             });
             continue;
@@ -169,7 +175,7 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
         let name = group
             .need(report, "name", "name: validator")
             .and_then(|node| text(report, node, &group.path("name"), "a name"));
-        let roles = [("validator", Role::Validator), ("full", Role::Full)];
+        let roles = Role::ALL.map(|role| (role.as_str(), role));
         let role = group
             .need(report, "role", "role: validator")
             .and_then(|node| choice(report, node, &group.path("role"), "role", &roles));
@@ -181,10 +187,24 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
             role: role.unwrap_or(Role::Validator),
             count: size.unwrap_or(1),
             regions: regions.unwrap_or_default(),
+            conduct: read_conduct(report, &group),
             pods: pods::read(report, &group),
         });
     }
     whole
+}
+
+fn read_conduct(report: &mut Report, group: &Fields<'_>) -> Conduct {
+    let attacks = Attack::ALL.map(|attack| (attack.as_str(), attack));
+    Conduct {
+        byzantine: group
+            .get("byzantine")
+            .and_then(|node| choice(report, node, &group.path("byzantine"), "attack", &attacks)),
+        identities: group.get("identities").and_then(|node| count(report, node, &group.path("identities"))),
+        victim: group
+            .get("victim")
+            .and_then(|node| text(report, node, &group.path("victim"), "a node's name")),
+    }
 }
 
 /// Reads `region: a` as `regions: [a]`.

@@ -172,12 +172,12 @@ impl Graph {
         self.edges().filter(|(a, b)| (2..self.0.len() - 1).contains(&(b - a))).collect()
     }
 
-    /// The nodes without a path to the first one.
-    pub fn unreached(&self) -> BTreeSet<NodeIndex> {
-        let mut unreached: BTreeSet<NodeIndex> = (0..self.0.len()).collect();
-        let mut next: Vec<NodeIndex> = unreached.pop_first().into_iter().collect();
+    /// The nodes without a path to `first` through nodes that relay.
+    pub fn unreached(&self, first: NodeIndex, relays: impl Fn(NodeIndex) -> bool) -> BTreeSet<NodeIndex> {
+        let mut unreached: BTreeSet<NodeIndex> = (0..self.0.len()).filter(|node| *node != first).collect();
+        let mut next = vec![first];
         while let Some(node) = next.pop() {
-            next.extend(self.0[node].iter().filter(|other| unreached.remove(other)));
+            next.extend(self.0[node].iter().filter(|other| unreached.remove(other) && relays(**other)));
         }
         unreached
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::graph::{Graph, select};
 use crate::check::NodeTable;
-use crate::testnet::Testnet;
+use crate::testnet::{Chain, Role, Testnet};
 use crate::units::Share;
 use crate::valid::NodeIndex;
 
@@ -66,7 +66,40 @@ pub enum Layer {
     Edges(Vec<[String; 2]>),
 }
 
+/// A mesh costs each node in proportion to its size.
+const LARGEST_MESH: usize = 16;
+const DEGREE: u32 = 8;
+const LIGHT_DEGREE: usize = 3;
+
 impl Topology {
+    /// Few validators stay a mesh, so that a partition cannot part those of one side.
+    pub(crate) fn default_for(testnet: &Testnet) -> Self {
+        let table = NodeTable::of(testnet);
+        if table.nodes().len() <= LARGEST_MESH
+            || testnet.chain != Chain::Netsplit
+            || testnet.discovery.is_some()
+        {
+            return Self::Mesh;
+        }
+        let (light, relays): (Vec<_>, Vec<_>) =
+            (0..table.nodes().len()).partition(|node| table.role(*node) == Role::Light);
+        let groups = testnet.nodes.iter().filter(|group| group.role != Role::Light && group.count > 0);
+        let nodes = groups.map(|group| group.name.clone()).collect();
+        let mut layers = vec![if relays.len() <= LARGEST_MESH {
+            Layer::Mesh { nodes }
+        } else {
+            Layer::Regular { nodes, degree: DEGREE }
+        }];
+        if relays.iter().filter(|node| table.role(**node) == Role::Validator).count() <= LARGEST_MESH {
+            layers.push(Layer::Mesh { nodes: vec!["role:validator".to_owned()] });
+        }
+        let uplinks = light.iter().flat_map(|node| [node; LIGHT_DEGREE]).zip(relays.iter().cycle());
+        layers.push(Layer::Edges(
+            uplinks.map(|(a, b)| [a, b].map(|node| table.name(*node).to_owned())).collect(),
+        ));
+        Self::Layers(layers)
+    }
+
     pub(crate) fn layers(&self) -> Vec<Layer> {
         let nodes = Vec::new();
         match self {
@@ -81,6 +114,6 @@ impl Topology {
 /// The neighbours of each node of a valid testnet: ascending, symmetric, and the same for the same seed.
 /// With discovery no node has any.
 pub fn neighbours(testnet: &Testnet) -> Vec<Vec<NodeIndex>> {
-    let layers = if testnet.discovery.is_some() { Vec::new() } else { testnet.topology.layers() };
+    let layers = if testnet.discovery.is_some() { Vec::new() } else { testnet.topology().layers() };
     Graph::of(&layers, &NodeTable::of(testnet)).0.into_lists()
 }

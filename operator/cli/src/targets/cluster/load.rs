@@ -45,8 +45,12 @@ pub async fn begin(
     let plan = plan_testnet(testnet);
     let chain = netsplit_chains::of(plan.chain);
     let port = chain.ports().api;
-    let pods: Vec<(&str, String)> =
-        plan.nodes.iter().map(|node| (node.name.as_str(), pod_name(&testnet.name, &node.name))).collect();
+    let pods: Vec<(&str, String)> = plan
+        .nodes
+        .iter()
+        .filter(|node| node.serves_honestly())
+        .map(|node| (node.name.as_str(), pod_name(&testnet.name, &node.name)))
+        .collect();
     may_forward(cluster, pods.first().map_or("", |(_, pod)| pod.as_str()), port).await?;
     let client = |(node, pod): (&str, String)| chain.client(node, forwarded(cluster.pods(), pod, port));
     let slot = LoadSlot::new(chain.wallet(&plan)?, pods.into_iter().map(client).collect());

@@ -1,0 +1,55 @@
+//! `anonymity`: the spies guess the origin of at most a share of the load's transfers.
+
+use netsplit_spec::Share;
+use serde::{Deserialize, Serialize};
+
+use super::{Ruling, View};
+use crate::experiment::{Guesses, Reason};
+
+/// With fewer, one transfer moves the share by more than two points.
+const MIN_GUESSES: u64 = 50;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Anonymity {
+    at_most: Share,
+    /// As last observed. They begin anew when another operator takes the run over.
+    last: Option<Guesses>,
+    of_run: Guesses,
+}
+
+pub(super) fn text(at_most: Share) -> String {
+    format!("at most {at_most} of origins guessed")
+}
+
+impl Anonymity {
+    pub fn new(at_most: Share) -> Self {
+        Self { at_most, last: None, of_run: Guesses::default() }
+    }
+
+    pub fn watch(&mut self, now: Guesses) {
+        let before = self.last.replace(now).unwrap_or(now);
+        self.of_run.all += now.all.saturating_sub(before.all);
+        self.of_run.right += now.right.saturating_sub(before.right);
+    }
+
+    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
+        let Guesses { all, right } = view.at_end.then_some(self.of_run)?;
+        if all < MIN_GUESSES {
+            let detail = format!(
+                "the spies saw {all} transfers, and {MIN_GUESSES} are needed: raise the load or `settle`"
+            );
+            return Some(Ruling::invalid(Reason::TooFewGuesses, detail));
+        }
+        let detail = format!(
+            "{:.1}%: the spies were right about {right} of {all} transfers",
+            100.0 * right as f64 / all as f64
+        );
+        Some(
+            if right * u64::from(Share::ALL.as_millionths()) > all * u64::from(self.at_most.as_millionths()) {
+                Ruling::broken(Reason::OriginsGuessed, detail)
+            } else {
+                Ruling::passed(detail, None)
+            },
+        )
+    }
+}

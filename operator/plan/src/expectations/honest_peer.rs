@@ -1,0 +1,72 @@
+//! `honestPeer`: no node is without an honest outbound peer for longer than `within`.
+
+use std::time::Duration;
+
+use netsplit_spec::{NodeIndex, units::format_duration};
+use serde::{Deserialize, Serialize};
+
+use super::{Ruling, View};
+use crate::experiment::{Observed, Reason, faults::FaultState, log::seconds, nodes::Nodes};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct HonestPeer {
+    within_ms: u64,
+    /// Each node, and since when it has none. The time in which a fault holds it does not count.
+    nodes: Vec<(NodeIndex, Option<u64>)>,
+    /// `None` until the nodes are watched.
+    longest_ms: Option<u64>,
+}
+
+pub(super) fn text(within: Duration) -> String {
+    format!("an honest peer within {}", format_duration(within))
+}
+
+impl HonestPeer {
+    pub fn new(of: &[NodeIndex], within: Duration) -> Self {
+        Self {
+            within_ms: within.as_millis() as u64,
+            nodes: of.iter().map(|node| (*node, None)).collect(),
+            longest_ms: None,
+        }
+    }
+
+    pub fn watch(&mut self, now_ms: u64, observed: &Observed, faults: &[FaultState], nodes: &Nodes) {
+        for (node, since_ms) in &mut self.nodes {
+            let has_one = observed
+                .nodes
+                .iter()
+                .any(|seen| seen.name == nodes.name(*node) && seen.following && seen.has_honest_peer);
+            let lacks = !has_one && !faults.iter().any(|fault| fault.holds(*node));
+            *since_ms = since_ms.or(Some(now_ms)).filter(|_| lacks);
+            self.longest_ms = self.longest_ms.max(Some(now_ms - since_ms.unwrap_or(now_ms)));
+        }
+    }
+
+    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
+        let longest_ms = self.longest_ms?;
+        let Some((since_ms, node)) =
+            self.nodes.iter().filter_map(|(node, since_ms)| Some(((*since_ms)?, *node))).min()
+        else {
+            return view.at_end.then(|| {
+                Ruling::passed(
+                    format!("the longest time without one was {}", seconds(longest_ms)),
+                    Some(longest_ms),
+                )
+            });
+        };
+        let (node, lacked_ms) = (&view.nodes.list[node], view.now_ms - since_ms);
+        if lacked_ms <= self.within_ms {
+            return None;
+        }
+        if node.up && !node.following {
+            return Some(Ruling::unwatched(&node.name));
+        }
+        let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
+        Some(Ruling::missed(view, (since_ms, view.now_ms), Reason::NoHonestPeer, detail, Some(lacked_ms)))
+    }
+
+    /// The run goes on until each node has a peer, or its time is over.
+    pub fn can_end(&self) -> bool {
+        self.longest_ms.is_some() && self.nodes.iter().all(|(_, since_ms)| since_ms.is_none())
+    }
+}

@@ -1,0 +1,86 @@
+//! Rules of light and Byzantine nodes, and of what else only the built-in chain has.
+
+use super::NodeTable;
+use super::testnet::between;
+use crate::attack::{Attack, Conduct};
+use crate::report::Report;
+use crate::testnet::{Chain, NodeGroup, Role, Testnet};
+
+const MAX_IDENTITIES: u64 = 100;
+/// A snapshot is a few blocks old when it arrives.
+const MIN_SNAPSHOT_LAG: u64 = 20;
+
+/// The size of the testnet must have been checked.
+pub(super) fn check(report: &mut Report, testnet: &Testnet) {
+    let mut built_in = vec![
+        ("dandelion".to_owned(), testnet.dandelion),
+        ("snapshotLag".to_owned(), testnet.snapshot_lag.is_some()),
+    ];
+    for (n, group) in testnet.nodes.iter().enumerate() {
+        built_in.push((format!("nodes[{n}].role"), group.role == Role::Light));
+        built_in.push((format!("nodes[{n}].byzantine"), group.conduct.byzantine.is_some()));
+        conduct(report, &format!("spec.nodes[{n}]"), group, testnet);
+    }
+    for (field, _) in built_in.iter().filter(|(_, is_used)| *is_used && testnet.chain != Chain::Netsplit) {
+        report.problem(&format!("spec.{field}"), "only the chain `netsplit` has this");
+    }
+    if let Some(lag) = testnet.snapshot_lag {
+        between(report, "spec.snapshotLag", lag, MIN_SNAPSHOT_LAG, u64::MAX);
+    }
+    let mut full =
+        testnet.nodes.iter().filter(|group| group.count > 0 && group.role != Role::Light).peekable();
+    if full.peek().is_some() && full.all(|group| group.conduct.byzantine.is_some()) {
+        report.problem(
+            "spec.nodes",
+            "all validators and full nodes are Byzantine: add an honest one, which a verdict can be about",
+        );
+    }
+}
+
+fn conduct(report: &mut Report, path: &str, group: &NodeGroup, testnet: &Testnet) {
+    let Conduct { byzantine, identities, victim } = &group.conduct;
+    let poses = matches!(byzantine, Some(Attack::Sybil | Attack::Eclipse));
+    let eclipses = *byzantine == Some(Attack::Eclipse);
+    let mut refuse = |is_wrong: bool, field: &str, why: &str| {
+        if is_wrong {
+            report.problem(&format!("{path}.{field}"), why);
+        }
+    };
+    refuse(
+        byzantine.is_some() && group.role == Role::Light,
+        "byzantine",
+        "a light node cannot attack: write `role: full`",
+    );
+    refuse(
+        *byzantine == Some(Attack::Equivocate) && group.role == Role::Full,
+        "byzantine",
+        "only a validator can sign twice: write `role: validator`",
+    );
+    refuse(
+        poses && testnet.discovery.is_none(),
+        "byzantine",
+        "nodes with a topology accept no further identities: add `discovery: {}` to the testnet",
+    );
+    refuse(
+        identities.is_some() && !poses,
+        "identities",
+        "only `byzantine: sybil` and `eclipse` have them: remove it",
+    );
+    refuse(victim.is_some() && !eclipses, "victim", "only `byzantine: eclipse` has one: remove it");
+    refuse(victim.is_none() && eclipses, "victim", "is missing: write for example `victim: full-0`");
+    if let Some(victim) = victim {
+        let table = NodeTable::of(testnet);
+        let fits = table
+            .node(victim)
+            .is_some_and(|node| table.attack(node).is_none() && table.role(node) != Role::Light);
+        let why = table.find(victim).err();
+        refuse(
+            !fits,
+            "victim",
+            why.as_deref().unwrap_or("name one honest validator or full node, such as `full-0`"),
+        );
+    }
+    if let Some(count) = identities {
+        between(report, &format!("{path}.identities"), (*count).into(), 1, MAX_IDENTITIES);
+    }
+}
