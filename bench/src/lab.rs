@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -42,6 +43,7 @@ struct Status {
 struct Node {
     pid: u32,
     api: String,
+    http: SocketAddr,
 }
 
 /// The output of `netsplit load --json`.
@@ -81,6 +83,17 @@ impl Lab {
         block_time: &str,
         peers: &str,
     ) -> Result<Testnet<'_>> {
+        self.up_with_role(validators, (full, "full"), block_time, peers)
+    }
+
+    /// The group `full` has nodes of another role.
+    pub fn up_with_role(
+        &self,
+        validators: usize,
+        (full, role): (usize, &str),
+        block_time: &str,
+        peers: &str,
+    ) -> Result<Testnet<'_>> {
         let name = format!("bench-{validators}-{full}");
         let mut text = format!(
             "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
@@ -88,7 +101,7 @@ impl Lab {
              - {{name: validator, role: validator, count: {validators}}}\n"
         );
         if full > 0 {
-            writeln!(text, "    - {{name: full, role: full, count: {full}}}")?;
+            writeln!(text, "    - {{name: full, role: {role}, count: {full}}}")?;
         }
         let file = self.folder.path().join(format!("{name}.yaml"));
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
@@ -119,7 +132,7 @@ impl Lab {
 }
 
 impl Testnet<'_> {
-    fn run(&self, arguments: &[&str]) -> Result<Output> {
+    pub fn run(&self, arguments: &[&str]) -> Result<Output> {
         let all = [arguments, &["-t", &self.name]].concat();
         self.lab.run(&all)
     }
@@ -128,6 +141,11 @@ impl Testnet<'_> {
         let output = self.run(&["status", "--json"])?;
         let status: Status = serde_json::from_slice(&output.stdout).context("the status cannot be read")?;
         Ok(status.nodes)
+    }
+
+    /// The address of each node's metrics.
+    pub fn metrics_addresses(&self) -> Result<Vec<SocketAddr>> {
+        Ok(self.nodes()?.iter().map(|node| node.http).collect())
     }
 
     /// Signed transfers from the testnet's 1,000 accounts.

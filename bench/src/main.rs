@@ -11,6 +11,7 @@ mod kubernetes;
 mod lab;
 mod links;
 mod measures;
+mod news;
 mod peers;
 mod report;
 mod sleepers;
@@ -41,7 +42,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

@@ -11,6 +11,7 @@ use crate::cut;
 use crate::kubernetes;
 use crate::lab::{Lab, Testnet};
 use crate::links;
+use crate::news;
 use crate::peers;
 use crate::report::{Goal, Row, progress};
 
@@ -29,6 +30,7 @@ pub enum Part {
     Cut,
     Heal,
     Peers,
+    News,
     Links,
     Kubernetes,
 }
@@ -92,6 +94,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Peers) {
         rows.extend(peers::rows(lab));
+    }
+    if wanted(Part::News) {
+        rows.extend(news::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);

@@ -1,0 +1,110 @@
+//! How blocks reach nodes: as they are made, and afterwards. One run each.
+
+use std::net::SocketAddr;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use netsplit_e2e::http_get;
+
+use crate::lab::{Lab, Testnet};
+use crate::report::{Goal, Row, progress};
+
+const NODES: usize = 50;
+const DEGREE: usize = 8;
+const HEIGHT: &str = "netsplit_chain_height";
+
+pub fn rows(lab: &Lab) -> Vec<Row> {
+    let row = |measure, unit, goal, limit, measured: Result<f64, &anyhow::Error>| {
+        let row = Row::new(measure, unit, goal, limit);
+        match measured {
+            Ok(value) => row.median_of(vec![value]),
+            Err(error) => row.failed(error),
+        }
+    };
+    let (spread, blocks, snapshot, headers) =
+        (spread(lab), sync(lab, ""), sync(lab, "snapshotLag: 20"), headers(lab));
+    vec![
+        row(
+            "50 nodes, 20 ms links: have a block after 120 ms",
+            "%",
+            Goal::AtLeast,
+            95.0,
+            spread.as_ref().map(|spread| spread.0),
+        ),
+        row(
+            "bytes of a block and its votes",
+            "% of flooding",
+            Goal::AtMost,
+            20.0,
+            spread.as_ref().map(|spread| spread.1),
+        ),
+        row("sync of blocks with 1,000 transfers", "blocks/s", Goal::AtLeast, 20.0, blocks.as_ref().copied()),
+        row(
+            "the same with a snapshot",
+            "blocks/s",
+            Goal::AtLeast,
+            3.0 * blocks.as_ref().unwrap_or(&20.0),
+            snapshot.as_ref().copied(),
+        ),
+        row("light node: headers verified", "/s", Goal::AtLeast, 2000.0, headers.as_ref().copied()),
+    ]
+}
+
+/// Each series summed over the nodes.
+fn read<const N: usize>(nodes: &[SocketAddr], series: [&str; N]) -> Result<[f64; N]> {
+    let texts: Option<Vec<String>> = nodes.iter().map(|node| http_get(*node, "/metrics")).collect();
+    let texts = texts.context("a node does not answer")?;
+    Ok(series.map(|name| texts.iter().filter_map(|text| netsplit_metrics::value_in(text, name)).sum()))
+}
+
+/// Flooding is computed: each node sends the whole block, and no vote, to all neighbours but one.
+fn spread(lab: &Lab) -> Result<(f64, f64)> {
+    progress("blocks of 50 transfers to 50 nodes");
+    let spec = format!("topology: {{regular: {{degree: {DEGREE}}}}}\n  links: {{latency: 20ms}}");
+    let testnet = lab.up_with(4, NODES - 4, "2s", &spec)?;
+    let series = [
+        "netsplit_chain_block_propagation_seconds_bucket{le=\"0.12\"}",
+        "netsplit_chain_block_propagation_seconds_count",
+        "netsplit_peer_sent_bytes_total{class=\"consensus\"}",
+        "netsplit_chain_block_bytes_sum",
+    ];
+    // Until the nodes have chosen their sources.
+    sleep(Duration::from_secs(25));
+    let nodes = testnet.metrics_addresses()?;
+    let before = read(&nodes, series)?;
+    testnet.load(25, 30)?;
+    let after = read(&nodes, series)?;
+    let [in_time, arrived, sent, block_bytes] = std::array::from_fn(|n| after[n] - before[n]);
+    Ok((100.0 * in_time / arrived, 100.0 * sent / (block_bytes * (DEGREE - 1) as f64)))
+}
+
+fn sync(lab: &Lab, spec: &str) -> Result<f64> {
+    progress("a node that has missed 200,000 transfers");
+    let testnet = lab.up_with(1, 1, "200ms", spec)?;
+    testnet.run(&["kill", "full"])?;
+    let transfers = testnet.load(5000, 40)?.committed;
+    Ok(transfers as f64 / 1000.0 / catch_up(&testnet)?.1)
+}
+
+fn headers(lab: &Lab) -> Result<f64> {
+    progress("a light node that has missed a minute");
+    let testnet = lab.up_with_role(4, (1, "light"), "10ms", "")?;
+    testnet.run(&["kill", "full"])?;
+    let [left_at] = read(&testnet.metrics_addresses()?[..1], [HEIGHT])?;
+    sleep(Duration::from_mins(1));
+    let (height, seconds) = catch_up(&testnet)?;
+    Ok((height - left_at) / seconds)
+}
+
+/// Starts the last node again: the height of the first one, and the seconds until the last has it.
+fn catch_up(testnet: &Testnet<'_>) -> Result<(f64, f64)> {
+    let nodes = testnet.metrics_addresses()?;
+    let ([height], began) = (read(&nodes[..1], [HEIGHT])?, Instant::now());
+    testnet.run(&["heal"])?;
+    while !read(&nodes[nodes.len() - 1..], [HEIGHT]).is_ok_and(|[reached]| reached >= height) {
+        ensure!(began.elapsed() < Duration::from_mins(1), "the node has not caught up in a minute");
+        sleep(Duration::from_millis(20));
+    }
+    Ok((height, began.elapsed().as_secs_f64()))
+}
