@@ -46,7 +46,8 @@ fn node() -> NodeConfig {
         mempool: MempoolLimits::default(),
         retention: RetentionConfig::default(),
         log: LogConfig::default(),
-        admin: Some(AdminConfig { socket: "data/admin.sock".into(), group: true }), byzantine: None
+        admin: Some(AdminConfig { socket: "data/admin.sock".into(), group: true }),
+        byzantine: None,
     }
 }
 

@@ -331,6 +331,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
 
     /// Builds the network, writes the files and starts every node. Once per backend. Faults that were applied
     /// before affect the nodes' first packet.
+    /// Called again, it ends the nodes that are left out, and restarts those whose files have changed.
     async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError>;
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError>;

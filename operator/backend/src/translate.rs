@@ -28,10 +28,6 @@ impl Names {
         names
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.addresses.len()
-    }
-
     pub(crate) fn address(&self, node: &str) -> Result<IpAddr, BackendError> {
         self.addresses.get(node).copied().ok_or_else(|| BackendError::UnknownNode(node.to_owned()))
     }

@@ -49,6 +49,7 @@ fn config() -> KubernetesConfig {
         fault_lease: Duration::from_secs(30),
         groups: vec![group("validator", 2), group("full", 1)],
         addresses: Addresses { asked: None, cluster: Family::V4 },
+        discovery: false,
     }
 }
 

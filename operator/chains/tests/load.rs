@@ -14,7 +14,7 @@ use netsplit_chains::{
     Chain as _, ChainArtifacts, ChainClient, LoadConfig, LoadError, LoadGenerator, LoadReport, Wallet,
 };
 use netsplit_plan::{TestnetPlan, plan_testnet};
-use netsplit_spec::{Consensus, Load, NodeGroup, PodFields, Role, Testnet, Timeouts, Topology};
+use netsplit_spec::{Consensus, Load, NodeGroup, PodFields, Role, Testnet, Timeouts};
 use tokio::time::{Instant, sleep, timeout};
 
 fn plan(accounts: u32) -> TestnetPlan {
@@ -29,8 +29,9 @@ fn plan(accounts: u32) -> TestnetPlan {
             count: 4,
             regions: Vec::new(),
             pods: PodFields::default(),
+            conduct: netsplit_spec::Conduct::default(),
         }],
-        topology: Topology::Mesh,
+        topology: None,
         discovery: None,
         ip_family: None,
         links: None,
@@ -40,6 +41,8 @@ fn plan(accounts: u32) -> TestnetPlan {
         storage: None,
         pods: Box::default(),
         origin: netsplit_spec::Origin::default(),
+        dandelion: false,
+        snapshot_lag: None,
     })
 }
 

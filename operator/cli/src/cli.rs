@@ -122,6 +122,13 @@ pub enum Command {
     /// End a node if it runs, and start it again with its data
     #[command(after_help = "Example:\n  netsplit restart validator-2 --kill")]
     Restart(RestartArgs),
+    /// Change the number of full or light nodes of a running testnet
+    ///
+    /// With `discovery` the other nodes keep running. With a topology, those that get other neighbours restart.
+    #[command(
+        after_help = "Examples:\n  netsplit scale full=10\n  netsplit scale east=0 west=6 -t discovery"
+    )]
+    Scale(ScaleArgs),
     /// Print a node's log
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left
@@ -425,6 +432,21 @@ pub struct RestartArgs {
     pub kill: bool,
     #[command(flatten)]
     pub testnet: TestnetArg,
+}
+
+#[derive(Debug, Args)]
+pub struct ScaleArgs {
+    /// Groups of the testnet, each with its new count
+    #[arg(required = true, value_name = "GROUP=N", value_parser = crate::commands::scale::parse)]
+    pub counts: Vec<(String, u32)>,
+    #[command(flatten)]
+    pub testnet: TestnetArg,
+    /// Stop waiting for the nodes to catch up after this time (1m; on Kubernetes 5m)
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+    /// Print the testnet's status as JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]

@@ -264,7 +264,7 @@ async fn status_faults_and_processes_are_part_of_a_snapshot() {
     let mut watch = observer.watch();
     until(&observer, "a status", |nodes| nodes[0].peers == 1 && nodes[0].final_height == 3).await;
     let view = observer.nodes().remove(0);
-    assert_eq!((view.height, view.peers_wanted, view.version.as_str()), (4, 2, "test"));
+    assert_eq!((view.height, view.version.as_str()), (4, "test"));
 
     let fault = FaultObserved { id: "split".to_owned(), proven: true, ..FaultObserved::default() };
     let processes = [ProcessState { node: "a".to_owned(), up: true, restarts: 2 }];

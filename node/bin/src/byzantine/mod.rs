@@ -80,10 +80,10 @@ impl Attacker {
                 Attack::Slow => own.send_late(due).await,
                 Attack::Flood => flood::run(&own).await,
                 Attack::Sybil { identities } => {
-                    identities::run(&own, config, &genesis, *identities, None).await?
+                    identities::run(&own, config, &genesis, *identities, None).await?;
                 }
                 Attack::Eclipse { identities, victim } => {
-                    identities::run(&own, config, &genesis, *identities, Some(victim)).await?
+                    identities::run(&own, config, &genesis, *identities, Some(victim)).await?;
                 }
             }
             Ok(())

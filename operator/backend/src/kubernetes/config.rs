@@ -56,6 +56,8 @@ pub struct KubernetesConfig {
     /// Whether links can be cut, nodes held and clocks set off. Without it pods have no agent, and satisfy
     /// the restricted Pod Security Standard.
     pub faults: bool,
+    /// Nodes find their peers, so the files of a group's nodes change together or not at all.
+    pub discovery: bool,
     /// Size of each node's volume, such as `1Gi`; `None`: a node's data is deleted with its pod.
     pub storage: Option<String>,
     /// After this time without a table all faults have expired, and a node may start.

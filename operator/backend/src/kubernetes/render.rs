@@ -118,7 +118,7 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
         let members: Vec<&NodeArtifacts> = (0..group.count)
             .filter_map(|n| by_name.get(format!("{}-{n}", group.name).as_str()).copied())
             .collect();
-        let Some(files) = group_files(&members, &shared)? else { continue };
+        let Some(files) = group_files(&members, &shared, config.discovery)? else { continue };
         objects.secrets.push(secret(config, group, &members, &files)?);
         objects.stateful_sets.push(stateful_set(config, group, &files));
     }
@@ -139,6 +139,7 @@ fn shared_files<'a>(nodes: &[&'a NodeArtifacts]) -> Result<BTreeMap<String, &'a 
 fn group_files<'a>(
     members: &[&'a NodeArtifacts],
     shared: &BTreeMap<String, &NodeFile>,
+    discovery: bool,
 ) -> Result<Option<GroupFiles<'a>>, RenderError> {
     let Some((first, others)) = members.split_first() else { return Ok(None) };
     let paths = |node: &'a NodeArtifacts| {
@@ -167,7 +168,9 @@ fn group_files<'a>(
     let Some((program, args)) = first.command.split_first() else {
         return Err(RenderError::NoProgram { node: first.node.clone() });
     };
-    let (environment, digest) = (first.environment.as_slice(), digest(members));
+    // So that a change of the count alone replaces no pod.
+    let digest = digest(if discovery { &members[..1] } else { members });
+    let environment = first.environment.as_slice();
     let admin_socket = first.admin_socket.as_deref();
     Ok(Some(GroupFiles { shared, own, program, args, environment, admin_socket, digest }))
 }

@@ -3,10 +3,8 @@
 use std::{
     collections::BTreeMap,
     fs,
-    net::IpAddr,
     os::fd::{AsFd, OwnedFd},
     os::unix::process::ExitStatusExt,
-    path::Path,
     process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -52,18 +50,6 @@ impl Node {
     fn current(&self) -> MutexGuard<'_, Current> {
         // Nothing panics while it holds the lock.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn address(&self) -> IpAddr {
-        self.spec.address
-    }
-
-    pub(super) fn namespace(&self) -> &OwnedFd {
-        &self.namespace
-    }
-
-    pub(super) fn log(&self) -> &Path {
-        &self.spec.log
     }
 
     fn status(&self) -> NodeStatus {
@@ -219,11 +205,15 @@ fn exit(status: ExitStatus) -> ExecExit {
 
 /// All nodes, by name.
 #[derive(Debug, Default)]
-pub(super) struct Nodes(BTreeMap<String, Arc<Node>>);
+pub(super) struct Nodes {
+    members: BTreeMap<String, Arc<Node>>,
+    /// They have a namespace, and are not part of the testnet now.
+    spare: BTreeMap<String, Arc<Node>>,
+}
 
 impl Nodes {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn knows(&self, name: &str) -> bool {
+        self.members.contains_key(name) || self.spare.contains_key(name)
     }
 
     pub(super) fn add(&mut self, spec: NodeSpec, namespace: OwnedFd) {
@@ -239,19 +229,26 @@ impl Nodes {
             changing: tokio::sync::Mutex::default(),
             spec,
         };
-        self.0.insert(node.spec.name.clone(), Arc::new(node));
+        self.spare.insert(node.spec.name.clone(), Arc::new(node));
     }
 
     pub(super) fn get(&self, name: &str) -> Result<Arc<Node>, Failure> {
-        self.0.get(name).cloned().ok_or_else(|| Failure::UnknownNode(name.to_owned()))
+        self.members.get(name).cloned().ok_or_else(|| Failure::UnknownNode(name.to_owned()))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Node>> {
-        self.0.values()
+        self.members.values()
     }
 
-    pub(super) fn spawn_all(&self) -> Result<(), Failure> {
-        self.iter().try_for_each(|node| node.spawn().map_err(Failure::Failed))
+    /// Makes these added nodes the testnet. Members whose files are unchanged are left alone.
+    pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
+        let stays = |name: &String| specs.iter().any(|spec| spec.name == *name && !spec.is_changed);
+        self.spare.extend(self.members.extract_if(.., |name, _| !stays(name)));
+        end_together(self.spare.values(), grace).await?;
+        for (name, node) in self.spare.extract_if(.., |name, _| specs.iter().any(|spec| spec.name == *name)) {
+            self.members.entry(name).or_insert(node).spawn().map_err(Failure::Failed)?;
+        }
+        Ok(())
     }
 
     pub(super) fn statuses(&self) -> Vec<NodeStatus> {
@@ -260,9 +257,13 @@ impl Nodes {
 
     /// Ends all processes at the same time.
     pub(super) async fn end_all(&self, grace: Duration) -> Result<(), Failure> {
-        let ends = futures::future::join_all(self.iter().map(|node| node.end(grace))).await;
-        ends.into_iter().collect::<Result<Vec<_>, _>>().map(drop).map_err(Failure::Failed)
+        end_together(self.iter(), grace).await
     }
+}
+
+async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>, grace: Duration) -> Result<(), Failure> {
+    let ends = futures::future::join_all(nodes.map(|node| node.end(grace))).await;
+    ends.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
 }
 
 pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {

@@ -16,7 +16,12 @@ use netsplit_links::{
     frame::{self, Assembly, Frame},
 };
 use nix::sys::{prctl::set_pdeathsig, signal::Signal};
-use tokio::{net::TcpStream, sync::Mutex, task::AbortHandle, time::timeout};
+use tokio::{
+    net::TcpStream,
+    sync::{Mutex, OnceCell},
+    task::AbortHandle,
+    time::timeout,
+};
 use tracing::warn;
 
 use super::{
@@ -70,6 +75,7 @@ pub fn run_sandbox() -> Result<(), LocalError> {
 
 struct Sandbox {
     nodes: Mutex<Nodes>,
+    hub: OnceCell<topology::Hub>,
     holds: Holds,
     agents: Agents,
     channel: Channel,
@@ -82,6 +88,7 @@ async fn serve(control: OwnedFd, family: Family) -> Result<(), LocalError> {
     let channel = Channel::new(control).map_err(LocalError::system("use the control socket"))?;
     let sandbox = Arc::new(Sandbox {
         nodes: Mutex::default(),
+        hub: OnceCell::new(),
         holds: Holds::default(),
         agents: Agents::start(family),
         channel,
@@ -146,8 +153,8 @@ impl Sandbox {
         fds: Vec<OwnedFd>,
     ) -> Result<(Response, Vec<OwnedFd>), Failure> {
         let response = match request {
-            Request::Start { network, uplink, nodes } => {
-                self.start(network, uplink, nodes).await.map(|()| Response::Done)?
+            Request::Start { network, uplink, nodes, grace } => {
+                self.start(network, uplink, nodes, grace).await.map(|()| Response::Done)?
             }
             Request::Nodes => Response::Nodes(self.nodes.lock().await.statuses()),
             Request::Connect { address, port } => {
@@ -199,32 +206,42 @@ impl Sandbox {
         Ok((response, Vec::new()))
     }
 
-    async fn start(&self, network: Network, uplink: bool, specs: Vec<NodeSpec>) -> Result<(), Failure> {
+    async fn start(
+        &self,
+        network: Network,
+        uplink: bool,
+        specs: Vec<NodeSpec>,
+        grace: Duration,
+    ) -> Result<(), Failure> {
         let mut nodes = self.nodes.lock().await;
-        if !nodes.is_empty() {
-            return Err(Failure::Invalid("the testnet was already started".to_owned()));
-        }
         let failed = |error: topology::TopologyError| Failure::Failed(chain(&error));
-        let hub = topology::build_hub(network).await.map_err(failed)?;
-        if uplink {
-            topology::join_host(&hub, network).await.map_err(failed)?;
-        }
-        let mut shared = Vec::with_capacity(specs.len());
-        let mut built = Nodes::default();
-        for (index, spec) in specs.into_iter().enumerate() {
-            let namespace = topology::build_node(&hub, network, index, &spec.name).await.map_err(failed)?;
-            built.add(spec, namespace);
-        }
-        for node in built.iter() {
-            let namespace = node.namespace().try_clone();
+        let build_hub = async || {
+            let hub = topology::build_hub(network).await?;
+            if uplink {
+                topology::join_host(&hub, network).await?;
+            }
+            Ok(hub)
+        };
+        let hub = self.hub.get_or_try_init(build_hub).await.map_err(failed)?;
+        let (mut shared, mut new_logs) = (Vec::new(), Vec::new());
+        for spec in &specs {
+            if nodes.knows(&spec.name) {
+                continue;
+            }
             let namespace =
-                namespace.map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
-            shared.push((node.address(), namespace));
+                topology::build_node(hub, network, spec.place, &spec.name).await.map_err(failed)?;
+            let copy = namespace
+                .try_clone()
+                .map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
+            shared.push((spec.address, copy));
+            new_logs.push(spec.log.clone());
+            nodes.add(spec.clone(), namespace);
         }
-        self.agents.add_nodes(shared).await.map_err(Failure::Failed)?;
-        tokio::spawn(logs::keep(built.iter().map(|node| node.log().to_owned()).collect()));
-        *nodes = built;
-        nodes.spawn_all()
+        if !shared.is_empty() {
+            self.agents.add_nodes(shared).await.map_err(Failure::Failed)?;
+            tokio::spawn(logs::keep(new_logs));
+        }
+        nodes.run_only(&specs, grace).await
     }
 }
 

@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeSet,
     fs, io,
-    net::IpAddr,
     os::fd::OwnedFd,
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Component, Path, PathBuf},
@@ -94,6 +93,8 @@ pub struct LocalBackend {
     /// Whether this machine reaches the nodes' addresses, or why not.
     uplink: Result<(), String>,
     pub(super) places: Mutex<Names>,
+    /// Every node that was ever placed, by the number of its address: a node keeps it while others come and go.
+    placed: Mutex<Vec<String>>,
     /// The base that the sandbox has; `None` if that is not known.
     pub(super) applied_base: tokio::sync::Mutex<Option<AppliedBase>>,
     pub(super) settings: AllSettings,
@@ -149,6 +150,7 @@ impl LocalBackend {
             network: uplink.as_ref().copied().unwrap_or(Network::private(family)),
             uplink: uplink.map(drop),
             places: Mutex::default(),
+            placed: Mutex::default(),
             applied_base: tokio::sync::Mutex::default(),
             settings: AllSettings::default(),
             applier: Applier::new(),
@@ -206,7 +208,8 @@ impl LocalBackend {
         }
     }
 
-    fn spec(&self, artifacts: &NodeArtifacts, address: IpAddr) -> Result<NodeSpec, BackendError> {
+    /// Also writes its files.
+    fn prepare(&self, artifacts: &NodeArtifacts) -> Result<NodeSpec, BackendError> {
         let name = &artifacts.node;
         let (program, arguments) = artifacts
             .command
@@ -216,8 +219,11 @@ impl LocalBackend {
         command.extend(arguments.iter().cloned());
         let directory = self.directory(name)?;
         let environment = artifacts.environment.clone();
+        let address = locked(&self.places).address(name)?;
         Ok(NodeSpec {
             name: name.clone(),
+            place: locked(&self.placed).iter().take_while(|other| *other != name).count(),
+            is_changed: write_files(&directory, artifacts)?,
             address,
             directory,
             log: self.log_path(name),
@@ -262,8 +268,9 @@ async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Re
     })
 }
 
-/// Writes a node's files, which must have plain relative paths.
-fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<(), BackendError> {
+/// Writes a node's files, which must have plain relative paths. True if any has changed.
+fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<bool, BackendError> {
+    let mut is_changed = false;
     fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
     for file in &artifacts.files {
         let plain = file.path.components().all(|part| matches!(part, Component::Normal(_)));
@@ -280,6 +287,7 @@ fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<(), Backen
         if is_private && fs::metadata(&target).is_ok_and(|there| there.len() > 0) {
             continue;
         }
+        is_changed |= !fs::read(&target).is_ok_and(|there| there == file.contents);
         if let Some(parent) = target.parent() {
             fs::create_dir_all(parent).map_err(io_error(format!("create {}", parent.display())))?;
         }
@@ -295,7 +303,7 @@ fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<(), Backen
         };
         write().map_err(io_error(format!("write {}", target.display())))?;
     }
-    Ok(())
+    Ok(is_changed)
 }
 
 impl Drop for LocalBackend {
@@ -362,44 +370,40 @@ impl Backend for LocalBackend {
                 "{bad:?} cannot be a node's name, since it is no file name"
             )));
         }
-        let places = nodes
-            .iter()
-            .enumerate()
-            .map(|(index, name)| {
-                let address = self.network.node(index);
-                Ok(NodePlace { name: name.clone(), address, directory: self.directory(name)? })
+        let mut placed = locked(&self.placed);
+        let new: Vec<String> = nodes.iter().filter(|name| !placed.contains(name)).cloned().collect();
+        if placed.len() + new.len() > MAX_NODES {
+            return Err(BackendError::Invalid(format!(
+                "the testnet has used its {MAX_NODES} addresses: stop it and start it again"
+            )));
+        }
+        placed.extend(new);
+        let mut names = locked(&self.places);
+        *names = Names::new(placed.iter().cloned().zip((0..).map(|place| self.network.node(place))));
+        let place = |name: &String| {
+            Ok(NodePlace {
+                name: name.clone(),
+                address: names.address(name)?,
+                directory: self.directory(name)?,
             })
-            .collect::<Result<Vec<_>, BackendError>>()?;
-        *locked(&self.places) =
-            Names::new(nodes.iter().cloned().zip((0..nodes.len()).map(|index| self.network.node(index))));
-        Ok(places)
+        };
+        nodes.iter().map(place).collect()
     }
 
     async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError> {
-        let names: Vec<String> = nodes.iter().map(|artifacts| artifacts.node.clone()).collect();
-        let placed = locked(&self.places).len();
-        if placed == 0 {
-            self.places(&names)?;
-        } else if placed != names.len() {
-            return Err(BackendError::Invalid(format!(
-                "{placed} nodes were placed and {} are started",
-                names.len()
-            )));
-        }
-        let specs = nodes
-            .iter()
-            .map(|artifacts| {
-                let address = locked(&self.places).address(&artifacts.node)?;
-                let spec = self.spec(artifacts, address)?;
-                write_files(&spec.directory, artifacts)?;
-                Ok(spec)
-            })
-            .collect::<Result<Vec<_>, BackendError>>()?;
+        self.places(&nodes.iter().map(|artifacts| artifacts.node.clone()).collect::<Vec<_>>())?;
+        let specs = nodes.iter().map(|artifacts| self.prepare(artifacts)).collect::<Result<Vec<_>, _>>()?;
         let socket = |(artifacts, spec): (&NodeArtifacts, &NodeSpec)| {
             Some((spec.name.clone(), spec.directory.join(artifacts.admin_socket.as_ref()?)))
         };
         self.settings.place(nodes.iter().zip(&specs).filter_map(socket).collect());
-        self.done(Request::Start { network: self.network, uplink: self.uplink.is_ok(), nodes: specs }).await
+        self.done(Request::Start {
+            network: self.network,
+            uplink: self.uplink.is_ok(),
+            nodes: specs,
+            grace: self.config.grace,
+        })
+        .await
     }
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {

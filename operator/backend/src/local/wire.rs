@@ -31,7 +31,11 @@ pub(super) enum Opening {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct NodeSpec {
     pub(super) name: String,
+    /// The number of its address and its veth.
+    pub(super) place: usize,
     pub(super) address: IpAddr,
+    /// Its files are not those that it was last started with.
+    pub(super) is_changed: bool,
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
     pub(super) command: Vec<String>,
@@ -52,11 +56,13 @@ pub(super) enum ToSandbox {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
+    /// Again with other nodes: see [`Backend::start`](crate::Backend::start).
     Start {
         network: Network,
         /// Whether the supervisor has connected the hub to the host's network.
         uplink: bool,
         nodes: Vec<NodeSpec>,
+        grace: Duration,
     },
     Nodes,
     /// The connected socket is attached to the answer.

@@ -70,7 +70,8 @@ pub(super) fn state(status: Status, net: NetInfo, waiting: &Unconfirmed) -> Node
         catching_up: sync.catching_up,
         peers: net.peers.into_iter().map(peer).collect(),
         mempool: waiting.total,
-        time_ms: None, ..NodeState::default()
+        time_ms: None,
+        ..NodeState::default()
     }
 }
 

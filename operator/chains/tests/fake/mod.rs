@@ -334,6 +334,13 @@ impl Node for Api {
         Err(Status::unimplemented("test"))
     }
 
+    async fn take_sightings(
+        &self,
+        _: Request<netsplit_proto::node::TakeSightingsRequest>,
+    ) -> Result<Response<netsplit_proto::node::Sightings>, Status> {
+        Err(Status::unimplemented("no spy"))
+    }
+
     async fn get_account(&self, request: Request<GetAccountRequest>) -> Result<Response<Account>, Status> {
         let address = request.into_inner().address;
         let key: Address =

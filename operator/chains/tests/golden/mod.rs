@@ -19,6 +19,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         count,
         regions: Vec::new(),
         pods: PodFields::default(),
+        conduct: netsplit_spec::Conduct::default(),
     };
     Testnet {
         name: "golden".to_owned(),
@@ -32,7 +33,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
             .into_iter()
             .filter(|group| group.count > 0)
             .collect(),
-        topology,
+        topology: Some(topology),
         discovery: None,
         ip_family: None,
         links: None,
@@ -42,6 +43,8 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         storage: None,
         pods: Box::default(),
         origin: Origin::default(),
+        dandelion: false,
+        snapshot_lag: None,
     }
 }
 

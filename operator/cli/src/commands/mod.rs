@@ -13,6 +13,7 @@ pub mod logs;
 pub mod page;
 pub mod restart;
 pub mod run;
+pub mod scale;
 mod screen;
 pub mod start;
 pub mod status;

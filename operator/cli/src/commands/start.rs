@@ -87,7 +87,7 @@ fn progress(state: &State) -> String {
     format!("{}: {running} of {total} nodes run, {with_block} hold a new final block", state.name)
 }
 
-fn spinner() -> ProgressBar {
+pub fn spinner() -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }

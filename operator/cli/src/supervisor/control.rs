@@ -45,7 +45,6 @@ pub async fn serve(testnet: Arc<Testnet>, shutdown: Shutdown) -> Result<()> {
         .context("the control socket broke")
 }
 
-#[derive(Debug)]
 struct Service {
     testnet: Arc<Testnet>,
     shutdown: Shutdown,
@@ -105,7 +104,7 @@ impl Control for Service {
     async fn add_fault(&self, request: Request<AddFaultRequest>) -> Result<Response<Fault>, Status> {
         self.ready().await?;
         let request = request.into_inner();
-        let session = &self.testnet.session;
+        let session = &self.testnet.session();
         let shape = selector::requested(&session.spec, &request).map_err(Status::invalid_argument)?;
         let lasts = (request.for_ms > 0).then(|| Duration::from_millis(request.for_ms));
         let fault = session.faults.add_by_hand(shape, lasts).await.map_err(failed)?;
@@ -116,14 +115,14 @@ impl Control for Service {
         self.ready().await?;
         let sides = match request.into_inner().selector {
             Some(selector) => {
-                let shape = selector::shape(&self.testnet.session.spec, &selector)
+                let shape = selector::shape(&self.testnet.session().spec, &selector)
                     .map_err(Status::invalid_argument)?;
                 Some(shape.sides())
             }
             None => None,
         };
         let meant = |shape: &Shape| sides.as_ref().is_none_or(|wanted| shape.sides() == *wanted);
-        let healed = self.testnet.session.faults.heal_by_hand(meant).await.map_err(failed)?;
+        let healed = self.testnet.session().faults.heal_by_hand(meant).await.map_err(failed)?;
         if healed.is_empty() && sides.is_some() {
             return Err(Status::not_found(selector::NO_SUCH_FAULT));
         }
@@ -132,7 +131,7 @@ impl Control for Service {
 
     async fn get_links(&self, _: Request<GetLinksRequest>) -> Result<Response<Links>, Status> {
         self.ready().await?;
-        let links = self.testnet.session.faults.links().await;
+        let links = self.testnet.session().faults.links().await;
         Ok(Response::new(Links { links: links.into_iter().map(testnet::link).collect() }))
     }
 
@@ -152,10 +151,12 @@ impl Control for Service {
         let name = (!request.name.is_empty()).then_some(request.name.as_str());
         let experiment =
             documents::experiment(experiments, &request.file, name).map_err(|error| invalid(&error))?;
-        if experiment.testnet != self.testnet.session.plan.name {
+        if experiment.testnet != self.testnet.session().plan.name {
             let text = format!(
                 "{} is for testnet {}, not {}",
-                experiment.name, experiment.testnet, self.testnet.session.plan.name
+                experiment.name,
+                experiment.testnet,
+                self.testnet.session().plan.name
             );
             return Err(Status::invalid_argument(text));
         }
@@ -192,7 +193,7 @@ impl Control for Service {
             return Err(Status::invalid_argument("a load needs a duration above zero"));
         }
         let (testnet, lasts) = (Arc::clone(&self.testnet), Duration::from_millis(request.for_ms));
-        let run = |sender| async move { testnet.session.load.run(rate, lasts, sender).await };
+        let run = |sender| async move { testnet.session().load.run(rate, lasts, sender).await };
         let convert = |progress: LoadProgress| Ok(progress::to_progress(&progress.report, progress.done));
         Ok(Response::new(stream_of(run, convert)))
     }
@@ -201,7 +202,7 @@ impl Control for Service {
         self.ready().await?;
         let RestartRequest { node, kill } = request.into_inner();
         let names: Vec<String> =
-            self.testnet.session.plan.nodes.iter().map(|node| node.name.clone()).collect();
+            self.testnet.session().plan.nodes.iter().map(|node| node.name.clone()).collect();
         if !names.contains(&node) {
             let hint = nearest::hint(&node, &names);
             return Err(Status::invalid_argument(format!("no node is called `{node}`{hint}")));
@@ -212,9 +213,15 @@ impl Control for Service {
 
     async fn change(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeResponse>, Status> {
         self.ready().await?;
-        let wanted = serde_json::from_str(&request.into_inner().testnet)
-            .map_err(|error| Status::invalid_argument(format!("the testnet is malformed: {error}")))?;
-        self.testnet.change(wanted).await.map_err(failed)?;
+        self.testnet.change(wanted(request)?).await.map_err(failed)?;
+        Ok(Response::new(ChangeResponse {}))
+    }
+
+    async fn scale(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeResponse>, Status> {
+        self.ready().await?;
+        let (testnet, wanted) = (Arc::clone(&self.testnet), wanted(request)?);
+        // In its own task, so that a caller that is gone leaves nothing half done.
+        tokio::spawn(async move { testnet.scale(wanted).await }).await.map_err(failed)?.map_err(failed)?;
         Ok(Response::new(ChangeResponse {}))
     }
 
@@ -226,12 +233,12 @@ impl Control for Service {
 
 impl Service {
     async fn ready(&self) -> Result<(), Status> {
-        if self.testnet.session.is_running().await {
+        if self.testnet.session().is_running().await {
             return Ok(());
         }
         Err(Status::failed_precondition(format!(
             "testnet `{}` is not running yet",
-            self.testnet.session.plan.name
+            self.testnet.session().plan.name
         )))
     }
 }
@@ -263,6 +270,11 @@ where
         }
     });
     Box::pin(ReceiverStream::new(events))
+}
+
+fn wanted(request: Request<ChangeRequest>) -> Result<netsplit_spec::Testnet, Status> {
+    serde_json::from_str(&request.into_inner().testnet)
+        .map_err(|error| Status::invalid_argument(format!("the testnet is malformed: {error}")))
 }
 
 fn failed(error: impl Into<anyhow::Error>) -> Status {

@@ -80,8 +80,9 @@ async fn answer(testnet: &Testnet, connection: Arc<OwnedFd>) -> Result<()> {
     let Ok([stdin, stdout, stderr]) = <[OwnedFd; 3]>::try_from(request.fds) else {
         bail!("a request without three streams");
     };
+    let backend = Arc::clone(&testnet.session().backend);
     let answer = tokio::select! {
-        ended = testnet.session.backend.exec(&node, argv, ExecStdio { stdin, stdout, stderr, tty }) => match ended {
+        ended = backend.exec(&node, argv, ExecStdio { stdin, stdout, stderr, tty }) => match ended {
             Ok(exit) => ExecAnswer::Ended(exit),
             Err(error) => ExecAnswer::Refused(error.to_string()),
         },

@@ -69,7 +69,7 @@ pub async fn run(
     events: mpsc::Sender<Progress>,
 ) -> Result<()> {
     let journal = File { path: testnet.dir.experiment_file(), end: Arc::clone(&listed.end), problem: None };
-    experiment::run(Arc::clone(&testnet.session), valid, None, journal, events).await
+    experiment::run(testnet.session(), valid, None, journal, events).await
 }
 
 /// With fewer free bytes a disk counts as full: a node reserves some MiB at once when it begins a new file, and

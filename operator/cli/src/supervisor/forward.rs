@@ -8,6 +8,7 @@ use netsplit_backend::Backend;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
+    task::JoinSet,
 };
 
 /// Connections forwarded to one port at a time; a further one waits in the listener's backlog.
@@ -15,15 +16,16 @@ const MAX_CONNECTIONS: usize = 128;
 /// Pause after a failed accept (out of file descriptors), so that it does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Forwards what comes in to `port` of `node` for as long as the runtime lives.
+/// Forwards what comes in to `port` of `node` for as long as `tasks` live.
 pub fn forward(
+    tasks: &mut JoinSet<()>,
     listener: TcpListener,
     backend: Arc<dyn Backend>,
     node: String,
     port: u16,
 ) -> Result<SocketAddr> {
     let address = listener.local_addr().context("cannot tell the loopback port")?;
-    tokio::spawn(async move {
+    tasks.spawn(async move {
         let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
             let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };

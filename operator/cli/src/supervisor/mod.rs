@@ -7,6 +7,7 @@ mod control;
 mod exec;
 mod experiment;
 mod forward;
+mod members;
 mod observe;
 mod testnet;
 mod web;
@@ -36,26 +37,26 @@ pub async fn run(root: &Path) -> Result<()> {
     exec::serve(&testnet)?;
     let mut prometheus = None;
     let start = async {
-        testnet.listen_for_nodes().await?;
+        testnet.listen_for_nodes(&testnet.members()).await?;
         prometheus = web::start(&testnet).await?;
         testnet.start().await
     };
     tokio::select! {
         started = start => match started {
             Ok(()) => {
-                let lost = testnet.session.watch_backend();
+                let lost = testnet.watch_backend();
                 tokio::select! {
                     () = shutdown.asked() => {}
                     reason = lost => {
                         tracing::error!(reason, "the testnet is lost");
-                        testnet.session.fail(reason).await;
+                        testnet.session().fail(reason).await;
                         shutdown.asked_within(testnet::FAILED_LINGER).await;
                     }
                 }
             }
             Err(error) => {
                 tracing::error!("{error:#}");
-                testnet.session.fail(format!("{error:#}")).await;
+                testnet.session().fail(format!("{error:#}")).await;
                 // The command line has to read the reason before the socket closes.
                 shutdown.asked_within(testnet::FAILED_LINGER).await;
             }
@@ -63,7 +64,7 @@ pub async fn run(root: &Path) -> Result<()> {
         () = shutdown.asked() => {}
     }
     observe::targets::remove(&testnet.dir);
-    let stopped = testnet.session.stop().await;
+    let stopped = testnet.session().stop().await;
     if let Some(prometheus) = prometheus {
         prometheus.stop().await?;
     }

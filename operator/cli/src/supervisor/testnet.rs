@@ -7,27 +7,34 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use netsplit_backend::{
-    Backend, NodePlace, NodeSignal, NodeState, NodeStatus,
+    NodeSignal, NodeState, NodeStatus,
     local::{LocalBackend, LocalConfig},
 };
-use netsplit_chains::Ports;
 use netsplit_engine::{
     Session,
     changes::{self, Takes},
     family,
     faults::Fault,
-    for_backend,
     links::{LinkBook, SeenLink},
     unix_ms,
 };
-use netsplit_links::PeerPorts;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
-use tokio::{net::TcpListener, sync::Mutex, time::Instant};
+use tokio::{
+    net::TcpListener,
+    sync::{Mutex, watch},
+    task::JoinSet,
+    time::Instant,
+};
 
-use super::{addresses::Addresses, forward::forward};
-use crate::{disk, lease, observe::Observe, paths::TestnetDir, programs, progress, quality};
+use super::{
+    addresses::Addresses,
+    forward::forward,
+    members::{Forwards, Members},
+    observe::targets,
+};
+use crate::{disk, observe::Observe, paths::TestnetDir, progress, quality};
 
 /// How long a failed testnet stays, so that the reason can be read, before it removes itself.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
@@ -35,40 +42,30 @@ pub const FAILED_LINGER: Duration = Duration::from_secs(10);
 /// Longest wait for the heights of nodes that resume with their data.
 const HEIGHTS_DEADLINE: Duration = Duration::from_secs(5);
 const HEIGHTS_POLL: Duration = Duration::from_millis(50);
-/// Resumed nodes are followed from this many blocks below the newest one. A node further behind is seen once
-/// it is that near.
-const HEIGHTS_BACK: u64 = 1_000;
 
-#[derive(Debug)]
 pub struct Testnet {
     pub dir: TestnetDir,
-    pub session: Arc<Session>,
+    members: watch::Sender<Arc<Members>>,
     pub observe: Observe,
     /// Set once it is served.
     pub page: OnceLock<control::Page>,
     /// The current spec; the session has the one that it began with.
     spec: Mutex<Spec>,
-    places: Vec<NodePlace>,
+
     /// Whether the nodes have data of an earlier run.
     has_data: bool,
     /// The newest height in it.
     resumed: OnceLock<u64>,
     addresses: Mutex<Addresses>,
-    forwards: OnceLock<Vec<Forwards>>,
+    forwarding: Mutex<JoinSet<()>>,
     started_ms: u64,
-}
-
-#[derive(Debug)]
-struct Forwards {
-    api: String,
-    http: String,
 }
 
 impl Testnet {
     /// Prepares all that needs no running node.
     pub async fn create(dir: TestnetDir, spec: Spec) -> Result<Arc<Self>> {
         let plan = plan_testnet(&spec);
-        let chain = netsplit_chains::of(plan.chain);
+
         let config = LocalConfig::new(dir.root.clone()).context("cannot tell where netsplit itself is")?;
         let mut addresses = Addresses::read(&dir.addresses_file())?;
         let observe = Observe::read(&dir)?;
@@ -86,66 +83,104 @@ impl Testnet {
         let has_data = dir.has_nodes();
         let backend = LocalBackend::launch(config).await?;
         addresses.block = backend.block().or(addresses.block);
-        let backend: Arc<dyn Backend> = Arc::new(backend);
-        let names: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
-        let places = backend.places(&names)?;
-        let session = Session::new(spec.clone(), plan, chain, backend, lease::here()?)?;
+        let members = watch::Sender::new(Members::place(spec.clone(), Arc::new(backend))?);
         Ok(Arc::new(Self {
             observe,
             page: OnceLock::new(),
             dir,
-            session,
+            members,
             spec: Mutex::new(spec),
-            places,
             has_data,
             resumed: OnceLock::new(),
             addresses: Mutex::new(addresses),
-            forwards: OnceLock::new(),
+            forwarding: Mutex::default(),
             started_ms: unix_ms(),
         }))
     }
 
     /// Starts the nodes and everything that follows them.
     pub async fn start(&self) -> Result<()> {
-        let Session { plan, chain, backend, .. } = &*self.session;
-        let hosts: Vec<_> = self.places.iter().map(|place| place.address.into()).collect();
-        let program = chain.program();
-        let found = programs::find(program, &LocalConfig::new(self.dir.root.clone())?)?;
-        let found = found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?;
-        let mut artifacts: Vec<_> = chain.build(plan, &hosts)?.into_iter().map(for_backend).collect();
-        for first in artifacts.iter_mut().filter_map(|node| node.command.first_mut()) {
-            if first == program.name {
-                found.clone_into(first);
-            }
-        }
-        ensure_faults_reach(&chain.ports())?;
-        // Before the nodes' first packet.
-        self.session.faults.begin().await?;
-        backend.start(artifacts).await?;
+        let members = self.members();
+        members.start_nodes(&self.dir).await?;
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
-        self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
-        self.session.run().await?;
-        self.session.start_load().await
+        members.follow(newest).await
+    }
+
+    pub fn members(&self) -> Arc<Members> {
+        Arc::clone(&self.members.borrow())
+    }
+
+    pub fn session(&self) -> Arc<Session> {
+        Arc::clone(&self.members.borrow().session)
+    }
+
+    /// Returns the reason when the backend is lost.
+    pub async fn watch_backend(&self) -> String {
+        let mut replaced = self.members.subscribe();
+        loop {
+            let session = self.session();
+            tokio::select! {
+                reason = session.watch_backend() => return reason,
+                _ = replaced.changed() => {}
+            }
+        }
+    }
+
+    /// Applies the counts of another spec. The load begins anew, over all nodes.
+    pub async fn scale(&self, wanted: Spec) -> Result<()> {
+        let mut spec = self.spec.lock().await;
+        if let Some(other) =
+            changes::between(&spec, &wanted).iter().find(|other| other.takes == Takes::Genesis)
+        {
+            bail!("a running testnet cannot be changed in {other}");
+        }
+        let old = self.session();
+        let _turn = old.try_turn().context("an experiment runs: scale the testnet afterwards")?;
+        let members = Members::place(wanted.clone(), Arc::clone(&old.backend))?;
+        old.load.change_background(None).await?;
+        let newest = old.views().iter().map(|view| view.final_height).max().unwrap_or(0);
+        let replace = async {
+            self.store(&wanted)?;
+            self.listen_for_nodes(&members).await?;
+            members.start_nodes(&self.dir).await?;
+            members.follow(newest).await
+        };
+        if let Err(error) = replace.await {
+            let name = &self.dir.name;
+            let error = error.context(format!(
+                "scaling broke off; `netsplit stop {name}` and `netsplit start {name}` resume the chain"
+            ));
+            old.fail(format!("{error:#}")).await;
+            return Err(error);
+        }
+        self.members.send_replace(members);
+        *spec = wanted;
+        // For an experiment that has begun to wait for its turn.
+        old.fail("it was scaled".to_owned()).await;
+        self.page.get().map_or(Ok(()), |page| targets::write(&self.dir, &self.targets(page.port as u16)))
     }
 
     /// Opens the loopback ports that lead to the nodes.
-    pub async fn listen_for_nodes(&self) -> Result<()> {
-        let Session { plan, backend, chain, .. } = &*self.session;
+    pub async fn listen_for_nodes(&self, members: &Members) -> Result<()> {
+        let Session { plan, backend, chain, .. } = &*members.session;
+        let mut forwarding = self.forwarding.lock().await;
+        forwarding.shutdown().await;
         let ports = chain.ports();
         let mut addresses = self.addresses.lock().await;
         let mut forwards = Vec::with_capacity(plan.nodes.len());
         for node in &plan.nodes {
             let mut to = async |service: &str, port: u16, fixed| -> Result<String> {
                 let listener = addresses.listen(&self.dir.name, &node.name, service, fixed).await?;
-                Ok(forward(listener, Arc::clone(backend), node.name.clone(), port)?.to_string())
+                Ok(forward(&mut forwarding, listener, Arc::clone(backend), node.name.clone(), port)?
+                    .to_string())
             };
             let api = to("api", ports.api, None).await?;
             let http = to("http", ports.http, self.observe.node_port(node.index)).await?;
             forwards.push(Forwards { api, http });
         }
         addresses.write(&self.dir.addresses_file())?;
-        self.forwards.set(forwards).ok().context("a testnet starts once")
+        members.forwards.set(forwards).ok().context("a testnet starts once")
     }
 
     /// Opens a loopback port of the testnet as a whole.
@@ -156,16 +191,18 @@ impl Testnet {
         Ok(listener)
     }
 
-    /// The loopback address of each node's metrics.
-    pub fn metrics_addresses(&self) -> impl Iterator<Item = &str> {
-        self.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str())
+    /// What Prometheus is to scrape; `port` is the supervisor's own.
+    pub fn targets(&self, port: u16) -> serde_json::Value {
+        let members = self.members();
+        let addresses = members.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str());
+        targets::list(&self.dir.name, port, members.session.plan.nodes.iter().zip(addresses))
     }
 
     /// The newest height of the nodes that report one in time.
     async fn newest_height(&self) -> u64 {
         let deadline = Instant::now() + HEIGHTS_DEADLINE;
         loop {
-            let heights = self.session.heights().await;
+            let heights = self.session().heights().await;
             if heights.iter().all(Option::is_some) || Instant::now() >= deadline {
                 return heights.into_iter().flatten().max().unwrap_or(0);
             }
@@ -185,28 +222,33 @@ impl Testnet {
         if let Some(difference) = differences.iter().find(|difference| difference.takes != Takes::Nothing) {
             bail!("a running testnet cannot be changed in {difference}");
         }
-        let Some(_turn) = self.session.try_turn() else {
-            let experiment = self.session.state().await.experiment;
+        let session = self.session();
+        let Some(_turn) = session.try_turn() else {
+            let experiment = self.session().state().await.experiment;
             bail!("experiment `{experiment}` runs on testnet `{}`: change it afterwards", self.dir.name);
         };
         // First, since it may be refused.
         if spec.load != wanted.load {
             let rate = wanted.load.map(|load| load.transfers_per_second);
-            self.session.load.change_background(rate).await?;
+            self.session().load.change_background(rate).await?;
         }
         if spec.links != wanted.links {
-            self.session.faults.rebase(LinkBook::new(&wanted)).await?;
+            self.session().faults.rebase(LinkBook::new(&wanted)).await?;
         }
-        let text = serde_json::to_vec_pretty(&wanted).context("cannot write the testnet as JSON")?;
-        let file = self.dir.spec_file();
-        disk::replace(&file, &text).with_context(|| format!("cannot replace {}", file.display()))?;
+        self.store(&wanted)?;
         *spec = wanted;
         Ok(())
     }
 
+    fn store(&self, spec: &Spec) -> Result<()> {
+        let text = serde_json::to_vec_pretty(spec).context("cannot write the testnet as JSON")?;
+        let file = self.dir.spec_file();
+        disk::replace(&file, &text).with_context(|| format!("cannot replace {}", file.display()))
+    }
+
     /// Ends a node if it runs, in order or as a crash would, and starts it again.
     pub async fn restart(&self, node: &str, kill: bool) -> Result<()> {
-        let backend = &self.session.backend;
+        let backend = &self.session().backend;
         if kill {
             let nodes = backend.nodes().await?;
             if nodes.iter().any(|status| status.name == node && status.state == NodeState::Running) {
@@ -214,14 +256,15 @@ impl Testnet {
             }
         }
         backend.restart(node).await?;
-        self.session.refresh_nodes().await
+        self.session().refresh_nodes().await
     }
 
     /// The state as a message to the command line.
     pub async fn state(&self) -> control::Testnet {
-        let state = self.session.state().await;
-        let views = self.session.views();
-        let forwards = self.forwards.get();
+        let members = self.members();
+        let state = members.session.state().await;
+        let views = members.session.views();
+        let forwards = members.forwards.get();
         let node = |(index, planned): (usize, &netsplit_plan::PlannedNode)| {
             let status = state.nodes.iter().find(|status| status.name == planned.name);
             let view = views.iter().find(|view| view.name == planned.name);
@@ -233,7 +276,7 @@ impl Testnet {
                 role: planned.role.as_str().to_owned(),
                 state: status.map_or_else(|| "starting".to_owned(), node_state),
                 pid: status.and_then(|status| status.pid).unwrap_or_default(),
-                address: self.places.get(index).map(|place| place.address.to_string()).unwrap_or_default(),
+                address: members.places.get(index).map(|place| place.address.to_string()).unwrap_or_default(),
                 height: view.map_or(0, |view| view.height),
                 final_height: view.map_or(0, |view| view.final_height),
                 peers: view.map_or(0, |view| view.peers),
@@ -242,12 +285,12 @@ impl Testnet {
                 http,
             }
         };
-        let plan = &self.session.plan;
-        let load = self.session.load.report().await.map(|report| progress::to_progress(&report, false));
-        let links = self.session.faults.links_seen().review;
+        let plan = &members.session.plan;
+        let load = self.session().load.report().await.map(|report| progress::to_progress(&report, false));
+        let links = self.session().faults.links_seen().review;
         let (measured, as_asked) = (links.measured as u64, links.as_configured as u64);
         let links = (measured > 0).then_some(control::LinkCounts { measured, as_asked });
-        let seen = self.session.faults.watch();
+        let seen = self.session().faults.watch();
         let faults = seen.borrow().iter().filter(|f| f.healed_at_ms.is_none()).map(fault).collect();
         control::Testnet {
             protocol: 1,
@@ -264,18 +307,6 @@ impl Testnet {
             resumed_height: self.resumed.get().copied().unwrap_or_default(),
         }
     }
-}
-
-/// Refuses a chain whose peer port no fault reaches: probes would prove cuts that its traffic passes.
-fn ensure_faults_reach(ports: &Ports) -> Result<()> {
-    let reached = PeerPorts::default().peer;
-    let other = ports.peer.iter().find(|port| port.number != reached);
-    other.map_or(Ok(()), |port| {
-        bail!(
-            "the chain's nodes connect to each other at port {}, but faults apply to port {reached} only",
-            port.number
-        )
-    })
 }
 
 /// A fault as a message to the command line.

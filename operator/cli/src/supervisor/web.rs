@@ -26,24 +26,24 @@ use super::{
 
 struct Site {
     testnet: Arc<Testnet>,
-    monitor: Arc<Monitor>,
     process: Process,
 }
 
 /// Serves for as long as the runtime lives. Returns the testnet's Prometheus, if it is to have one.
 pub async fn start(testnet: &Arc<Testnet>) -> Result<Option<Prometheus>> {
-    let (dir, nodes) = (&testnet.dir, &testnet.session.plan.nodes);
+    let (dir, nodes) = (&testnet.dir, &testnet.session().plan.nodes);
     let listener = testnet.listen("page", testnet.observe.metrics_port).await?;
     let (port, token) = (listener.local_addr()?.port(), Token::random());
     let mut page = Page { port: port.into(), token: token.reveal().to_owned(), ..Page::default() };
-    let list = targets::list(&dir.name, port, nodes.iter().zip(testnet.metrics_addresses()));
-    targets::write(dir, &list)?;
+    targets::write(dir, &testnet.targets(port))?;
+    let list = async move |State(site): State<Arc<Site>>| {
+        ([(CONTENT_TYPE, "application/json")], site.testnet.targets(port).to_string())
+    };
 
-    let monitor = Monitor::start(Arc::clone(&testnet.session));
-    let site = Arc::new(Site { testnet: Arc::clone(testnet), monitor, process: Process::started_now() });
+    let site = Arc::new(Site { testnet: Arc::clone(testnet), process: Process::started_now() });
     let for_prometheus = Router::new()
         .route("/metrics", get(scrape))
-        .route("/targets", get(([(CONTENT_TYPE, "application/json")], list.to_string())))
+        .route("/targets", get(list))
         .with_state(Arc::clone(&site));
     let routes = netsplit_web::router(site, token).merge(netsplit_web::loopback_only(for_prometheus));
     tokio::spawn(netsplit_web::serve(listener, routes));
@@ -67,12 +67,12 @@ impl Host for Site {
     fn testnets(&self) -> Result<Vec<(TestnetId, Arc<Monitor>)>> {
         Ok(vec![(
             TestnetId { namespace: None, name: self.testnet.dir.name.clone() },
-            Arc::clone(&self.monitor),
+            Arc::clone(&self.testnet.members().monitor),
         )])
     }
 
     async fn act(&self, id: &TestnetId, action: Action) -> Result<()> {
-        let session = &self.testnet.session;
+        let session = &self.testnet.session();
         anyhow::ensure!(session.is_running().await, "testnet `{id}` is not running");
         match action {
             Action::Fault(shape) => session.faults.add_by_hand(shape, None).await.map(drop),
@@ -86,7 +86,7 @@ async fn scrape(State(site): State<Arc<Site>>) -> Response {
     let text = async {
         let detail = LinkDetail::all_if(site.testnet.observe.all_link_metrics);
         // The label `testnet` comes from the list of targets.
-        let mut families = metrics::gather(&site.testnet.session, detail, Vec::new()).await?;
+        let mut families = metrics::gather(&site.testnet.session(), detail, Vec::new()).await?;
         families.extend(site.process.read()?.gather(&[]));
         metrics::text(families).await
     };

@@ -103,6 +103,9 @@ pub trait Handle {
     /// command to use.
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()>;
 
+    /// Applies a spec with other counts. Returns when its nodes run; the caller sets the deadline.
+    async fn scale(&self, wanted: &Testnet) -> Result<()>;
+
     /// Runs an experiment to its verdict, which is the last event.
     async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>>;
 

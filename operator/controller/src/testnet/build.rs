@@ -60,6 +60,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
         tables: context.tables.clone(),
         scrape_annotations: context.args.scrape_annotations,
         faults: valid.spec.faults,
+        discovery: valid.spec.discovery.is_some(),
         storage: valid.spec.storage.clone(),
         fault_lease: context.args.fault_lease,
         groups: valid.spec.nodes.iter().map(|group| group_of(&valid.spec, group)).collect(),

@@ -159,7 +159,8 @@ mod tests {
         let faults = [fault];
         let mut recover = Recover::new(Duration::from_secs(5), 0, 1);
         recover.heal_requested(0, 20);
-        let nodes = Nodes::new(&["a", "b", "c"].map(String::from));recover.see(&[Fresh { node: 0, height: 20, at_ms: 2_100 }], &faults, &nodes);
+        let nodes = Nodes::new(&["a", "b", "c"].map(String::from));
+        recover.see(&[Fresh { node: 0, height: 20, at_ms: 2_100 }], &faults, &nodes);
         assert_eq!(recover.back_ms, [None], "catching up is not progress");
         recover.see(&[Fresh { node: 0, height: 21, at_ms: 1_900 }], &faults, &nodes);
         assert_eq!(recover.back_ms, [None], "a block from before the heal proves nothing");

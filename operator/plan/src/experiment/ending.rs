@@ -92,7 +92,7 @@ impl State {
                     format!("{} is Byzantine, but has not attacked", node.name),
                 )),
                 Some(acts) => {
-                    log.note(TimelineKind::Note, format!("{} has attacked {acts} times", node.name))
+                    log.note(TimelineKind::Note, format!("{} has attacked {acts} times", node.name));
                 }
             }
         }

@@ -355,7 +355,8 @@ impl World {
                     final_height: node.height,
                     new_blocks,
                     lost_blocks: if now == 8_000 { self.loses_blocks } else { 0 },
-                    peers: 5, ..NodeObserved::default()
+                    peers: 5,
+                    ..NodeObserved::default()
                 }
             })
             .collect();
@@ -403,7 +404,8 @@ impl World {
             load,
             host: (self.host)(now),
             abort,
-            spoiled, ..Observed::default()
+            spoiled,
+            ..Observed::default()
         }
     }
 }

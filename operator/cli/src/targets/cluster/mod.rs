@@ -264,6 +264,23 @@ impl Handle for Applied {
         self.cluster.change(wanted).await
     }
 
+    async fn scale(&self, wanted: &Testnet) -> Result<()> {
+        self.cluster.change(wanted).await?;
+        loop {
+            let found = self.cluster.testnets().get(&self.name).await;
+            let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
+            let is_ready = |condition: &crd::Condition| {
+                condition.type_ == "Ready"
+                    && condition.status == crd::ConditionStatus::True
+                    && condition.observed_generation == object.metadata.generation
+            };
+            if object.status.iter().flat_map(|status| &status.conditions).any(is_ready) {
+                return Ok(());
+            }
+            tokio::time::sleep(LOOK_EVERY.0).await;
+        }
+    }
+
     async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>> {
         let (uid, events) = run::begin(&self.cluster, self.spec()?, requested).await?;
         self.running.set(uid).ok().context("a command runs one experiment")?;

@@ -193,7 +193,7 @@ async fn begin(dir: TestnetDir, testnet: &Testnet, start: Start) -> Result<Launc
 }
 
 /// All checks that are possible before anything is started or removed.
-async fn check(testnet: &Testnet) -> Result<()> {
+pub async fn check(testnet: &Testnet) -> Result<()> {
     preflight::check(testnet)?;
     let demand = Demand {
         nodes: node_names(testnet).len(),

@@ -253,6 +253,12 @@ impl Handle for Supervised {
         Err(Usage(text).into())
     }
 
+    async fn scale(&self, wanted: &Testnet) -> Result<()> {
+        launch::check(wanted).await?;
+        let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
+        answered(self.client.clone().scale(ChangeRequest { testnet }).await).map(drop)
+    }
+
     async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>> {
         self.wait_for_start().await?;
         let request = RunExperimentRequest {

@@ -1,0 +1,83 @@
+//! The nodes of a testnet and what follows them. `scale` replaces all of it, on the same backend.
+
+use std::sync::{Arc, OnceLock};
+
+use anyhow::{Context as _, Result, bail};
+use netsplit_backend::{Backend, NodePlace, local::LocalConfig};
+use netsplit_chains::Ports;
+use netsplit_engine::{Session, for_backend};
+use netsplit_links::PeerPorts;
+use netsplit_monitor::Monitor;
+use netsplit_plan::plan_testnet;
+use netsplit_spec::{Testnet as Spec, node_names};
+
+use crate::{lease, paths::TestnetDir, programs};
+
+/// Nodes with data are followed from this many blocks below the newest one. A node further behind is seen once
+/// it is that near.
+const HEIGHTS_BACK: u64 = 1_000;
+
+pub struct Members {
+    pub session: Arc<Session>,
+    pub monitor: Arc<Monitor>,
+    pub places: Vec<NodePlace>,
+    pub forwards: OnceLock<Vec<Forwards>>,
+}
+
+/// The loopback addresses that lead to one node.
+pub struct Forwards {
+    pub api: String,
+    pub http: String,
+}
+
+impl Members {
+    pub fn place(spec: Spec, backend: Arc<dyn Backend>) -> Result<Arc<Self>> {
+        let (plan, chain) = (plan_testnet(&spec), netsplit_chains::of(spec.chain));
+        let places = backend.places(&node_names(&spec))?;
+        let session = Session::new(spec, plan, chain, backend, lease::here()?)?;
+        Ok(Arc::new(Self {
+            monitor: Monitor::start(Arc::clone(&session)),
+            session,
+            places,
+            forwards: OnceLock::new(),
+        }))
+    }
+
+    pub async fn start_nodes(&self, dir: &TestnetDir) -> Result<()> {
+        let Session { plan, chain, backend, .. } = &*self.session;
+        let hosts: Vec<_> = self.places.iter().map(|place| place.address.into()).collect();
+        let program = chain.program();
+        let found = programs::find(program, &LocalConfig::new(dir.root.clone())?)?;
+        let found = found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?;
+        let mut artifacts: Vec<_> = chain.build(plan, &hosts)?.into_iter().map(for_backend).collect();
+        for first in artifacts.iter_mut().filter_map(|node| node.command.first_mut()) {
+            if first == program.name {
+                found.clone_into(first);
+            }
+        }
+        ensure_faults_reach(&chain.ports())?;
+        // Before the nodes' first packet.
+        self.session.faults.begin().await?;
+        backend.start(artifacts).await?;
+        Ok(())
+    }
+
+    /// `newest` is the height that the chain has reached before.
+    pub async fn follow(&self, newest: u64) -> Result<()> {
+        self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
+        self.session.run().await?;
+        self.session.start_load().await
+    }
+}
+
+/// Refuses a chain whose peer port no fault reaches: probes would prove cuts that its traffic passes.
+fn ensure_faults_reach(ports: &Ports) -> Result<()> {
+    let reached = PeerPorts::default().peer;
+    let other = ports.peer.iter().find(|port| port.number != reached);
+    other.map_or(Ok(()), |port| {
+        bail!(
+            "the chain's nodes connect to each other at port {}, but faults apply to port {reached} only",
+            port.number
+        )
+    })
+}
