@@ -6,6 +6,7 @@ pub mod discovery;
 pub mod disks;
 pub mod node_faults;
 pub mod page;
+pub mod peers;
 pub mod topologies;
 pub mod verdicts;
 

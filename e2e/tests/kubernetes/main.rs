@@ -18,6 +18,7 @@ mod links;
 mod neighbours;
 mod node_faults;
 mod observe;
+mod peers;
 mod scope;
 mod succession;
 mod test_cluster;

@@ -18,6 +18,7 @@ mod links;
 mod machine;
 mod node_faults;
 mod observe;
+mod peers;
 mod ping;
 mod topologies;
 mod verdicts;
