@@ -31,6 +31,8 @@ pub(crate) struct Peer {
     pub round_trip: Duration,
     /// Its last [`Message::Mute`]; `None` from a node of protocol version 1.
     pub mute: Option<(u128, Height)>,
+    /// It has delivered a valid vote or a decided block.
+    pub has_served: bool,
     status_tokens: u32,
     status_at: Duration,
     served: usize,
@@ -95,6 +97,7 @@ impl Gossip {
             height: 0,
             proof: None,
             mute: None,
+            has_served: false,
             validator: None,
             round_trip: Duration::ZERO,
             status_tokens: STATUS_BURST,
@@ -127,6 +130,10 @@ impl Gossip {
     /// The neighbour that claims to be this validator.
     pub fn neighbour_of(&self, validator: &Address) -> Option<PeerId> {
         self.peers.iter().find(|(_, peer)| peer.validator == Some(*validator)).map(|(id, _)| *id)
+    }
+
+    pub fn commend(&mut self, peer: &PeerId) {
+        self.peers.entry(*peer).and_modify(|peer| peer.has_served = true);
     }
 
     /// Notes that `peer` has a message, which was verified: unverified ones must not fill the memory.

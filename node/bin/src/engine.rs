@@ -141,6 +141,9 @@ impl<S: Store, L: LogStorage> Driver<S, L> {
                 Event::Tick => {
                     // Round trips change.
                     for peer in self.net.connected() {
+                        if self.engine.has_served(&peer) {
+                            self.net.commend(&peer);
+                        }
                         self.engine.note_round_trip(&peer, self.net.round_trip(&peer));
                     }
                     self.step(Input::Tick)?;

@@ -91,6 +91,8 @@ pub struct Discovery {
     /// The oldest outbound peers. After a restart they are dialled first, so that crashing a node gives an
     /// attacker no new draw of all its peers.
     anchors: Vec<PublicKey>,
+    /// Netgroups whose nodes have delivered nothing, and until when that counts.
+    shunned: BTreeMap<netgroup::Netgroup, Millis>,
     exchanges: datagrams::Exchanges,
     schedule: selection::Schedule,
     random: StdRng,
@@ -105,6 +107,7 @@ impl Discovery {
             peers: BTreeMap::new(),
             calls: BTreeMap::new(),
             anchors: Vec::new(),
+            shunned: BTreeMap::new(),
             exchanges: datagrams::Exchanges::new(&config.seed),
             schedule: selection::Schedule::new(now),
             random: StdRng::from_seed(config.seed),
@@ -124,6 +127,10 @@ impl Discovery {
         self.book.expire(now);
         self.exchanges.expire(now);
         self.evict(now);
+        // Before the first block there may be nothing to deliver.
+        if height > 0 {
+            self.replace_idle_peers(now);
+        }
         self.select(height, now);
     }
 

@@ -127,11 +127,14 @@ impl Discovery {
         let reserved = self.exchanges.filling(now.saturating_sub(RESERVED)).map(|address| address.ip());
         let taken: Vec<_> =
             self.calls.values().copied().chain(reserved).map(|address| self.book.group(address)).collect();
-        self.book.draw(&mut self.random, |entry| {
+        let fits = |entry: &Entry| {
             entry.retry_at <= now
                 && !taken.contains(&entry.group)
                 && !self.peers.contains_key(&entry.record.key)
-        })
+        };
+        self.book
+            .draw(&mut self.random, |entry| fits(entry) && !self.shunned.contains_key(&entry.group))
+            .or_else(|| self.book.draw(&mut self.random, fits))
     }
 
     /// Dials a node that has just answered, if there is a use for it. `is_back`: it was silent before.

@@ -10,12 +10,15 @@ use crate::{Discovery, Millis, Output};
 const ANCHORS: usize = 2;
 /// A full node keeps a newcomer for so long, so that it can ask where else to go.
 const GRACE: Millis = 2_000;
+const SHUNNED_FOR: Millis = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Session {
     pub key: PublicKey,
     pub address: IpAddr,
     pub is_outbound: bool,
+    /// The peer has delivered something valid.
+    pub has_served: bool,
 }
 
 #[derive(Debug)]
@@ -28,9 +31,12 @@ pub(crate) struct Peer {
 impl Discovery {
     /// All sessions that are up now, except those that the host keeps by its configuration.
     pub fn sessions(&mut self, up: &[Session], now: Millis) {
-        self.peers.retain(|_, peer| up.contains(&peer.session));
+        self.peers.retain(|key, peer| {
+            up.iter().any(|up| up.key == *key && up.is_outbound == peer.session.is_outbound)
+        });
         for session in up {
-            if self.peers.contains_key(&session.key) {
+            if let Some(peer) = self.peers.get_mut(&session.key) {
+                peer.session = *session;
                 continue;
             }
             self.peers
@@ -70,6 +76,23 @@ impl Discovery {
             let size = |place: &usize| groups.iter().filter(|group| **group == groups[*place]).count();
             let place = (0..groups.len()).max_by_key(size).unwrap_or_default();
             self.outputs.push(Output::Disconnect(inbound.remove(place).key));
+        }
+    }
+
+    /// While no outbound peer has delivered anything, those that have had their time make room, and their
+    /// netgroups are drawn last. So addresses alone do not keep an attacker in a node's slots.
+    pub(crate) fn replace_idle_peers(&mut self, now: Millis) {
+        self.shunned.retain(|_, until| *until > now);
+        if self.peers.values().any(|peer| peer.session.is_outbound && peer.session.has_served)
+            || self.calls.len() < self.config.outbound
+        {
+            return;
+        }
+        for idle in
+            self.oldest_first(|peer| peer.session.is_outbound && now >= peer.since + self.config.stale_after)
+        {
+            self.shunned.insert(self.book.group(idle.address), now + SHUNNED_FOR);
+            self.outputs.push(Output::Disconnect(idle.key));
         }
     }
 

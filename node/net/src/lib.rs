@@ -30,6 +30,7 @@ mod tls;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -128,6 +129,8 @@ pub struct PeerStatus {
     /// The connections that are up.
     pub classes: Vec<Class>,
     pub direction: Option<Direction>,
+    /// See [`NetHandle::commend`].
+    pub has_served: bool,
     /// Why the last attempt failed; `None` after a success.
     pub last_error: Option<String>,
 }
@@ -262,6 +265,13 @@ impl NetHandle {
     pub fn ban(&self, peer: &PublicKey) {
         self.registry.ban(peer);
         self.disconnect(peer);
+    }
+
+    /// Notes that `peer` has delivered something valid in this session.
+    pub fn commend(&self, peer: &PublicKey) {
+        if let Some(session) = self.registry.session(peer) {
+            session.has_served.store(true, Ordering::Relaxed);
+        }
     }
 
     /// `None` without a session.

@@ -280,6 +280,10 @@ impl Peer {
             address: self.session.as_ref().map(|session| session.address),
             classes: self.session.as_ref().map(|session| session.classes_up()).unwrap_or_default(),
             direction: self.direction(),
+            has_served: self
+                .session
+                .as_ref()
+                .is_some_and(|session| session.has_served.load(Ordering::Relaxed)),
             last_error: self.last_error.clone(),
         }
     }

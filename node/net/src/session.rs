@@ -30,6 +30,7 @@ pub(crate) struct Session {
     pub nonce: u64,
     pub direction: Direction,
     pub kind: PeerKind,
+    pub has_served: AtomicBool,
     pub address: SocketAddr,
     /// Of the consensus connection.
     pub distance: Arc<Distance>,
@@ -70,6 +71,7 @@ impl Session {
             nonce,
             direction,
             kind,
+            has_served: AtomicBool::new(false),
             address,
             distance,
             closed,

@@ -282,13 +282,15 @@ impl Session {
         observed
     }
 
-    /// With discovery, peers choose their names, and inbound ones choose themselves.
+    /// With discovery, inbound peers have chosen themselves: they count only if no honest node is left to dial.
     fn has_honest_peer(&self, view: &NodeView) -> bool {
         let is_honest = |name: &String| self.plan.node(name).is_some_and(PlannedNode::serves_honestly);
-        match self.plan.discovery {
-            Some(_) => view.dialled.iter().filter_map(|peer| self.identities.name_of(peer)).any(is_honest),
-            None => view.neighbours.iter().any(is_honest),
+        let mut others =
+            self.plan.nodes.iter().filter(|node| node.serves_honestly() && node.name != view.name);
+        if self.plan.discovery.is_none() || others.all(|node| view.neighbours.contains(&node.name)) {
+            return view.neighbours.iter().any(is_honest);
         }
+        view.dialled.iter().filter_map(|peer| self.identities.name_of(peer)).any(is_honest)
     }
 
     /// The lock of a running experiment, if none runs.

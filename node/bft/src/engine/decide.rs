@@ -157,6 +157,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             self.request_blocks();
             return Ok(());
         }
+        host.gossip.commend(&peer);
         // Not checked like a proposal: its time may be ahead of this node's clock.
         host.end_height(&bytes, commit)
     }

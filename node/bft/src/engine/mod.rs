@@ -212,6 +212,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
+    /// Whether a neighbour has delivered a valid vote or a decided block in this session.
+    pub fn has_served(&self, peer: &PeerId) -> bool {
+        self.host.gossip.get(peer).is_some_and(|peer| peer.has_served)
+    }
+
     pub fn app(&self) -> &A {
         &self.host.app
     }

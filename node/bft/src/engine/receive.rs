@@ -89,6 +89,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 host.gossip.spread_to(message, |_, peer| peer.listens(muted_by, vote.height));
             }
         }
+        host.gossip.commend(&from);
         host.mutes.heard(from, index, vote.height);
         // Also what the pool holds already: the core may have dropped it.
         if current {

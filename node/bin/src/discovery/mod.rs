@@ -159,7 +159,12 @@ impl Host {
     fn sessions(&self) -> Vec<Session> {
         let session = |peer: PeerStatus| {
             let is_outbound = peer.direction? == Direction::Outbound;
-            Some(Session { key: peer.key, address: peer.address?.ip(), is_outbound })
+            Some(Session {
+                key: peer.key,
+                address: peer.address?.ip(),
+                is_outbound,
+                has_served: peer.has_served,
+            })
         };
         self.net
             .peers()

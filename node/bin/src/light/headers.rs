@@ -81,8 +81,11 @@ impl Follower {
             if let Ok(Some(answered)) = timeout(PAUSE, answers.join_next()).await {
                 let (peer, headers) = answered?;
                 asked.remove(&peer);
-                if let Err(error) = self.take(headers) {
-                    self.light.client.blame(&peer, "header", &error);
+                let has_news = !headers.is_empty();
+                match self.take(headers) {
+                    Ok(()) if has_news => self.light.client.net.commend(&peer),
+                    Ok(()) => {}
+                    Err(error) => self.light.client.blame(&peer, "header", &error),
                 }
             }
             if let Some(header) = self.unsaved.take_if(|_| saved.elapsed() >= SAVE_EVERY) {

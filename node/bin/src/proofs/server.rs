@@ -99,7 +99,9 @@ impl Reader {
             Question::Headers { from } => Some(self.headers(from)?),
             Question::Value { key } => Some(Answer::Value(self.chain.prove(&key)?)),
             Question::Snapshot => {
-                if self.snapshot.as_ref().is_none_or(|snapshot| now > snapshot.made + SNAPSHOT_LIFE) {
+                if self.snapshot.as_ref().is_none_or(|snapshot| {
+                    now > snapshot.made + SNAPSHOT_LIFE || snapshot.height < self.chain.first_block()
+                }) {
                     self.snapshot = self.chain.snapshot()?.map(|(height, bytes)| Snapshot {
                         height,
                         bytes,

@@ -91,7 +91,10 @@ fn false_records_do_not_hold() {
 #[test]
 fn records_that_were_not_asked_for_are_dropped() {
     let (mut node, peer) = (victim(), record(1));
-    node.sessions(&[Session { key: peer.key, address: peer.address.ip(), is_outbound: false }], START);
+    node.sessions(
+        &[Session { key: peer.key, address: peer.address.ip(), is_outbound: false, has_served: false }],
+        START,
+    );
     let many = |from| wire::write(&Gossip::Answer((from..from + 40).map(record).collect()));
     node.gossip(&peer.key, &many(2), START);
     node.gossip(&peer.key, &wire::write(&Gossip::Own(record(2))), START);

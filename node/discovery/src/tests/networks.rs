@@ -112,3 +112,18 @@ fn sides_join_again_though_all_nodes_share_a_netgroup() {
     assert!(world.sessions.iter().filter(|(a, b)| a % 2 != b % 2).count() >= 6);
     assert!((0..12).all(|node| world.outbound(node).len() <= 1));
 }
+
+#[test]
+fn a_node_among_ten_times_as_many_idle_netgroups_finds_a_peer_that_serves() {
+    for seed in 0..4 {
+        let idle = |node| Config { name: super::world::IDLE.into(), ..config(node, seed) };
+        let mut world = World::of((0..33).map(|node| if node < 3 { config(node, seed) } else { idle(node) }));
+        world.run(5_000);
+        world.join(Config { outbound: 2, ..config(33, seed) });
+        let is_served = (0..60).any(|_| {
+            world.run(1_000);
+            world.outbound(33).iter().any(|peer| *peer < 3)
+        });
+        assert!(is_served, "seed {seed}");
+    }
+}

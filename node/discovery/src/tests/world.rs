@@ -7,6 +7,9 @@ use netsplit_core::PublicKey;
 use super::START;
 use crate::{Config, Discovery, Millis, Output, Session, Stored, TICK};
 
+/// The name of nodes that deliver nothing.
+pub(super) const IDLE: &str = "idle";
+
 pub(super) struct World {
     pub nodes: Vec<Discovery>,
     /// Only nodes of one side reach each other.
@@ -131,7 +134,12 @@ impl World {
         for node in nodes {
             let session = |(from, to): &(usize, usize)| {
                 let other = &self.nodes[from + to - node].own;
-                Session { key: other.key, address: other.address.ip(), is_outbound: *from == node }
+                Session {
+                    key: other.key,
+                    address: other.address.ip(),
+                    is_outbound: *from == node,
+                    has_served: other.name != IDLE,
+                }
             };
             let up: Vec<_> =
                 self.sessions.iter().filter(|(a, b)| *a == node || *b == node).map(session).collect();
