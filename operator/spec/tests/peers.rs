@@ -108,3 +108,43 @@ fn discovery_replaces_the_topology() {
         assert!(said.contains(problem), "{fields}: {said}");
     }
 }
+
+#[test]
+fn without_a_topology_more_than_sixteen_nodes_have_a_bounded_degree() {
+    let most = |full| {
+        neighbours(&testnet(full, "dandelion: on, snapshotLag: 20").unwrap())
+            .iter()
+            .map(Vec::len)
+            .max()
+            .unwrap()
+    };
+    assert_eq!(most(13), 15);
+    assert!(most(14) <= 10 && most(200) <= 10);
+}
+
+#[test]
+fn roles_that_cannot_work_are_refused() {
+    let (churn, eclipse) =
+        (include_str!("../../../examples/churn.yaml"), include_str!("../../../examples/eclipse.yaml"));
+    for (example, right, wrong, problem) in [
+        (churn, "join: [late]", "join: [validator-1]", "could sign twice"),
+        (churn, "join: [late]", "disk: [phone], full: true", "writes no log"),
+        (churn, "seeds: [validator]", "seeds: [phone]", "takes no calls"),
+        (
+            churn,
+            "discovery: {seeds: [validator], outbound: 3}",
+            "topology: {superPeers: {hubs: [phone]}}",
+            "relay nothing",
+        ),
+        (churn, "agreement: {}", "anonymity: {guessedAtMost: 5%}", "needs spies"),
+        (churn, "role: light", "role: light, byzantine: spy", "cannot attack"),
+        (churn, "role: full", "role: full, byzantine: equivocate", "only a validator"),
+        (eclipse, "discovery: {outbound: 3}", "", "add `discovery: {}`"),
+        (eclipse, "victim: victim-0", "victim: sybil-0", "name one honest"),
+        (eclipse, "victim: victim-0,", "", "victim: is missing"),
+        (eclipse, "byzantine: sybil", "byzantine: sibyl", "sybil"),
+    ] {
+        let problems = parse(&example.replace(right, wrong), "t.yaml").unwrap_err().to_string();
+        assert!(problems.contains(problem), "{wrong}: {problems}");
+    }
+}

@@ -1,6 +1,6 @@
 //! The states that nodes report, and how they end a run.
 
-use netsplit_plan::experiment::{Outcome, Phase, TimelineKind};
+use netsplit_plan::experiment::{ConductObserved, Outcome, Phase, TimelineKind};
 
 use crate::world::{Run, World, experiment};
 
@@ -72,4 +72,17 @@ fn a_fork_is_reported_before_its_different_states() {
     assert_eq!(run.verdict.phase, Phase::Failed);
     assert_eq!(outcomes(&run), [Outcome::Failed, Outcome::Failed], "{:#?}", run.verdict);
     assert!(run.verdict.reasons[0].starts_with("fork: at height 15"), "{:#?}", run.verdict);
+}
+
+#[test]
+fn the_state_of_a_light_or_byzantine_node_does_not_count_and_an_attack_must_be_seen() {
+    for (conduct, phase) in [
+        (ConductObserved::Light, Phase::Passed),
+        (ConductObserved::Byzantine(1), Phase::Passed),
+        (ConductObserved::Byzantine(0), Phase::Invalid),
+    ] {
+        let root = |node: usize, height| Some(format!("{}{height}", node == 2));
+        let run = run(&mut World { conduct, state_root: Box::new(root), ..World::default() });
+        assert_eq!(run.verdict.phase, phase, "{:#?}", run.verdict);
+    }
 }

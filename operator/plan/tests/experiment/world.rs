@@ -1,8 +1,8 @@
 //! A chain, its links and a caller of the state machine, all on a simulated clock.
 
 use netsplit_plan::experiment::{
-    Action, FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved, Observed, Phase, Problem,
-    Reason, Spread, State, Verdict, resume, start, step,
+    Action, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved, Observed,
+    Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, ProcessFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
@@ -57,6 +57,8 @@ pub struct World {
     /// The caller does not step at these times.
     pub asleep: When,
     pub loses_blocks: u64,
+    /// That of node 2.
+    pub conduct: ConductObserved,
     /// A load of ten transfers a block, each of which takes so long to become final.
     pub load_latency_ms: Option<u64>,
     /// The fault of an earlier run with the same name is still reported.
@@ -148,6 +150,7 @@ impl Default for World {
             emulation_faults: Box::new(|_| Some(vec!["3 packets were lost long ago".to_owned()])),
             asleep: Box::new(|_| false),
             loses_blocks: 0,
+            conduct: ConductObserved::Honest,
             load_latency_ms: None,
             reports_earlier_fault: false,
             thorough: true,
@@ -356,6 +359,7 @@ impl World {
                     new_blocks,
                     lost_blocks: if now == 8_000 { self.loses_blocks } else { 0 },
                     peers: 5,
+                    conduct: if index == 2 { self.conduct } else { ConductObserved::Honest },
                     ..NodeObserved::default()
                 }
             })
