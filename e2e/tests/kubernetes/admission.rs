@@ -99,7 +99,7 @@ fn refused() -> Vec<Refused> {
         (testnet("chain: other"), "Unsupported value: \"other\""),
         (format!("{{{NODES}}}"), "spec.consensus: Required value"),
         (of_nodes(""), "should have at least 1 items"),
-        (of_nodes("{name: a, role: light}"), "Unsupported value: \"light\""),
+        (of_nodes("{name: a, role: archive}"), "Unsupported value: \"archive\""),
         (of_nodes("{name: A, role: validator}"), "spec.nodes[0].name in body should match"),
         (of_nodes("{name: a, role: validator, count: 201}"), "should be less than or equal to 200"),
         (

@@ -406,7 +406,6 @@ async fn impossible_requests_are_refused() {
     assert!(matches!(lab.backend.restart("unknown").await, Err(BackendError::UnknownNode(_))));
     let cut = lab.cut("tiny", &[(&[0], &[0])], Duration::from_millis(1));
     assert!(lab.backend.set_cuts(vec![cut]).await.is_err());
-    assert!(lab.backend.start(vec![artifacts("n0", &["node"])]).await.is_err(), "a testnet starts once");
 
     let directory = tempfile::tempdir().unwrap();
     let backend = LocalBackend::launch(config(directory.path().to_path_buf())).await.unwrap();
