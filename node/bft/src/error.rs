@@ -9,6 +9,8 @@ use thiserror::Error;
 /// dropped; a new engine over the same log recovers.
 #[derive(Debug, Error)]
 pub enum Fatal {
+    #[error("the store failed")]
+    Store(#[source] Box<dyn Error + Send + Sync>),
     /// The log's storage failed.
     #[error("consensus log: {action} failed")]
     Log {

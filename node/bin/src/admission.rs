@@ -322,7 +322,7 @@ fn with_accounts<S: Store>(context: &Context<S>, items: Vec<Item>, outcomes: &mu
         if let Some(account) = accounts.get(address) {
             return Ok(*account);
         }
-        let account = context.chain.account(address)?;
+        let account = context.chain.account_at_tip(address)?;
         accounts.insert(*address, account);
         Ok(account)
     };

@@ -1,12 +1,13 @@
 //! The chain as consensus sees it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
-use netsplit_core::{Address, Block, Commit, Hash, Height, SignedTransaction, ValidatorSet};
-use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Retention, Store};
+use netsplit_core::{Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet};
+use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, Retention, Store, StoreError};
 use tracing::warn;
 
 use crate::clock::Clock;
@@ -31,6 +32,8 @@ pub(crate) struct ChainApplication<S> {
     pub retention: Retention,
     /// Blocks found valid on the current head.
     pub checked: Vec<CheckedBlock>,
+    /// One proof against each validator that has signed twice.
+    pub evidence: BTreeMap<Address, Evidence>,
 }
 
 impl<S: Store> ChainApplication<S> {
@@ -55,6 +58,22 @@ impl<S: Store> ChainApplication<S> {
             self.checked.remove(0);
         }
         self.checked.push(checked);
+    }
+
+    /// Stores a final block, and tells the mempool and the followers.
+    pub(crate) fn finalize(&mut self, checked: CheckedBlock, commit: &Commit) -> Result<(), StoreError> {
+        let size = checked.bytes().len();
+        let block = checked.block().clone();
+        let parent_ms = self.chain.head().time_ms;
+        let applied =
+            self.metrics.store_commit.observe_closure_duration(|| self.chain.commit(checked, commit))?;
+        let now_ms = (self.clock)();
+        self.pool.decided(commit.height, &applied.transactions, &block.transactions);
+        self.measure(&block, size, commit, parent_ms, now_ms);
+        let own = Own { final_at_ms: now_ms, executed_root: Some(applied.head.state_root) };
+        self.feed.publish(FinalBlock::new(&block.header, commit, size, applied.transactions, own));
+        self.chain.prune(self.retention)?;
+        Ok(())
     }
 
     /// Counts a final block.
@@ -100,17 +119,19 @@ impl<S: Store> Application for ChainApplication<S> {
         let room = limits.max_block_bytes.saturating_sub(OVERHEAD_BYTES);
         let candidates = self.pool.take(limits.max_block_transactions, room);
         let mut obsolete = Vec::new();
+        let draft = Draft {
+            proposer,
+            time_ms: (self.clock)(),
+            transactions: candidates,
+            last_commit: last_commit.clone(),
+            evidence: self.evidence.values().cloned().collect(),
+            seal: Seal::Bft,
+        };
         let block = self
             .chain
-            .build_reporting(
-                proposer,
-                (self.clock)(),
-                candidates,
-                last_commit.clone(),
-                &mut |transaction, _| {
-                    obsolete.push(transaction.clone());
-                },
-            )
+            .build_on(&self.chain.as_parent(), draft, &mut |transaction, _| {
+                obsolete.push(transaction.clone());
+            })
             .map_err(|error| Fatal::application("propose", height, error))?;
         self.pool.remove(&obsolete);
         Ok(block.to_bytes())
@@ -138,7 +159,7 @@ impl<S: Store> Application for ChainApplication<S> {
     }
 
     fn decide(&mut self, bytes: &Bytes, commit: &Commit) -> Result<ValidatorSet, Fatal> {
-        let fatal = |error: netsplit_store::StoreError| Fatal::application("decide", commit.height, error);
+        let fatal = |error: StoreError| Fatal::application("decide", commit.height, error);
         let held = self.checked.iter().position(|checked| checked.id() == commit.block);
         let checked = match held {
             Some(position) => self.checked.swap_remove(position),
@@ -148,20 +169,8 @@ impl<S: Store> Application for ChainApplication<S> {
             })?,
         };
         self.checked.clear();
-        let block = checked.block().clone();
-        let parent_ms = self.chain.head().time_ms;
-        let applied = self
-            .metrics
-            .store_commit
-            .observe_closure_duration(|| self.chain.commit(checked, commit))
-            .map_err(fatal)?;
-        let now_ms = (self.clock)();
-        self.pool.decided(commit.height, &applied.transactions, &block.transactions);
-        self.measure(&block, bytes.len(), commit, parent_ms, now_ms);
-        let own = Own { final_at_ms: now_ms, executed_root: Some(applied.head.state_root) };
-        self.feed.publish(FinalBlock::new(&block.header, commit, bytes.len(), applied.transactions, own));
-        self.chain.prune(self.retention).map_err(fatal)?;
-        Ok((*applied.next_validators).clone())
+        self.finalize(checked, commit).map_err(fatal)?;
+        Ok((*self.chain.validators(self.next())).clone())
     }
 
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal> {

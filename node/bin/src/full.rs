@@ -1,11 +1,13 @@
 //! A node that checks and stores every block, from its start to its end.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 use netsplit_bft::Engine;
 use netsplit_bft::wal::file::FileStorage;
+use netsplit_core::ledger::Rules;
 use netsplit_store::{Chain, Retention, RocksStore};
 use tokio::sync::mpsc;
 use tracing::{error, info};
@@ -14,6 +16,8 @@ use crate::admission::{self, Admission};
 use crate::api::{ApiContext, NodeService};
 use crate::application::ChainApplication;
 use crate::byzantine::Attacker;
+use crate::engine::bft::Bft;
+use crate::engine::pow::{self, Pow};
 use crate::engine::{self, EngineThread, Links};
 use crate::feed::Feed;
 use crate::pool::Pool;
@@ -54,6 +58,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         proposer: about.validator,
         retention: Retention { blocks: config.retention.blocks, states: config.retention.states },
         checked: Vec::new(),
+        evidence: BTreeMap::new(),
     };
     let log = Measured { inner: log, metrics: metrics.clone(), adjustable: services.adjustable.clone() };
     let (proofs, questions) = mpsc::channel(proofs::MAX_FRAMES);
@@ -64,9 +69,19 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         net: net.clone(),
         metrics: metrics.clone(),
     };
-    let settings = engine_config(&setup.genesis, &chain, setup.identity.validator.clone());
-    let engine =
-        engine::spawn(|| Engine::new(settings, application, log), links, tokio::runtime::Handle::current())?;
+    let (accepted, news) = mpsc::channel(MAX_ACCEPTED);
+    let engine = if let Rules::Work(rules) = setup.parts.rules {
+        let pow = Pow::open(
+            setup,
+            rules,
+            pow::Host { app: application, net: net.clone(), accepted: accepted.clone() },
+        );
+        engine::spawn(|| pow, links)?
+    } else {
+        let (settings, net) =
+            (engine_config(&setup.genesis, &chain, setup.identity.validator.clone()), net.clone());
+        engine::spawn(|| Ok(Bft::new(Engine::new(settings, application, log), net)), links)?
+    };
 
     let client = proofs::Client::new(net.clone(), metrics.clone());
     let max_lag = config.retention.snapshot_lag.unwrap_or(u64::MAX).min(config.retention.blocks);
@@ -76,7 +91,6 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         proofs::snapshot::keep_up(max_lag, chain.clone(), client, engine.handle.clone()),
     );
 
-    let (accepted, news) = mpsc::channel(MAX_ACCEPTED);
     let context = admission::Context {
         chain: chain.clone(),
         pool: pool.clone(),

@@ -20,6 +20,7 @@ const IN_A_ROW: u32 = 16;
 #[derive(Debug)]
 pub(crate) enum Control {
     RoundState(oneshot::Sender<RoundState>),
+    Details(oneshot::Sender<(RoundState, netsplit_proto::node::Status)>),
     Restore(Box<CheckedSnapshot>, oneshot::Sender<()>),
     Stop,
 }

@@ -4,7 +4,7 @@
 use netsplit_bft::Misbehaviour;
 use netsplit_metrics::Registry;
 use netsplit_net::Class;
-use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec};
+use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 #[derive(Debug)]
 pub(crate) struct Metrics {
@@ -26,6 +26,11 @@ pub(crate) struct Metrics {
     pub wal_sync: Histogram,
     pub wal_bytes: IntCounter,
     pub evidence: IntCounter,
+    pub hashes: IntCounter,
+    pub difficulty: IntGauge,
+    pub stale_blocks: IntCounter,
+    pub reorganisations: Histogram,
+    pub undone: IntCounter,
     pub sessions_lost: IntCounter,
     pub known_nodes: IntGaugeVec,
     pub malformed: IntCounter,
@@ -106,6 +111,18 @@ impl Metrics {
             wal_bytes: all
                 .counter("netsplit_wal_written_bytes_total", "Bytes appended to the consensus log.")?,
             evidence: all.counter("netsplit_consensus_evidence_total", "Proofs of double signing found.")?,
+            hashes: all.counter("netsplit_pow_hashes_total", "Nonces that this miner has tried.")?,
+            difficulty: all
+                .gauge("netsplit_pow_difficulty", "Hashes that the next block takes, on average.")?,
+            stale_blocks: all
+                .counter("netsplit_pow_stale_blocks_total", "Mined blocks that have lost for good.")?,
+            reorganisations: all.histogram(
+                "netsplit_pow_reorganisation_blocks",
+                &[1.0, 2.0, 4.0, 8.0, 16.0],
+                "Blocks that a reorganisation has undone.",
+            )?,
+            undone: all
+                .counter("netsplit_pow_undone_transactions_total", "Transactions returned to the mempool.")?,
             sessions_lost: all
                 .counter("netsplit_peer_sessions_lost_total", "Sessions with peers that have ended.")?,
             known_nodes: all.gauges(

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
-use netsplit_core::{Hash, Height, Signature, SignedTransaction};
+use netsplit_core::{Address, Hash, Height, Signature, SignedTransaction};
 
 /// Ids remembered after they left the pool, or never entered it; twice as many at most.
 const REMEMBERED: usize = 32_768;
@@ -146,9 +146,24 @@ impl Pool {
     /// After a snapshot it is not known which transactions the skipped blocks held.
     pub(crate) fn clear(&self, height: Height) {
         let mut inner = self.lock();
-        inner.mempool.clear();
+        inner.mempool.drain();
         inner.by_short_id.clear();
         inner.height = height;
+    }
+
+    /// After a reorganisation nonces go back, so all is admitted anew. Returns those of `undone` that wait again.
+    pub(crate) fn take_back<E>(
+        &self,
+        undone: Vec<Arc<SignedTransaction>>,
+        account: impl Fn(&Address) -> Result<Account, E>,
+    ) -> Result<Vec<Hash>, E> {
+        let (waiting, count) = (self.lock().mempool.drain(), undone.len());
+        let with_account = |transaction: Arc<SignedTransaction>| {
+            account(&transaction.signer).map(|account| (transaction, account))
+        };
+        let all = undone.into_iter().chain(waiting).map(with_account).collect::<Result<Vec<_>, E>>()?;
+        // The new branch has most of those that are refused.
+        Ok(self.insert(all.into_iter()).into_iter().take(count).flatten().collect())
     }
 
     /// Transactions and encoded bytes.

@@ -58,6 +58,10 @@ pub async fn run(
     if identity.validator.is_none() {
         forget::finish(data)?;
     }
+    anyhow::ensure!(
+        !(config.is_light() && parts.rules.is_work()),
+        "a light node needs validators, and this chain has miners"
+    );
     let setup = Setup { config, genesis, parts, identity, clock, stop };
     if setup.config.is_light() { light::run(&setup).await } else { full::run(&setup).await }
 }

@@ -20,4 +20,6 @@ pub enum Attack {
         victim: String,
     },
     Spy,
+    Selfish,
+    Majority,
 }

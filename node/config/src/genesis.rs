@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use borsh::BorshSerialize;
-use netsplit_core::ledger::{GenesisParts, Limits};
+use netsplit_core::ledger::{GenesisParts, Limits, Rules, WorkRules};
 use netsplit_core::{
     Address, Domain, Hash, MAX_TOTAL_POWER, MAX_TRANSACTION_BYTES, MAX_VALIDATORS, PROTOCOL_VERSION,
-    Validator, ValidatorSet, encode,
+    SecretKey, Validator, ValidatorSet, encode,
 };
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,11 @@ pub struct Genesis {
     pub activation_heights: BTreeMap<String, u64>,
     #[serde(default)]
     pub consensus: ConsensusParams,
+    /// See [`Genesis::hash`].
+    #[serde(default, skip_serializing_if = "Rules::is_fixed")]
+    #[borsh(skip)]
+    pub rules: Rules,
+    /// With stake the candidates; with work none.
     pub validators: Vec<GenesisValidator>,
     #[serde(default)]
     pub accounts: Vec<GenesisAccount>,
@@ -113,18 +118,26 @@ impl Genesis {
 
     /// The chain id. Over the values and not over the text, so that layout and order of fields do not matter.
     pub fn hash(&self) -> Hash {
-        Hash::of(Domain::Genesis, &encode(self))
+        // Chains that are older than the field keep their ids.
+        let bytes = if self.rules.is_fixed() { encode(self) } else { encode(&(self, self.rules)) };
+        Hash::of(Domain::Genesis, &bytes)
     }
 
     /// What the ledger and the store need. Errors as [`Genesis::validate`].
     pub fn parts(&self) -> Result<GenesisParts, Vec<Problem>> {
         self.validate()?;
         let validators = self.validators.iter().map(|v| Validator { address: v.address, power: v.power });
-        let validators = ValidatorSet::new(validators.collect())
+        // A set cannot be empty.
+        let unused = self
+            .rules
+            .is_work()
+            .then(|| Validator { address: SecretKey::from_seed([0; 32]).public(), power: 1 });
+        let validators = ValidatorSet::new(validators.chain(unused).collect())
             .map_err(|error| vec![Problem { field: "validators".into(), text: error.to_string() }])?;
         let params = &self.consensus;
         Ok(GenesisParts {
             chain_id: self.hash(),
+            rules: self.rules,
             time_ms: self.genesis_time_ms,
             protocol_version: self.protocol_version,
             limits: Limits {
@@ -149,7 +162,7 @@ impl Genesis {
             format!("is {}, this program speaks 1 to {PROTOCOL_VERSION}", self.protocol_version),
         );
         self.check_params(&mut checks);
-        self.check_validators(&mut checks);
+        self.check_rules(&mut checks);
         self.check_accounts(&mut checks);
         checks.finish()
     }
@@ -172,17 +185,56 @@ impl Genesis {
             );
         }
         // A block must have room for the largest transaction, or that could never be included.
-        let least_bytes = MAX_TRANSACTION_BYTES as u64 + BLOCK_OVERHEAD_BYTES;
+        let (least_bytes, most_bytes) = if self.rules.is_work() {
+            (WorkRules::MAX_BLOCK_BYTES, WorkRules::MAX_BLOCK_BYTES)
+        } else {
+            (MAX_TRANSACTION_BYTES as u64 + BLOCK_OVERHEAD_BYTES, MAX_BLOCK_BYTES)
+        };
         checks.require(
-            (least_bytes..=MAX_BLOCK_BYTES).contains(&params.max_block_bytes),
+            (least_bytes..=most_bytes).contains(&params.max_block_bytes),
             "consensus.max_block_bytes",
-            format!("is {}, must be {least_bytes} to {MAX_BLOCK_BYTES}", params.max_block_bytes),
+            format!("is {}, must be {least_bytes} to {most_bytes}", params.max_block_bytes),
         );
         checks.require(
             (1..=100_000).contains(&params.max_block_transactions),
             "consensus.max_block_transactions",
             format!("is {}, must be 1 to 100000", params.max_block_transactions),
         );
+    }
+
+    fn check_rules(&self, checks: &mut Checks) {
+        const LARGE: u64 = u32::MAX as u64;
+        let numbers: &[_] = match self.rules {
+            Rules::Fixed => &[],
+            Rules::Stake(rules) => &[
+                ("stake.validators", rules.validators.into(), MAX_VALIDATORS as u64),
+                ("stake.epoch_ms", rules.epoch_ms, LARGE),
+                ("stake.unbonding_ms", rules.unbonding_ms, LARGE),
+                ("stake.reward", rules.reward, LARGE),
+            ],
+            Rules::Work(rules) => &[
+                ("work.first_difficulty", rules.first_difficulty.into(), LARGE),
+                ("work.final_depth", rules.final_depth, 100),
+                ("work.halving_blocks", rules.halving_blocks, LARGE),
+                ("work.reward", rules.reward, LARGE),
+            ],
+        };
+        for (field, value, most) in numbers {
+            checks.require(
+                (1..=*most).contains(value),
+                format!("rules.{field}"),
+                format!("is {value}, must be 1 to {most}"),
+            );
+        }
+        if self.rules.is_work() {
+            checks.require(
+                self.validators.is_empty(),
+                "validators",
+                "must be empty: miners make this chain's blocks",
+            );
+        } else {
+            self.check_validators(checks);
+        }
     }
 
     fn check_validators(&self, checks: &mut Checks) {

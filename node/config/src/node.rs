@@ -45,6 +45,9 @@ pub struct NodeConfig {
     /// Secret key of its votes; present if and only if it is a validator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validator_key_file: Option<PathBuf>,
+    /// Of a miner. Its rewards go to its node key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hashes_per_second: Option<u32>,
     #[serde(default)]
     pub peer: PeerConfig,
     #[serde(default)]

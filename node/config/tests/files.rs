@@ -24,6 +24,7 @@ fn genesis() -> Genesis {
         consensus: ConsensusParams::default(),
         validators: (0..4).map(validator).collect(),
         accounts: (10..13).map(|number| GenesisAccount { address: address(number), balance: 5 }).collect(),
+        rules: netsplit_core::ledger::Rules::Fixed,
     }
 }
 
@@ -48,6 +49,7 @@ fn node() -> NodeConfig {
         log: LogConfig::default(),
         admin: Some(AdminConfig { socket: "data/admin.sock".into(), group: true }),
         byzantine: None,
+        hashes_per_second: None,
     }
 }
 

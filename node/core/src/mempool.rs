@@ -132,8 +132,15 @@ impl Mempool {
         }
     }
 
-    pub fn clear(&mut self) {
-        *self = Self::new(self.chain_id, self.limits);
+    /// Empties it; returns what it held, the oldest first.
+    pub fn drain(&mut self) -> Vec<Arc<SignedTransaction>> {
+        let old = std::mem::replace(self, Self::new(self.chain_id, self.limits));
+        old.arrivals
+            .values()
+            .filter_map(|(_, sender, nonce)| {
+                Some(old.senders.get(sender)?.waiting.get(nonce)?.transaction.clone())
+            })
+            .collect()
     }
 
     /// Transactions held.

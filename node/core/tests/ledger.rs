@@ -31,6 +31,7 @@ fn genesis(accounts: &[(Address, u64)]) -> GenesisParts {
         limits: Limits { max_block_bytes: 1 << 20, max_block_transactions: 10, max_time_ahead_ms: 1 },
         validators: ValidatorSet::new(validators).unwrap(),
         accounts: accounts.to_vec(),
+        rules: netsplit_core::ledger::Rules::Fixed,
     }
 }
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
-use netsplit_core::ledger::GenesisParts;
+use netsplit_core::ledger::{GenesisParts, StakeAction};
 use netsplit_core::{
-    Action, Block, Commit, Hash, Height, SecretKey, SignedTransaction, TransactionBody, ValidatorSet,
+    Action, Address, Block, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction,
+    TransactionBody, ValidatorSet,
 };
-use netsplit_store::{Chain, CheckError, CheckedBlock, MemoryStore};
+use netsplit_store::{Chain, CheckError, CheckedBlock, Draft, MemoryStore};
 
 use crate::fuse::Fuse;
 use crate::node::validator;
@@ -34,6 +35,7 @@ pub struct Shared {
 #[derive(Debug)]
 pub struct SimApp {
     pub chain: Chain<Arc<MemoryStore>>,
+    pub evidence: Option<Evidence>,
     node: usize,
     shared: Rc<Shared>,
     fuse: Fuse,
@@ -52,7 +54,7 @@ impl SimApp {
         let chain =
             Chain::open(store, &shared.genesis).map_err(|error| Fatal::application("open", 0, error))?;
         let chain = chain.with_threads(std::num::NonZeroUsize::MIN);
-        Ok(Self { chain, node, shared, fuse, rng, checked: None })
+        Ok(Self { chain, evidence: None, node, shared, fuse, rng, checked: None })
     }
 
     /// The time by this node's clock.
@@ -76,13 +78,27 @@ impl SimApp {
                 nonce: account.nonce,
                 fee: 1,
                 gas_limit: 0,
-                action: Action::Transfer { to, amount: self.rng.range(1, 100) },
+                action: self.action(to),
             };
             let transfer = SignedTransaction::sign(&body, &from);
             self.shared.signed.borrow_mut().insert(transfer.id().short(), transfer.clone());
             transfers.push(Arc::new(transfer));
         }
         Ok(transfers)
+    }
+
+    /// Some do not apply, and are left out of the block.
+    fn action(&mut self, to: Address) -> Action {
+        let amount = self.rng.range(1, 100);
+        if self.shared.genesis.rules.is_fixed() {
+            return Action::Transfer { to, amount };
+        }
+        let action = *self.rng.pick(&[
+            StakeAction::Bond { amount: 5 * amount },
+            StakeAction::Unbond { amount },
+            StakeAction::Withdraw,
+        ]);
+        Action::Stake { candidate: self.rng.pick(self.shared.genesis.validators.as_slice()).address, action }
     }
 
     fn failed(&self, action: &'static str, error: impl std::error::Error + Send + Sync + 'static) -> Fatal {
@@ -100,7 +116,15 @@ impl Application for SimApp {
         self.burn("propose")?;
         let transfers = self.transfers()?;
         let proposer = validator(self.node);
-        let block = self.chain.build(proposer, self.now_ms(), transfers, last_commit.clone());
+        let draft = Draft {
+            proposer,
+            time_ms: self.now_ms(),
+            transactions: transfers,
+            last_commit: last_commit.clone(),
+            evidence: self.evidence.iter().cloned().collect(),
+            seal: Seal::Bft,
+        };
+        let block = self.chain.build_on(&self.chain.as_parent(), draft, &mut |_, _| ());
         block.map(|block| block.to_bytes()).map_err(|error| self.failed("build", error))
     }
 

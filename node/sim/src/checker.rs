@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use netsplit_bft::{Message, Verifier, Vote, VoteKind};
-use netsplit_core::{Commit, Evidence, Hash, Height, ValidatorSet};
+use netsplit_core::{Address, Commit, Evidence, Hash, Height, ValidatorSet};
 
 use crate::node::validator;
 
@@ -30,6 +30,8 @@ pub struct Checker {
     claimed: Vec<Height>,
     pub failure: Option<String>,
     pub evidence: u64,
+    pub elections: u64,
+    elected: Vec<Address>,
 }
 
 impl Checker {
@@ -51,6 +53,8 @@ impl Checker {
             claimed: vec![0; nodes],
             failure: None,
             evidence: 0,
+            elections: 0,
+            elected: Vec::new(),
         }
     }
 
@@ -139,21 +143,24 @@ impl Checker {
         &mut self,
         node: usize,
         height: Height,
-        block: impl Fn(Height) -> Option<(Hash, Commit)>,
+        block: impl Fn(Height) -> Option<(Hash, Commit, Arc<ValidatorSet>)>,
     ) {
         for at in self.checked[node] as u64 + 1..=height {
-            let Some((id, commit)) = block(at) else {
+            let Some((id, commit, validators)) = block(at) else {
                 return self.fail(format!("node {node} has no block of height {at}"));
             };
             if self.chain.len() as u64 == at - 1 {
                 self.chain.push(id);
+                let elected: Vec<_> = validators.iter().map(|one| one.address).collect();
+                self.elections += u64::from(at > 1 && elected != self.elected);
+                self.elected = elected;
             } else if self.chain[at as usize - 1] != id {
                 return self.fail(format!(
                     "fork at height {at}: node {node} has {id}, others {}",
                     self.chain[at as usize - 1]
                 ));
             }
-            if commit.height != at || commit.block != id || !self.is_proof(&commit) {
+            if commit.height != at || commit.block != id || !self.is_proof(&commit, &validators) {
                 return self.fail(format!("node {node} decided height {at} without proof"));
             }
         }
@@ -161,20 +168,20 @@ impl Checker {
     }
 
     /// Independent of the engine's own check on purpose.
-    fn is_proof(&self, commit: &Commit) -> bool {
+    fn is_proof(&self, commit: &Commit, validators: &ValidatorSet) -> bool {
         let mut signers = BTreeSet::new();
         let mut power = 0;
         for (validator, signature) in &commit.signatures {
             let (kind, height, round, block) =
                 (VoteKind::Precommit, commit.height, commit.round, Some(commit.block));
             let vote = Vote { kind, height, round, block, validator: *validator, signature: *signature };
-            let Some(known) = self.validators.get(validator) else { return false };
+            let Some(known) = validators.get(validator) else { return false };
             if !signers.insert(*validator) || !self.verify(&vote) {
                 return false;
             }
             power += known.power;
         }
-        3 * power > 2 * self.validators.total_power()
+        3 * power > 2 * validators.total_power()
     }
 
     pub fn blamed(&mut self, by: usize, peer: usize, reason: &str) {

@@ -11,10 +11,12 @@ mod app;
 mod byzantine;
 mod checker;
 mod fuse;
+mod mining;
 mod network;
 mod node;
 mod rng;
 mod scenario;
+mod shrink;
 mod storage;
 mod verifier;
 mod world;
@@ -22,8 +24,10 @@ mod world;
 use std::sync::Arc;
 
 use netsplit_bft::Verifier;
+use netsplit_core::ledger::Rules;
 
-pub use scenario::{Mutation, Scenario, Topology};
+pub use scenario::{Consensus, Mutation, Scenario, Topology};
+pub use shrink::shrink;
 pub use world::Outcome;
 
 /// Virtual microseconds.
@@ -34,23 +38,30 @@ pub const SECOND: Micros = 1_000_000;
 
 /// Runs one seed.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Outcome {
-    run_with(seed, mutation, &verifier::CachingVerifier::shared())
+    run_scenario(Scenario::of(seed, mutation))
 }
 
 /// Runs one seed with clock offsets that end with the faults.
 pub fn run_with_clocks_off(seed: u64) -> Outcome {
-    world::World::new(Scenario::with_clocks_off(seed), verifier::CachingVerifier::shared()).run()
+    run_scenario(Scenario::with_clocks_off(seed))
 }
 
-fn run_with(seed: u64, mutation: Option<Mutation>, verifier: &Arc<dyn Verifier>) -> Outcome {
-    world::World::new(Scenario::of(seed, mutation), Arc::clone(verifier)).run()
+pub fn run_scenario(scenario: Scenario) -> Outcome {
+    run_with(scenario, &verifier::CachingVerifier::shared())
 }
 
-/// Runs one seed twice; a difference is a failure, too.
-pub fn run_twice(seed: u64, mutation: Option<Mutation>) -> Outcome {
+fn run_with(scenario: Scenario, verifier: &Arc<dyn Verifier>) -> Outcome {
+    match scenario.rules {
+        Rules::Work(rules) => mining::run(scenario, rules),
+        Rules::Fixed | Rules::Stake(_) => world::World::new(scenario, Arc::clone(verifier)).run(),
+    }
+}
+
+/// A difference between the two runs is a failure, too.
+fn run_twice(scenario: Scenario) -> Outcome {
     // Whether a signature is good does not depend on the run.
     let verifier = verifier::CachingVerifier::shared();
-    let (mut first, second) = (run_with(seed, mutation, &verifier), run_with(seed, mutation, &verifier));
+    let (mut first, second) = (run_with(scenario.clone(), &verifier), run_with(scenario, &verifier));
     if first.failure.is_none() && first.trace != second.trace {
         first.failure = Some(format!("not deterministic: traces {:x} and {:x}", first.trace, second.trace));
     }
@@ -60,6 +71,7 @@ pub fn run_twice(seed: u64, mutation: Option<Mutation>) -> Outcome {
 /// Runs seeds on `threads` threads; outcomes in the order of seeds. A panic is an outcome, too.
 pub fn run_many(
     seeds: std::ops::Range<u64>,
+    consensus: Consensus,
     mutation: Option<Mutation>,
     twice: bool,
     threads: usize,
@@ -67,7 +79,8 @@ pub fn run_many(
     use std::sync::atomic::{AtomicU64, Ordering};
     let next = AtomicU64::new(seeds.start);
     let one = |seed| {
-        let run = || if twice { run_twice(seed, mutation) } else { run(seed, mutation) };
+        let scenario = Scenario::of(seed, mutation).under(consensus);
+        let run = || if twice { run_twice(scenario) } else { run_scenario(scenario) };
         std::panic::catch_unwind(run).unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().cloned();
             let text =

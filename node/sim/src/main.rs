@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use anyhow::bail;
 use clap::Parser;
-use netsplit_sim::{Mutation, Outcome, SECOND, run_many};
+use netsplit_sim::{Consensus, Mutation, Outcome, SECOND, Scenario, run_many, shrink};
 
 #[derive(Debug, Parser)]
 #[command(about = "Runs the consensus simulator over a range of seeds")]
@@ -15,6 +15,8 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    #[arg(long, default_value = "bft")]
+    consensus: Consensus,
     /// A defect to inject: no-fsync, no-certificate-check, no-replay or no-reexchange.
     #[arg(long, value_parser = mutation)]
     mutation: Option<Mutation>,
@@ -36,12 +38,13 @@ fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     let start = Instant::now();
     let seeds = arguments.from..arguments.from + arguments.seeds;
-    let outcomes = run_many(seeds, arguments.mutation, !arguments.once, arguments.threads);
+    let outcomes =
+        run_many(seeds, arguments.consensus, arguments.mutation, !arguments.once, arguments.threads);
     let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
     let count = outcomes.len().max(1) as u64;
     println!("{count} seeds in {:.1} s", start.elapsed().as_secs_f64());
     println!(
-        "heights {}, virtual seconds {}, messages {}, syncs {}, crashes {} ({} in boot), forged {}, evidence {}",
+        "heights {}, virtual seconds {}, messages {}, syncs {}, crashes {} ({} in boot), forged {}, evidence {}, elections or reorganisations {}",
         sum(|o| o.heights),
         sum(|o| o.virtual_time) / SECOND,
         sum(|o| o.messages),
@@ -50,6 +53,7 @@ fn main() -> anyhow::Result<()> {
         sum(|o| o.crashes_in_boot),
         sum(|o| o.forged),
         sum(|o| o.evidence),
+        sum(|o| o.changes),
     );
     println!(
         "recovery: mean {:.2} s, most {:.2} s; highest round {}",
@@ -59,11 +63,19 @@ fn main() -> anyhow::Result<()> {
     );
     let failed: Vec<&Outcome> = outcomes.iter().filter(|o| o.failure.is_some()).collect();
     for outcome in failed.iter().take(10) {
-        let (n, topology, byzantine) = (outcome.validators, outcome.topology, outcome.byzantine);
         let failure = outcome.failure.as_deref().unwrap_or_default();
-        println!("seed {} (n={n} {topology:?} byzantine={byzantine}): {failure}", outcome.seed);
+        println!("seed {}: {failure}", outcome.seed);
     }
-    if !failed.is_empty() {
+    if let Some(first) = failed.first() {
+        let (scenario, outcome) =
+            shrink(Scenario::of(first.seed, arguments.mutation).under(arguments.consensus));
+        println!(
+            "seed {}, shrunk from {} messages to {}:\n{scenario}{}",
+            first.seed,
+            first.messages,
+            outcome.messages,
+            outcome.failure.unwrap_or_default()
+        );
         bail!("{} of {count} seeds failed", failed.len());
     }
     Ok(())

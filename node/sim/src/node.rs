@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use netsplit_bft::{Engine, EngineConfig, Fatal, Mutations, Output, PeerId, Verifier};
-use netsplit_core::{PublicKey, SecretKey, ValidatorSet};
+use netsplit_core::{PublicKey, SecretKey};
 use netsplit_store::MemoryStore;
 
 use crate::Micros;
@@ -69,11 +69,14 @@ pub fn boot(
     scenario: &Scenario,
     i: usize,
     durable: &Durable,
-    parts: (&Rc<Shared>, &ValidatorSet, Arc<dyn Verifier>),
+    parts: (&Rc<Shared>, Arc<dyn Verifier>),
     fuse: Fuse,
     now: Micros,
 ) -> Result<(Live, Vec<Output>), Fatal> {
-    let (shared, validators, verifier) = parts;
+    let (shared, verifier) = parts;
+    let rng = Rng::new(scenario.seed ^ (i as u64) << 32 ^ now);
+    let app = SimApp::new(Arc::clone(&durable.store), i, Rc::clone(shared), fuse.clone(), rng)?;
+
     let is_validator = i < scenario.powers.len();
     let mutated = |mutation| scenario.mutation == Some(mutation);
     let config = EngineConfig {
@@ -88,10 +91,8 @@ pub fn boot(
             no_replay: mutated(Mutation::NoReplay),
             no_reexchange: mutated(Mutation::NoReexchange),
         },
-        ..EngineConfig::new(shared.genesis.chain_id, validators.clone())
+        ..EngineConfig::new(shared.genesis.chain_id, (*app.chain.validators(app.chain.height() + 1)).clone())
     };
-    let rng = Rng::new(scenario.seed ^ (i as u64) << 32 ^ now);
-    let app = SimApp::new(Arc::clone(&durable.store), i, Rc::clone(shared), fuse.clone(), rng)?;
     let log = SimLog { disk: Rc::clone(&durable.disk), fuse: fuse.clone(), lies: mutated(Mutation::NoFsync) };
     let mut engine = Engine::new(config, app, log);
     let outputs = engine.boot(Duration::from_micros(now))?;

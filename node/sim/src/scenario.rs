@@ -2,8 +2,22 @@
 
 use std::time::Duration;
 
+use netsplit_core::ledger::{GenesisParts, Limits, Rules, StakeRules, WorkRules};
+use netsplit_core::{Domain, Hash, PROTOCOL_VERSION, Validator, ValidatorSet};
+
+use crate::node;
 use crate::rng::Rng;
 use crate::{Micros, SECOND};
+
+/// The keys from this number on are those of funded accounts.
+pub(crate) const ACCOUNTS: std::ops::Range<usize> = 8..12;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Consensus {
+    Bft,
+    Dpos,
+    Pow,
+}
 
 /// A defect injected on purpose; the simulator must find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +83,7 @@ impl Cut {
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub seed: u64,
+    pub rules: Rules,
     pub mutation: Option<Mutation>,
     /// Validators come first, then full nodes.
     pub powers: Vec<u64>,
@@ -125,6 +140,7 @@ impl Scenario {
         let low = rng.range(1, 20) * 1000;
         Self {
             seed,
+            rules: Rules::Fixed,
             mutation,
             powers,
             full_nodes,
@@ -158,6 +174,53 @@ impl Scenario {
         };
         scenario.clocks_off_ms = (0..scenario.nodes()).map(|node| off(node, &mut scenario.rng)).collect();
         scenario
+    }
+
+    /// The same faults under another consensus.
+    #[must_use]
+    pub fn under(mut self, consensus: Consensus) -> Self {
+        match consensus {
+            Consensus::Bft => {}
+            Consensus::Dpos => {
+                // Close stakes: each bond may decide an election, and none makes the Byzantine node a third.
+                self.powers.iter_mut().for_each(|power| *power += 100_000);
+                self.rules = Rules::Stake(StakeRules {
+                    validators: 5,
+                    epoch_ms: 1500,
+                    unbonding_ms: 1000,
+                    reward: 10,
+                });
+            }
+            Consensus::Pow => {
+                // No partition lasts for as many blocks.
+                self.block_time = Duration::from_secs(1);
+                self.rules = Rules::Work(WorkRules {
+                    first_difficulty: 100,
+                    final_depth: 30,
+                    reward: 64,
+                    halving_blocks: 16,
+                });
+            }
+        }
+        self
+    }
+
+    pub(crate) fn genesis(&self) -> GenesisParts {
+        let validator = |(i, power): (usize, &u64)| Validator { address: node::validator(i), power: *power };
+        GenesisParts {
+            chain_id: Hash::of(Domain::Genesis, &self.seed.to_be_bytes()),
+            time_ms: 1_000_000,
+            protocol_version: PROTOCOL_VERSION,
+            limits: Limits {
+                max_block_bytes: 64 * 1024,
+                max_block_transactions: 100,
+                max_time_ahead_ms: 10_000,
+            },
+            rules: self.rules,
+            validators: ValidatorSet::new(self.powers.iter().enumerate().map(validator).collect())
+                .expect("keys differ and powers are small"),
+            accounts: ACCOUNTS.map(|i| (node::validator(i), 1_000_000)).collect(),
+        }
     }
 
     pub fn nodes(&self) -> usize {

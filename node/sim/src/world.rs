@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_bft::{Application, Input, Message, Output, PeerId, TimerId, Verifier};
-use netsplit_core::ledger::{GenesisParts, Limits};
-use netsplit_core::{Block, Domain, Hash, Height, PROTOCOL_VERSION, SecretKey, Validator, ValidatorSet};
+use netsplit_core::{Block, Height};
 
 use crate::app::{Shared, SimApp};
 use crate::byzantine::Byzantine;
@@ -16,7 +15,7 @@ use crate::checker::Checker;
 use crate::fuse::Fuse;
 use crate::network::Network;
 use crate::node::{self, Durable, Slot, peer_id, validator_key};
-use crate::scenario::{Mutation, Scenario, Topology};
+use crate::scenario::{ACCOUNTS, Mutation, Scenario};
 use crate::{Micros, SECOND};
 
 /// Heights that every honest node must reach.
@@ -31,9 +30,7 @@ pub struct Outcome {
     pub failure: Option<String>,
     /// Equal for equal histories.
     pub trace: u64,
-    pub topology: Topology,
-    pub validators: usize,
-    pub byzantine: bool,
+
     /// Least height of an honest node at the end.
     pub heights: Height,
     pub virtual_time: Micros,
@@ -46,6 +43,8 @@ pub struct Outcome {
     pub forged: u64,
     pub evidence: u64,
     pub max_round: u32,
+    /// Changes of who validates; with proof of work, reorganisations.
+    pub changes: u64,
 }
 
 enum Event {
@@ -94,23 +93,9 @@ pub struct World {
 impl World {
     pub fn new(mut scenario: Scenario, verifier: Arc<dyn Verifier>) -> Self {
         let n = scenario.nodes();
-        let validator = |(i, power): (usize, &u64)| Validator { address: node::validator(i), power: *power };
-        let validators = ValidatorSet::new(scenario.powers.iter().enumerate().map(validator).collect())
-            .expect("keys differ and powers are small");
-        let accounts: Vec<SecretKey> = (8..12).map(|i| validator_key(i).clone()).collect();
-        let chain_id = Hash::of(Domain::Genesis, &scenario.seed.to_be_bytes());
-        let genesis = GenesisParts {
-            chain_id,
-            time_ms: 1_000_000,
-            protocol_version: PROTOCOL_VERSION,
-            limits: Limits {
-                max_block_bytes: 64 * 1024,
-                max_block_transactions: 100,
-                max_time_ahead_ms: 10_000,
-            },
-            validators: validators.clone(),
-            accounts: accounts.iter().map(|key| (key.public(), 1_000_000)).collect(),
-        };
+        let genesis = scenario.genesis();
+        let (chain_id, validators) = (genesis.chain_id, genesis.validators.clone());
+        let accounts = ACCOUNTS.map(|i| validator_key(i).clone()).collect();
         let clock_ms = Cell::new(genesis.time_ms);
         let shared = Rc::new(Shared {
             genesis,
@@ -143,13 +128,7 @@ impl World {
             sequence: 0,
             now: 0,
             last_fault: scenario.faults_until,
-            out: Outcome {
-                seed: scenario.seed,
-                topology: scenario.topology,
-                validators: scenario.powers.len(),
-                byzantine: scenario.byzantine.is_some(),
-                ..Outcome::default()
-            },
+            out: Outcome { seed: scenario.seed, ..Outcome::default() },
             scenario,
         };
         world.plan();
@@ -216,6 +195,7 @@ impl World {
         self.out.syncs = self.durables().map(|durable| durable.disk.borrow().syncs).sum();
         self.out.forged = self.byzantine.as_ref().map_or(0, |byzantine| byzantine.forged);
         self.out.evidence = self.checker.evidence;
+        self.out.changes = self.checker.elections;
         self.out.failure = self.checker.failure;
         self.out
     }
@@ -375,7 +355,7 @@ impl World {
         let no_more = self.now >= self.scenario.faults_until || crashes.is_empty();
         let fuse = Fuse::new(if no_more { u64::MAX } else { crashes.remove(0) });
         self.trace(self.now ^ 0xB007 ^ node as u64);
-        let parts = (&self.shared, &self.checker.validators, Arc::clone(&self.verifier));
+        let parts = (&self.shared, Arc::clone(&self.verifier));
         match node::boot(&self.scenario, node, &durable, parts, fuse.clone(), self.now) {
             Ok((live, outputs)) => {
                 let height = live.engine.app().height();
@@ -421,7 +401,7 @@ impl World {
     /// Performs the outputs in order; a crash in between drops the rest.
     fn perform(&mut self, node: usize, outputs: Vec<Output>) {
         for output in outputs {
-            let Slot::Up(live, _) = &self.slots[node] else { return };
+            let Slot::Up(live, _) = &mut self.slots[node] else { return };
             match output {
                 Output::Send { to, message } => {
                     if live.fuse.burn().is_err() {
@@ -440,7 +420,10 @@ impl World {
                     let peer = self.peers[&peer];
                     self.checker.blamed(node, peer, reason.label());
                 }
-                Output::Evidence(evidence) => self.checker.evidence(node, &evidence),
+                Output::Evidence(evidence) => {
+                    self.checker.evidence(node, &evidence);
+                    live.engine.app_mut().evidence = Some(evidence);
+                }
             }
         }
     }
@@ -479,7 +462,7 @@ impl World {
         let app: &SimApp = live.engine.app();
         self.checker.chain_of(node, app.height(), |height| {
             let (bytes, commit) = app.block(height).ok()??;
-            Some((Block::from_bytes(&bytes).ok()?.id(), commit))
+            Some((Block::from_bytes(&bytes).ok()?.id(), commit, app.chain.validators(height)))
         });
     }
 }

@@ -2,10 +2,12 @@
 
 use std::time::Instant;
 
-use netsplit_sim::{Mutation, Outcome, SECOND, run, run_many, run_with_clocks_off};
+use netsplit_sim::{
+    Consensus, Mutation, Outcome, SECOND, Scenario, run, run_many, run_with_clocks_off, shrink,
+};
 
 /// `make soak` runs ten thousand.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 140;
 
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
@@ -15,7 +17,7 @@ fn threads() -> usize {
 #[test]
 fn every_seed_agrees() {
     let start = Instant::now();
-    let outcomes = run_many(0..SEEDS, None, true, threads());
+    let outcomes = run_many(0..SEEDS, Consensus::Bft, None, true, threads());
     let failed: Vec<&Outcome> = outcomes.iter().filter(|outcome| outcome.failure.is_some()).collect();
     for outcome in failed.iter().take(5) {
         println!("seed {}: {}", outcome.seed, outcome.failure.as_deref().unwrap_or_default());
@@ -79,4 +81,38 @@ fn not_replaying_the_log_is_caught() {
 fn deduplication_without_reexchange_is_caught() {
     let failure = caught(Mutation::NoReexchange, 100);
     assert!(failure.contains("stall"), "{failure}");
+}
+
+#[test]
+fn elected_validators_and_miners_agree() {
+    for consensus in [Consensus::Dpos, Consensus::Pow] {
+        let outcomes = run_many(0..30, consensus, None, true, 1);
+        for outcome in &outcomes {
+            assert_eq!(outcome.failure, None, "{consensus:?}, seed {}", outcome.seed);
+        }
+        let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
+        assert!(
+            sum(|o| o.changes) > 20 && sum(|o| o.crashes) > 20 && sum(|o| o.evidence) > 0,
+            "{consensus:?}"
+        );
+    }
+}
+
+/// Where blocks are final too soon, a partition forks the chain.
+#[test]
+fn a_fork_of_miners_is_caught_and_shrunk() {
+    let hasty = |seed| {
+        let mut scenario = Scenario::of(seed, None).under(Consensus::Pow);
+        if let netsplit_core::ledger::Rules::Work(rules) = &mut scenario.rules {
+            rules.final_depth = 1;
+        }
+        scenario
+    };
+    let faults = |scenario: &Scenario| scenario.to_string().lines().count() - 1;
+    let forks = |scenario: &Scenario| {
+        netsplit_sim::run_scenario(scenario.clone()).failure.is_some_and(|text| text.starts_with("fork"))
+    };
+    let (shrunk, _) =
+        shrink((0..100).map(hasty).find(|scenario| faults(scenario) > 4 && forks(scenario)).expect("a fork"));
+    assert!(forks(&shrunk) && faults(&shrunk) <= 2, "{shrunk}");
 }

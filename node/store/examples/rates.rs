@@ -38,6 +38,7 @@ fn genesis(keys: &[SecretKey]) -> GenesisParts {
         validators: ValidatorSet::new(vec![Validator { address: key(0).public(), power: 1 }])
             .expect("one validator with power"),
         accounts: keys.iter().map(|key| (key.public(), 1 << 40)).collect(),
+        rules: netsplit_core::ledger::Rules::Fixed,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use netsplit_core::ledger::{GenesisError, StateError};
+use netsplit_core::ledger::{ExecuteError, GenesisError, StateError};
 use netsplit_core::{DecodeError, Hash, Height};
 
 use crate::store::Column;
@@ -41,6 +41,8 @@ pub enum StoreError {
     OtherChain { stored: Hash, wanted: Hash },
     #[error("the genesis cannot be turned into a state")]
     Genesis(#[from] GenesisError),
+    #[error("the block's reward cannot be paid")]
+    Reward(#[source] ExecuteError),
     #[error("block {height} is stored already; the chain is at height {head}")]
     AlreadyStored { height: Height, head: Height },
     #[error("block {height} does not follow block {head_id} at height {head}, the last one stored")]

@@ -17,8 +17,8 @@ mod store;
 mod tree;
 
 pub use chain::{
-    Applied, Chain, CheckError, CheckedBlock, CheckedSnapshot, HeadInfo, InvalidBlock, InvalidSnapshot,
-    Pruned, Refused, Retention, SCHEMA_VERSION, StoredState,
+    Applied, Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, HeadInfo, InvalidBlock,
+    InvalidSnapshot, Parent, Pruned, Refused, Retention, SCHEMA_VERSION, StoredState,
 };
 pub use error::StoreError;
 pub use memory::MemoryStore;

@@ -65,11 +65,16 @@ fn build_leaves_out_what_does_not_apply() {
     let (good, gap, poor) = (transfer(0, 0, 1, 1), transfer(0, 2, 1, 1), transfer(1, 0, 0, 1_000_001));
     let mut refused = Vec::new();
     let block = chain
-        .build_reporting(
-            key(0).public(),
-            GENESIS_MS + 1,
-            vec![Arc::clone(&gap), Arc::clone(&good), Arc::clone(&poor)],
-            Commit::genesis(CHAIN),
+        .build_on(
+            &chain.as_parent(),
+            netsplit_store::Draft {
+                proposer: key(0).public(),
+                time_ms: GENESIS_MS + 1,
+                transactions: vec![Arc::clone(&gap), Arc::clone(&good), Arc::clone(&poor)],
+                last_commit: Commit::genesis(CHAIN),
+                evidence: Vec::new(),
+                seal: Seal::Bft,
+            },
             &mut |transaction, reason| refused.push((transaction.id(), reason)),
         )
         .unwrap();
@@ -141,7 +146,7 @@ fn each_rule_of_the_header_is_checked() {
     assert_eq!(field_of(|block| block.header.state_root = Hash::ZERO), "state root");
     assert_eq!(field_of(|block| block.header.validators_hash = Hash::ZERO), "validators hash");
     assert_eq!(field_of(|block| block.header.next_validators_hash = Hash::ZERO), "next validators hash");
-    assert_eq!(field_of(|block| block.header.seal = Seal::Pow { bits: 0, nonce: 0 }), "seal");
+    assert_eq!(field_of(|block| block.header.seal = Seal::Pow { difficulty: 0, nonce: 0 }), "seal");
     assert_eq!(field_of(|block| block.header.proposer = account(0).public()), "proposer");
     for height in [1, 3] {
         let reason = rejected(|block| block.header.height = height);

@@ -43,7 +43,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         let time_ms = bodies::header(block).map_or(0, |header| header.time_ms);
         self.outputs.push(Output::Decided { height: commit.height, id: commit.block, time_ms });
         self.previous_proposal = self.pool.proposed_at(commit.height);
-        self.passed_on = commit.signatures.iter().map(|(validator, _)| *validator).collect();
+        self.last_members = Some(self.members.clone());
         self.last_commit = commit;
         self.next_members = Some(Members::new(next));
         Ok(())

@@ -66,8 +66,8 @@ struct Host<A, L> {
     outputs: Vec<Output>,
     gossip: Gossip,
     mutes: Mutes,
-    /// Validators whose precommit for the last block has been passed on.
-    passed_on: Vec<Address>,
+    /// The validators of `last_commit`; `None` after a start or a snapshot.
+    last_members: Option<Members>,
     /// This step sends a message that this node signed: sync the log first.
     must_sync: bool,
     pool: Pool,
@@ -136,7 +136,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             outputs: Vec::new(),
             gossip,
             mutes: Mutes::default(),
-            passed_on: Vec::new(),
+            last_members: None,
             must_sync: false,
             pool: Pool::default(),
             bodies: Bodies::default(),
@@ -195,6 +195,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.begin(now)?;
         let (host, height) = (&mut self.host, commit.height + 1);
         host.log.rotate(height)?;
+        host.last_members = None;
         (host.last_commit, host.next_members, host.decided_at) = (commit, Some(Members::new(next)), None);
         self.start_height(height)?;
         self.settle()

@@ -57,14 +57,14 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 
     fn on_vote(&mut self, from: PeerId, vote: Vote) {
         if !self.is_near(vote.height, vote.round) {
-            return self.host.pass_late_vote_on(from, vote);
+            return self.host.take_late_vote(from, vote);
         }
         let current = vote.height == self.height();
         let host = &mut self.host;
         let message = Message::Vote(vote);
         let Some(index) = host.members.set.index_of(&vote.validator) else {
             // The next height may have other validators.
-            if current {
+            if current && host.has_same_validators() {
                 host.blame(from, Misbehaviour::ForgedMessage);
             }
             return;
@@ -121,7 +121,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                     &proposal.signature,
                 );
             if !right {
-                if current {
+                if current && host.has_same_validators() {
                     host.blame(from, Misbehaviour::ForgedMessage);
                 }
                 return Ok(());
@@ -192,25 +192,31 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 }
 
 impl<A: Application, L: LogStorage> Host<A, L> {
-    /// A neighbour that has muted this node for some validators has not got the quorum by which this node has
-    /// decided, and may need the other precommits.
-    fn pass_late_vote_on(&mut self, from: PeerId, vote: Vote) {
+    /// Completes the last commit, so that the next block shows who was not away. And a neighbour that has muted this
+    /// node for some validators has not got the quorum by which this node has decided, and may need the others.
+    fn take_late_vote(&mut self, from: PeerId, vote: Vote) {
         let Commit { height, round, block, .. } = self.last_commit;
-        let index = self.members.set.index_of(&vote.validator);
+        let index = self.last_members.as_ref().and_then(|last| last.set.index_of(&vote.validator));
         let needs =
             |id: &PeerId, peer: &Peer| *id != from && peer.muted(height) != 0 && peer.listens(index, height);
         if (vote.kind, vote.height, vote.round, vote.block)
             == (VoteKind::Precommit, height, round, Some(block))
             && index.is_some()
-            && !self.passed_on.contains(&vote.validator)
-            && self.gossip.iter().any(|(id, peer)| needs(id, peer))
+            && let Err(place) =
+                self.last_commit.signatures.binary_search_by_key(&vote.validator, |(signer, _)| *signer)
         {
             if !self.checker().verify_vote(&vote) {
                 return self.blame(from, Misbehaviour::ForgedMessage);
             }
-            self.passed_on.push(vote.validator);
+            self.last_commit.signatures.insert(place, (vote.validator, vote.signature));
             self.gossip.spread_to(Message::Vote(vote), needs);
         }
+    }
+
+    /// If not, a neighbour that is a block behind may relay in good faith what a former validator has signed.
+    fn has_same_validators(&self) -> bool {
+        self.last_commit.height == 0
+            || self.last_members.as_ref().is_some_and(|last| last.set == self.members.set)
     }
 
     fn relay(&mut self, from: PeerId, message: Message) {

@@ -122,7 +122,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         let (Some(peer), Some(commit)) = (host.gossip.get_mut(&from), &response.commit) else { return };
         let was_requested = peer.proof.take_if(|(height, _)| *height == commit.height).is_some();
-        if was_requested && commit.height > host.proven_height && host.checker().commit(commit).is_ok() {
+        if was_requested
+            && commit.height > host.proven_height
+            && commit.is_vouched_for(&host.config.chain_id, &host.members.set)
+        {
             host.proven_height = commit.height;
         }
     }

@@ -1,11 +1,12 @@
 //! What every kind of node says about itself.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use netsplit_config::Role;
 use netsplit_core::{Hash, PublicKey};
 use netsplit_net::NetHandle;
 use netsplit_proto::node as wire;
+use nix::time::ClockId;
 
 use super::convert::{bytes_of, peer};
 use crate::clock::Clock;
@@ -23,7 +24,7 @@ pub(crate) struct About {
 }
 
 impl About {
-    pub(super) fn status(&self) -> wire::Status {
+    pub(super) fn status(&self, rest: wire::Status) -> wire::Status {
         wire::Status {
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -35,7 +36,10 @@ impl About {
             validator_address: self.validator.map(|key| key.to_string()).unwrap_or_default(),
             node_key: self.node_key.to_string(),
             time_ms: (self.clock)(),
-            ..wire::Status::default()
+            cpu_ms: ClockId::CLOCK_PROCESS_CPUTIME_ID
+                .now()
+                .map_or(0, |used| Duration::from(used).as_millis() as u64),
+            ..rest
         }
     }
 }

@@ -57,7 +57,7 @@ impl Node for LightService {
             first_height: light.first_height(),
             joined_height: light.feed.joined_height(),
             catching_up: light.is_catching_up(),
-            ..self.about.status()
+            ..self.about.status(wire::Status::default())
         }))
     }
 
@@ -122,6 +122,10 @@ impl Node for LightService {
         self.followers.add(request.into_inner(), light.first_height(), move |height| {
             std::future::ready(header(&light, height))
         })
+    }
+
+    async fn get_stakes(&self, _: Request<wire::GetStakesRequest>) -> Result<Response<wire::Stakes>, Status> {
+        Err(Status::failed_precondition("a light node has no stakes: ask a full node"))
     }
 
     async fn take_sightings(

@@ -6,6 +6,7 @@ mod convert;
 mod followers;
 mod light;
 mod service;
+mod stakes;
 
 use std::time::Duration;
 

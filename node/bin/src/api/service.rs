@@ -57,8 +57,8 @@ impl<S: Store + 'static> Node for NodeService<S> {
 
     async fn get_status(&self, _: Request<wire::GetStatusRequest>) -> Result<Response<wire::Status>, Status> {
         let context = &self.context;
-        let round =
-            context.engine.round_state().await.ok_or_else(|| {
+        let (round, details) =
+            context.engine.details().await.ok_or_else(|| {
                 Status::unavailable("consensus is starting, stopping or too busy; try again")
             })?;
         let head = context.chain.head();
@@ -76,8 +76,9 @@ impl<S: Store + 'static> Node for NodeService<S> {
             mempool: Some(wire::Mempool { count: count as u64, bytes: bytes as u64 }),
             catching_up: is_behind(head.height, round.best_peer_height),
             joined_height: context.feed.joined_height(),
-            attack_acts: context.attacker.as_ref().map_or(0, |attacker| attacker.acts()),
-            ..context.about.status()
+            attack_acts: details.attack_acts
+                + context.attacker.as_ref().map_or(0, |attacker| attacker.acts()),
+            ..context.about.status(details)
         }))
     }
 
@@ -162,6 +163,13 @@ impl<S: Store + 'static> Node for NodeService<S> {
             async move { blocks.get(height).await }
         };
         self.followers.add(request.into_inner(), self.context.chain.first_block(), read)
+    }
+
+    async fn get_stakes(
+        &self,
+        request: Request<wire::GetStakesRequest>,
+    ) -> Result<Response<wire::Stakes>, Status> {
+        super::stakes::read(&self.context.chain, &request.into_inner().owner).map(Response::new)
     }
 
     async fn take_sightings(

@@ -1,5 +1,5 @@
 //! A node that attacks its own testnet (docs/attacks.md). It is a correct node whose frames are intercepted, so
-//! no other module has a branch for it. It aims only at nodes that have proven to run its chain.
+//! only the strategies of miners are elsewhere. It aims only at nodes that have proven to run its chain.
 
 mod flood;
 mod forge;
@@ -75,7 +75,7 @@ impl Attacker {
         services.spawn("the attack", async move {
             own.begin().await?;
             match &own.attack {
-                Attack::Equivocate | Attack::Spy => {}
+                Attack::Equivocate | Attack::Spy | Attack::Selfish | Attack::Majority => {}
                 Attack::Lie | Attack::Withhold => own.boast().await,
                 Attack::Slow => own.send_late(due).await,
                 Attack::Flood => flood::run(&own).await,
@@ -144,7 +144,7 @@ impl Interceptor for Attacker {
     fn send(&self, peer: &PeerId, class: Class, bytes: Bytes) -> Result<(), SendError> {
         let forged = match &self.attack {
             _ if !self.has_begun.load(Ordering::Relaxed) => None,
-            Attack::Flood | Attack::Spy => None,
+            Attack::Flood | Attack::Spy | Attack::Selfish | Attack::Majority => None,
             Attack::Slow => {
                 return self
                     .delayed

@@ -33,7 +33,9 @@ const BEHIND: u64 = 8;
 pub(super) struct Follower {
     light: Arc<Light>,
     chain_id: Hash,
+    /// Those of the newest header, and the hash of those of the next.
     validators: ValidatorSet,
+    next_validators: Hash,
     clock: Clock,
     metrics: Arc<Metrics>,
     /// Has a recent header, so that no peer can show a restarted node an older state.
@@ -53,7 +55,8 @@ impl Follower {
         let mut follower = Self {
             light,
             chain_id: setup.parts.chain_id,
-            validators: setup.parts.validators.clone(),
+            validators: setup.parts.first_validators(),
+            next_validators: Hash::ZERO,
             clock: services.about.clock.clone(),
             metrics: services.metrics.clone(),
             file,
@@ -61,7 +64,7 @@ impl Follower {
             gap_since: None,
         };
         if stored.is_some_and(|bytes| {
-            !decode("header", &bytes).is_ok_and(|header| follower.accept(header).is_ok())
+            !decode("header", &bytes).is_ok_and(|header| follower.accept(header, true).is_ok())
         }) {
             warn!(file = %follower.file.display(), "the stored header is damaged or of another chain: starting from the genesis");
         }
@@ -102,17 +105,28 @@ impl Follower {
             if height == next
                 || (height > next && self.gap_since.get_or_insert_with(Instant::now).elapsed() >= SKIP_AFTER)
             {
-                self.accept(certified)?;
+                let is_foretold = certified.header.validators_hash == self.next_validators;
+                match self.accept(certified, is_foretold) {
+                    // An honest peer may have pruned the elections in between.
+                    Err(error @ CommitError::Strangers(_)) if height > next => {
+                        warn!(%error, "cannot skip to a header");
+                        break;
+                    }
+                    accepted => accepted?,
+                }
             }
         }
         self.light.is_catching_up.store(self.light.height() - before >= BEHIND, Ordering::Relaxed);
         Ok(())
     }
 
-    /// The validators never change, so a commit proves its header without those before it.
-    fn accept(&mut self, certified: CertifiedHeader) -> Result<(), CommitError> {
-        certified.verify(&self.chain_id, &self.validators)?;
-        let CertifiedHeader { header, commit } = &certified;
+    fn accept(&mut self, certified: CertifiedHeader, trusts_its_validators: bool) -> Result<(), CommitError> {
+        certified.verify(
+            &self.chain_id,
+            if trusts_its_validators { &certified.validators } else { &self.validators },
+        )?;
+        let CertifiedHeader { header, commit, validators } = &certified;
+        (self.validators, self.next_validators) = (validators.clone(), header.next_validators_hash);
         if header.height > self.light.height() + 1 {
             self.light.feed.join_at(header.height);
         }

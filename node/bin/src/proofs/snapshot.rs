@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use netsplit_bft::PeerId;
-use netsplit_core::{CertifiedHeader, Height};
-use netsplit_store::{Chain, RocksStore};
+use netsplit_core::{CertifiedHeader, CommitError, Height};
+use netsplit_store::{Chain, InvalidSnapshot, RocksStore};
 use tokio::time::{sleep, timeout};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::Client;
 use super::server::SNAPSHOT_LIFE;
@@ -40,6 +40,11 @@ pub(crate) async fn keep_up(
             let chain = chain.clone();
             match tokio::task::spawn_blocking(move || chain.check_snapshot(&bytes, &next)).await? {
                 Ok(snapshot) => engine.restore(snapshot).await,
+                // The peer may be honest.
+                Err(error @ InvalidSnapshot::Commit(CommitError::Strangers(_))) => {
+                    warn!(%error, "cannot use a snapshot");
+                    sleep(40 * RETRY).await;
+                }
                 Err(error) => client.blame(&peer, "snapshot", &error),
             }
         }

@@ -86,6 +86,7 @@ impl Network {
             accounts: (0..accounts)
                 .map(|index| GenesisAccount { address: key("account", index).public(), balance: BALANCE })
                 .collect(),
+            rules: netsplit_core::ledger::Rules::Fixed,
         };
         let prefix = prefix();
         let count = validators + full;

@@ -2,6 +2,7 @@
 
 use super::account::{Account, read_account, write_account};
 use super::overlay::{Overlay, StateError, StateView};
+use super::stake::{self, StakeError};
 use crate::{Action, Address, Hash, Height, TransactionBody};
 
 /// What the block gives to each of its transactions.
@@ -25,6 +26,8 @@ pub enum TransactionError {
     Balance { cost: u128, balance: u64 },
     #[error("the balance or nonce of {0} would exceed 64 bits")]
     Overflow(Address),
+    #[error(transparent)]
+    Stake(StakeError),
 }
 
 /// Why execution stopped: the transaction's fault, or the store's.
@@ -51,6 +54,9 @@ pub fn execute_transaction<V: StateView>(
     debit(&mut own, signer, body)?;
     match &body.action {
         Action::Transfer { to, amount } => credit(&mut own, to, *amount)?,
+        Action::Stake { candidate, action } => {
+            stake::execute(&mut own, (signer, candidate), *action, block.time_ms)?;
+        }
     }
     credit(&mut own, &block.proposer, body.fee)?;
     let diff = own.into_diff();
@@ -77,7 +83,11 @@ fn debit<V: StateView>(
     Ok(())
 }
 
-fn credit<V: StateView>(state: &mut Overlay<V>, to: &Address, amount: u64) -> Result<(), ExecuteError> {
+pub(super) fn credit<V: StateView>(
+    state: &mut Overlay<V>,
+    to: &Address,
+    amount: u64,
+) -> Result<(), ExecuteError> {
     // An amount of 0 changes nothing, so that a free transaction does not create its proposer's account.
     if amount == 0 {
         return Ok(());

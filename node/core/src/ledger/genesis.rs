@@ -2,6 +2,7 @@
 
 use super::account::{Account, write_account};
 use super::overlay::{Diff, EmptyState, Overlay};
+use super::{Rules, Staking};
 use crate::{Address, Hash, ValidatorSet};
 
 /// Limits of a block; part of the rules, so equal on every node.
@@ -22,6 +23,8 @@ pub struct GenesisParts {
     pub time_ms: u64,
     pub protocol_version: u32,
     pub limits: Limits,
+    pub rules: Rules,
+    /// With stake the candidates, whose power is their stake. With work no rule reads them.
     pub validators: ValidatorSet,
     pub accounts: Vec<(Address, u64)>,
 }
@@ -43,11 +46,21 @@ impl GenesisParts {
             supply = supply.checked_add(*balance).ok_or(GenesisError::Supply)?;
             write_account(&mut state, address, &Account { balance: *balance, nonce: 0 });
         }
-        let diff = state.into_diff();
-        if diff.len() != self.accounts.len() {
+        if state.diff().len() != self.accounts.len() {
             return Err(GenesisError::DuplicateAccount(self.duplicate()));
         }
-        Ok(diff)
+        if let Rules::Stake(rules) = self.rules {
+            Staking::new(rules, &self.validators).found(&mut state);
+        }
+        Ok(state.into_diff())
+    }
+
+    /// Those of block 1.
+    pub fn first_validators(&self) -> ValidatorSet {
+        match self.rules {
+            Rules::Stake(rules) => Staking::new(rules, &self.validators).validators,
+            Rules::Fixed | Rules::Work(_) => self.validators.clone(),
+        }
     }
 
     fn duplicate(&self) -> Address {

@@ -8,8 +8,12 @@ mod account;
 mod execute;
 mod genesis;
 mod overlay;
+mod rules;
+mod stake;
 
 pub use account::{Account, account_key, read_account};
 pub use execute::{BlockContext, ExecuteError, TransactionError, execute_transaction};
 pub use genesis::{GenesisError, GenesisParts, Limits};
-pub use overlay::{Diff, EmptyState, Overlay, StateError, StateView};
+pub use overlay::{Diff, EmptyState, Overlay, Stacked, StateError, StateView};
+pub use rules::{Rules, StakeRules, WorkRules};
+pub use stake::{Candidate, Delegation, StakeAction, StakeError, Staking, Standing};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -68,6 +69,19 @@ impl Diff {
 
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
+    }
+}
+
+/// The changes of several blocks over a base, the newest first.
+#[derive(Debug)]
+pub struct Stacked<'a, V>(pub &'a [Arc<Diff>], pub V);
+
+impl<V: StateView> StateView for Stacked<'_, V> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        self.0
+            .iter()
+            .find_map(|diff| diff.get(key))
+            .map_or_else(|| self.1.get(key), |change| Ok(change.clone()))
     }
 }
 

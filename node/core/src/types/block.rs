@@ -45,8 +45,8 @@ pub struct Header {
 pub enum Seal {
     /// A commit of the validators, carried by the block after.
     Bft,
-    /// Reserved for proof of work.
-    Pow { bits: u32, nonce: u64 },
+    /// The id is one of the lowest: finding it takes `difficulty` hashes, on average.
+    Pow { difficulty: u32, nonce: u64 },
 }
 
 impl Header {
@@ -60,12 +60,20 @@ impl Header {
 pub struct CertifiedHeader {
     pub header: Header,
     pub commit: Commit,
+    pub validators: ValidatorSet,
 }
 
 impl CertifiedHeader {
-    pub fn verify(&self, chain_id: &Hash, validators: &ValidatorSet) -> Result<(), CommitError> {
+    /// `trusted` are the validators of this height or an earlier one.
+    pub fn verify(&self, chain_id: &Hash, trusted: &ValidatorSet) -> Result<(), CommitError> {
         // The genesis has no header, and its commit needs no signature.
-        self.commit.verify(chain_id, self.header.height.max(1), &self.header.id(), validators)
+        let height = self.header.height.max(1);
+        if self.validators.hash() != self.header.validators_hash {
+            return Err(CommitError::Validators(height));
+        }
+        self.commit.verify(chain_id, height, &self.header.id(), &self.validators)?;
+        let is_known = self.validators == *trusted || self.commit.is_vouched_for(chain_id, trusted);
+        if is_known { Ok(()) } else { Err(CommitError::Strangers(height)) }
     }
 }
 

@@ -36,6 +36,10 @@ pub enum CommitError {
     Power { height: Height, power: u64, quorum: u64 },
     #[error("the commit before the first block must be empty")]
     NotEmpty,
+    #[error("the validators of height {0} are not those that its header names")]
+    Validators(Height),
+    #[error("too few validators that are known here have signed height {0}")]
+    Strangers(Height),
 }
 
 impl Commit {
@@ -63,6 +67,18 @@ impl Commit {
     /// Strict. Only the encoding is checked.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode("commit", bytes)
+    }
+
+    /// Whether more than a third of `trusted`, the validators of an earlier height, have signed it: then an honest
+    /// one has.
+    pub fn is_vouched_for(&self, chain_id: &Hash, trusted: &ValidatorSet) -> bool {
+        let message =
+            sign_bytes::vote(chain_id, VoteKind::Precommit, self.height, self.round, Some(&self.block));
+        let signed = trusted.iter().filter(|validator| {
+            let signature = self.signatures.iter().find(|(signer, _)| *signer == validator.address);
+            signature.is_some_and(|(signer, signature)| signer.verify(&message, signature))
+        });
+        signed.map(|validator| validator.power).sum::<u64>() > trusted.total_power() / 3
     }
 
     /// Whether this proves `block` final at `height` under `validators`, the set of that height. Every

@@ -1,5 +1,4 @@
-//! Proof that a validator signed two different votes for one height, round and kind. It is carried and
-//! checked; slashing comes with stakes.
+//! Proof that a validator signed two different votes for one height, round and kind.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -73,6 +72,14 @@ impl Evidence {
 
     /// `validators` is the set of the height of the votes.
     pub fn verify(&self, chain_id: &Hash, validators: &ValidatorSet) -> Result<(), EvidenceError> {
+        self.verify_with(chain_id, |accused| validators.get(accused).is_some())
+    }
+
+    pub fn verify_with(
+        &self,
+        chain_id: &Hash,
+        is_validator: impl Fn(&Address) -> bool,
+    ) -> Result<(), EvidenceError> {
         let (first, second) = (&self.first, &self.second);
         let place = |vote: &SignedVote| (vote.validator, vote.kind, vote.height, vote.round);
         if place(first) != place(second) {
@@ -81,7 +88,7 @@ impl Evidence {
         if first.block >= second.block {
             return Err(EvidenceError::SameBlock);
         }
-        if validators.get(&first.validator).is_none() {
+        if !is_validator(&first.validator) {
             return Err(EvidenceError::UnknownValidator(first.validator));
         }
         if !first.verify(chain_id) || !second.verify(chain_id) {

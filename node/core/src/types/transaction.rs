@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::hash::{Domain, Hash};
 use super::key::{Address, PublicKey, SecretKey, Signature};
 use super::{DecodeError, decode, encode};
+use crate::ledger::StakeAction;
 use crate::sign_bytes;
 
 /// Limit on the encoded form of one signed transaction, in bytes; it fits one frame of the peer protocol.
@@ -40,14 +41,26 @@ pub struct TransactionBody {
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum Action {
     /// Moves `amount` (smallest unit) from the signer to `to`, whose account need not exist yet.
-    Transfer { to: Address, amount: u64 },
+    Transfer {
+        to: Address,
+        amount: u64,
+    },
+    Stake {
+        candidate: Address,
+        action: StakeAction,
+    },
 }
 
 impl TransactionBody {
     /// What this transaction takes from its signer at most: fee and amount. Wider than a balance, so it
     /// cannot overflow.
     pub fn cost(&self) -> u128 {
-        let Action::Transfer { amount, .. } = self.action;
+        let amount = match self.action {
+            Action::Transfer { amount, .. } | Action::Stake { action: StakeAction::Bond { amount }, .. } => {
+                amount
+            }
+            Action::Stake { .. } => 0,
+        };
         u128::from(self.fee) + u128::from(amount)
     }
 }

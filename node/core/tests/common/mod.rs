@@ -76,8 +76,10 @@ pub fn evidence() -> impl Strategy<Value = Evidence> {
 }
 
 pub fn header() -> impl Strategy<Value = Header> {
-    let seal =
-        prop_oneof![Just(Seal::Bft), any::<(u32, u64)>().prop_map(|(bits, nonce)| Seal::Pow { bits, nonce })];
+    let seal = prop_oneof![
+        Just(Seal::Bft),
+        any::<(u32, u64)>().prop_map(|(difficulty, nonce)| Seal::Pow { difficulty, nonce })
+    ];
     (any::<u32>(), any::<[u64; 2]>(), any::<[[u8; 32]; 8]>(), public_key(), seal).prop_map(
         |(protocol_version, [height, time_ms], hashes, proposer, seal)| {
             let [chain_id, parent, tx_root, state_root, validators, next, commit, evidence] =

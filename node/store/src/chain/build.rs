@@ -2,15 +2,27 @@
 
 use std::sync::Arc;
 
-use netsplit_core::ledger::{BlockContext, ExecuteError, Overlay, TransactionError, execute_transaction};
-use netsplit_core::{Address, Block, Commit, Hash, Header, Seal, SignedTransaction, encode};
+use netsplit_core::ledger::{
+    BlockContext, ExecuteError, Overlay, Stacked, Staking, TransactionError, execute_transaction,
+};
+use netsplit_core::{Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, encode};
 
-use super::Chain;
+use super::check::MAX_EVIDENCE;
+use super::{Chain, Parent};
 use crate::error::StoreError;
 use crate::store::Store;
 
-/// Bytes of an encoded block beside header, commit, transactions and evidence: two counts.
-const COUNTS: usize = 8;
+/// What a proposer or a miner would like in its block.
+#[derive(Debug)]
+pub struct Draft {
+    pub proposer: Address,
+    pub time_ms: u64,
+    pub transactions: Vec<Arc<SignedTransaction>>,
+    pub last_commit: Commit,
+    /// Verified, and of earlier heights. It is left out unless it costs stake.
+    pub evidence: Vec<Evidence>,
+    pub seal: Seal,
+}
 
 impl<S: Store> Chain<S> {
     /// The block after the head with those of `transactions`, in their order, that apply and fit. Their
@@ -23,20 +35,28 @@ impl<S: Store> Chain<S> {
         transactions: Vec<Arc<SignedTransaction>>,
         last_commit: Commit,
     ) -> Result<Block, StoreError> {
-        self.build_reporting(proposer, time_ms, transactions, last_commit, &mut |_, _| ())
+        let draft =
+            Draft { proposer, time_ms, transactions, last_commit, evidence: Vec::new(), seal: Seal::Bft };
+        self.build_on(&self.as_parent(), draft, &mut |_, _| ())
     }
 
     /// As [`Chain::build`]; calls `refused` for each transaction that does not apply, so that the
     /// mempool can drop it.
-    pub fn build_reporting(
+    pub fn build_on(
         &self,
-        proposer: Address,
-        time_ms: u64,
-        transactions: Vec<Arc<SignedTransaction>>,
-        last_commit: Commit,
+        parent: &Parent,
+        draft: Draft,
         refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
     ) -> Result<Block, StoreError> {
-        let head = self.head();
+        let Draft { proposer, time_ms, transactions, last_commit, mut evidence, seal } = draft;
+        let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
+        let staking = Staking::read(&state)?;
+        evidence.retain(|proof| {
+            staking.as_ref().is_some_and(|staking| staking.can_slash(&proof.first.validator))
+        });
+        evidence.truncate(MAX_EVIDENCE);
+        let head = parent.head;
+        let validators_hash = self.validators(head.height + 1).hash();
         let mut header = Header {
             protocol_version: self.protocol_version,
             chain_id: self.id,
@@ -46,18 +66,18 @@ impl<S: Store> Chain<S> {
             proposer,
             tx_root: Hash::ZERO,
             state_root: head.state_root,
-            validators_hash: self.validators_hash,
-            next_validators_hash: self.validators_hash,
+            validators_hash,
+            next_validators_hash: validators_hash,
             last_commit_hash: last_commit.hash(),
-            evidence_root: Block::evidence_root(&[]),
-            seal: Seal::Bft,
+            evidence_root: Block::evidence_root(&evidence),
+            seal,
         };
         let context = self.context(&header);
-        let mut state = Overlay::new(self.state());
+
         let mut room = self
             .limits
             .max_block_bytes
-            .saturating_sub(COUNTS + encode(&header).len() + last_commit.to_bytes().len());
+            .saturating_sub(size_of::<u32>() + encode(&(&header, &last_commit, &evidence)).len());
         let mut included = Vec::with_capacity(transactions.len());
         for transaction in transactions {
             if included.len() == self.limits.max_block_transactions {
@@ -81,7 +101,11 @@ impl<S: Store> Chain<S> {
             }
         }
         header.tx_root = Block::tx_root(&included);
-        Ok(Block { header, transactions: included, last_commit, evidence: Vec::new() })
+        let mut block = Block { header, transactions: included, last_commit, evidence };
+        if let Some(elected) = self.rules.end_block(&mut state, &block).map_err(StoreError::Reward)? {
+            block.header.next_validators_hash = elected.hash();
+        }
+        Ok(block)
     }
 
     pub(super) fn context(&self, header: &Header) -> BlockContext {

@@ -1,20 +1,24 @@
 //! Whether a block may follow the head: cheap rules first, then signatures, then execution.
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use netsplit_core::ledger::{Diff, ExecuteError, Overlay, TransactionError, execute_transaction};
+use netsplit_core::ledger::{
+    Diff, ExecuteError, Overlay, Stacked, Staking, TransactionError, execute_transaction,
+};
 use netsplit_core::verify::verify_batch_threaded;
 use netsplit_core::{
-    Block, BodyMismatch, CommitError, DecodeError, EvidenceError, Hash, Height, Seal, SignedTransaction,
+    Block, BodyMismatch, Commit, CommitError, DecodeError, EvidenceError, Hash, Height, Seal,
+    SignedTransaction, ValidatorSet,
 };
 
-use super::{Chain, HeadInfo};
+use super::{Chain, HeadInfo, Parent};
 use crate::error::StoreError;
 use crate::store::Store;
 
 /// Most evidence in one block.
-const MAX_EVIDENCE: usize = 64;
+pub(super) const MAX_EVIDENCE: usize = 64;
 
 /// A block that may follow the head it was checked against, with what it does to the state.
 #[derive(Clone, Debug)]
@@ -24,7 +28,9 @@ pub struct CheckedBlock {
     pub(super) id: Hash,
     /// Ids of the transactions, in their order.
     pub(super) ids: Vec<Hash>,
-    pub(super) changes: Diff,
+    pub(super) changes: Arc<Diff>,
+    /// The validators of the next block, if they are others.
+    pub(super) elected: Option<ValidatorSet>,
 }
 
 impl CheckedBlock {
@@ -34,6 +40,10 @@ impl CheckedBlock {
 
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
+    }
+
+    pub fn changes(&self) -> &Arc<Diff> {
+        &self.changes
     }
 
     pub fn id(&self) -> Hash {
@@ -108,15 +118,35 @@ impl<S: Store> Chain<S> {
         now_ms: u64,
         already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
     ) -> Result<CheckedBlock, CheckError> {
-        let head = self.head();
+        self.check_on(&self.as_parent(), block, now_ms, already_verified)
+    }
+
+    /// As [`Chain::check`]. The work of a mined block is the caller's to check.
+    pub fn check_on(
+        &self,
+        parent: &Parent,
+        block: &Block,
+        now_ms: u64,
+        already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
+    ) -> Result<CheckedBlock, CheckError> {
+        let head = parent.head;
         self.check_header(block, &head, now_ms)?;
         let bytes = self.check_size(block)?;
         block.check_body().map_err(InvalidBlock::Body)?;
         self.check_proofs(block, &head)?;
         let ids: Vec<Hash> = block.transactions.iter().map(|transaction| transaction.id()).collect();
         self.check_signatures(block, &ids, already_verified)?;
-        let changes = self.execute(block)?;
-        Ok(CheckedBlock { id: block.id(), block: block.clone(), bytes, ids, changes })
+        let (changes, elected) = self.execute(parent, block)?;
+        let next = elected.as_ref().map_or(block.header.validators_hash, ValidatorSet::hash);
+        expect("next validators hash", &next, &block.header.next_validators_hash)?;
+        Ok(CheckedBlock {
+            id: block.id(),
+            block: block.clone(),
+            bytes,
+            ids,
+            changes: Arc::new(changes),
+            elected,
+        })
     }
 
     fn check_header(&self, block: &Block, head: &HeadInfo, now_ms: u64) -> Result<(), InvalidBlock> {
@@ -128,12 +158,13 @@ impl<S: Store> Chain<S> {
         expect("chain id", &self.id, &header.chain_id)?;
         expect("parent", &head.id, &header.parent)?;
         expect("state root", &head.state_root, &header.state_root)?;
-        expect("validators hash", &self.validators_hash, &header.validators_hash)?;
-        expect("next validators hash", &self.validators_hash, &header.next_validators_hash)?;
-        if header.seal != Seal::Bft {
-            return Err(field("seal", "bft", "another one"));
+        let validators = self.validators(header.height);
+        expect("validators hash", &validators.hash(), &header.validators_hash)?;
+        let is_mined = self.rules.is_work();
+        if is_mined == (header.seal == Seal::Bft) {
+            return Err(field("seal", if is_mined { "work" } else { "bft" }, "another one"));
         }
-        if self.validators.get(&header.proposer).is_none() {
+        if !is_mined && validators.get(&header.proposer).is_none() {
             return Err(field("proposer", "a validator", header.proposer));
         }
         if header.time_ms <= head.time_ms {
@@ -160,15 +191,34 @@ impl<S: Store> Chain<S> {
         Ok(bytes)
     }
 
-    fn check_proofs(&self, block: &Block, head: &HeadInfo) -> Result<(), InvalidBlock> {
-        block.last_commit.verify(&self.id, head.height, &head.id, &self.validators(head.height))?;
+    fn check_proofs(&self, block: &Block, head: &HeadInfo) -> Result<(), CheckError> {
+        if self.rules.is_work() {
+            let is_bare = block.last_commit == Commit::genesis(self.id) && block.evidence.is_empty();
+            return if is_bare {
+                Ok(())
+            } else {
+                Err(field("body", "without votes", "one with votes").into())
+            };
+        }
+        block
+            .last_commit
+            .verify(&self.id, head.height, &head.id, &self.validators(head.height))
+            .map_err(InvalidBlock::LastCommit)?;
         for (index, evidence) in block.evidence.iter().enumerate() {
             let height = evidence.first.height;
             if height == 0 || height >= block.header.height {
-                return Err(InvalidBlock::EvidenceHeight { index, height });
+                return Err(InvalidBlock::EvidenceHeight { index, height }.into());
             }
+            // By the state, since nodes keep the validators of different past heights.
+            let staking = Staking::read(&self.state()).map_err(StoreError::State)?;
+            let is_validator = |accused: &_| {
+                staking.as_ref().map_or_else(
+                    || self.validators(height).get(accused).is_some(),
+                    |staking| staking.can_slash(accused),
+                )
+            };
             evidence
-                .verify(&self.id, &self.validators(height))
+                .verify_with(&self.id, is_validator)
                 .map_err(|source| InvalidBlock::Evidence { index, source })?;
         }
         Ok(())
@@ -195,9 +245,9 @@ impl<S: Store> Chain<S> {
         }
     }
 
-    fn execute(&self, block: &Block) -> Result<Diff, CheckError> {
+    fn execute(&self, parent: &Parent, block: &Block) -> Result<(Diff, Option<ValidatorSet>), CheckError> {
         let context = self.context(&block.header);
-        let mut state = Overlay::new(self.state());
+        let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
         for (index, transaction) in block.transactions.iter().enumerate() {
             let body =
                 transaction.decode_body().map_err(|source| InvalidBlock::Malformed { index, source })?;
@@ -208,7 +258,8 @@ impl<S: Store> Chain<S> {
                 },
             )?;
         }
-        Ok(state.into_diff())
+        let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;
+        Ok((state.into_diff(), elected))
     }
 }
 

@@ -49,6 +49,9 @@ impl<S: Store> Chain<S> {
         let mut batch = Batch::default();
         let state_root = tree::update(&self.store, height, &checked.changes, &mut batch)?;
         put_state(&mut batch, &checked.changes);
+        if let Some(elected) = checked.elected {
+            self.sets().add(height + 1, elected, &mut batch);
+        }
         put_index(&mut batch, height, &checked.ids);
         batch.put(Column::Blocks, height.to_be_bytes(), checked.bytes);
         batch.put(Column::Commits, height.to_be_bytes(), commit.to_bytes());

@@ -10,25 +10,31 @@ mod commit;
 mod prune;
 mod record;
 mod snapshot;
+mod unfinal;
+mod validators;
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
-use netsplit_core::ledger::{Account, GenesisParts, Limits, StateError, StateView, read_account};
+use netsplit_core::ledger::{
+    Account, Diff, GenesisParts, Limits, Rules, StateError, StateView, read_account,
+};
 use netsplit_core::{Address, CertifiedHeader, Commit, Hash, Header, Height, ValidatorSet, encode};
 
 use crate::error::StoreError;
 use crate::store::{Batch, Column, Store};
 use crate::tree::{self, ProvenValue};
 
-pub use build::Refused;
+pub use build::{Draft, Refused};
 pub use check::{CheckError, CheckedBlock, InvalidBlock};
 pub use commit::Applied;
 pub use prune::{Pruned, Retention};
 pub use record::SCHEMA_VERSION;
 use record::{ChainRecord, HeadRecord, PruneRecord};
 pub use snapshot::{CheckedSnapshot, InvalidSnapshot};
+pub use unfinal::Parent;
+use validators::Sets;
 
 /// The last decided block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +57,10 @@ pub struct Chain<S> {
     genesis_time_ms: u64,
     protocol_version: u32,
     limits: Limits,
-    /// The set of every height so far: it does not change yet.
-    validators: Arc<ValidatorSet>,
-    validators_hash: Hash,
+    rules: Rules,
+    sets: Mutex<Sets>,
+    /// See [`Chain::set_tip`].
+    tip: RwLock<Vec<Arc<Diff>>>,
     /// For the verification of many signatures.
     threads: NonZeroUsize,
     head: RwLock<HeadInfo>,
@@ -76,13 +83,14 @@ impl<S: Store> Chain<S> {
         };
         let threads = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
         Ok(Self {
+            sets: Mutex::new(Sets::read(&store)?),
             store,
             id: genesis.chain_id,
             genesis_time_ms: genesis.time_ms,
             protocol_version: genesis.protocol_version,
             limits: genesis.limits,
-            validators: Arc::new(genesis.validators.clone()),
-            validators_hash: genesis.validators.hash(),
+            rules: genesis.rules,
+            tip: RwLock::default(),
             threads,
             head: RwLock::new(head),
             writer: Mutex::new(Writer { pruned }),
@@ -121,8 +129,12 @@ impl<S: Store> Chain<S> {
     }
 
     /// The validators that decide the block at `height`.
-    pub fn validators(&self, _height: Height) -> Arc<ValidatorSet> {
-        Arc::clone(&self.validators)
+    pub fn validators(&self, height: Height) -> Arc<ValidatorSet> {
+        self.sets().at(height)
+    }
+
+    fn sets(&self) -> MutexGuard<'_, Sets> {
+        self.sets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The encoded block at `height` and the commit that decided it; `None` above the head and below what was
@@ -145,7 +157,11 @@ impl<S: Store> Chain<S> {
 
     pub fn certified_header(&self, height: Height) -> Result<Option<CertifiedHeader>, StoreError> {
         let Some((block, commit)) = self.block(height)? else { return Ok(None) };
-        Ok(Some(CertifiedHeader { header: record::decode_header(&block)?, commit }))
+        Ok(Some(CertifiedHeader {
+            header: record::decode_header(&block)?,
+            commit,
+            validators: (*self.validators(height)).clone(),
+        }))
     }
 
     /// The value of `key` at the head. No header has the head's root yet, so a value that the last block has not
@@ -230,7 +246,7 @@ fn start<S: Store>(store: &S, genesis: &GenesisParts) -> Result<(HeadInfo, Prune
     let mut batch = Batch::default();
     let state_root = tree::update(store, 0, &state, &mut batch)?;
     commit::put_state(&mut batch, &state);
-    batch.put(Column::Validators, 1_u64.to_be_bytes(), encode(&genesis.validators));
+    batch.put(Column::Validators, 1_u64.to_be_bytes(), encode(&genesis.first_validators()));
     let head = HeadInfo { height: 0, id: genesis.chain_id, time_ms: genesis.time_ms, state_root };
     let pruned = PruneRecord { first_block: 1 };
     record::put_schema(&mut batch);

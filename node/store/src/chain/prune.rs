@@ -42,6 +42,7 @@ impl<S: Store> Chain<S> {
             self.delete_block(height, &mut batch)?;
         }
         let nodes = tree::prune(&self.store, keep_from(retention.states), NODES_A_CALL, &mut batch)?;
+        self.sets().prune(until, &mut batch);
         if batch.is_empty() {
             return Ok(Pruned::default());
         }

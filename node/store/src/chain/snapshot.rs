@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use bytes::Bytes;
-use netsplit_core::ledger::Diff;
+use netsplit_core::ledger::{Diff, EmptyState, Overlay, Staking};
 use netsplit_core::{
     Block, BodyMismatch, CertifiedHeader, Commit, CommitError, DecodeError, Hash, Height, decode, encode,
 };
@@ -24,6 +24,7 @@ pub struct CheckedSnapshot {
     commit: Commit,
     head: HeadInfo,
     batch: Batch,
+    staking: Option<Staking>,
 }
 
 impl CheckedSnapshot {
@@ -66,7 +67,7 @@ impl<S: Store> Chain<S> {
         next.verify(&self.id, &self.validators(next.header.height))?;
         let (block, commit, pairs): Contents = decode("snapshot", bytes)?;
         let (height, id) = (next.header.height - 1, block.id());
-        commit.verify(&self.id, height, &id, &self.validators(height))?;
+
         block.check_body()?;
 
         let (mut state, mut batch) = (Diff::default(), Batch::default());
@@ -83,12 +84,19 @@ impl<S: Store> Chain<S> {
         batch.put(Column::Blocks, height.to_be_bytes(), block.to_bytes());
         batch.put(Column::Commits, height.to_be_bytes(), commit.to_bytes());
         let head = HeadInfo { height, id, time_ms: block.header.time_ms, state_root };
-        Ok(CheckedSnapshot { block, commit, head, batch })
+        let staking = Staking::read(&Overlay::with_diff(EmptyState, state)).map_err(StoreError::State)?;
+        commit.verify(
+            &self.id,
+            height,
+            &id,
+            staking.as_ref().map_or(&next.validators, |staking| &staking.last_validators),
+        )?;
+        Ok(CheckedSnapshot { block, commit, head, batch, staking })
     }
 
     /// Replaces all blocks and the state, durably. After a crash the chain has its old head or the new one.
     pub fn restore(&self, snapshot: CheckedSnapshot) -> Result<(), StoreError> {
-        let CheckedSnapshot { head, batch: new, .. } = snapshot;
+        let CheckedSnapshot { head, batch: new, staking, .. } = snapshot;
         if head.height <= self.height() {
             return Err(StoreError::AlreadyStored { height: head.height, head: self.height() });
         }
@@ -105,6 +113,10 @@ impl<S: Store> Chain<S> {
             }
         }
         batch.append(new);
+        if let Some(staking) = staking {
+            self.sets().add(head.height, staking.last_validators, &mut batch);
+            self.sets().add(head.height + 1, staking.validators, &mut batch);
+        }
         let pruned = PruneRecord { first_block: head.height };
         record::put(&mut batch, &HeadRecord::from(head));
         record::put(&mut batch, &pruned);

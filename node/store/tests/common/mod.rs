@@ -35,6 +35,7 @@ pub fn genesis(accounts: u64) -> GenesisParts {
         limits: Limits { max_block_bytes: 2 << 20, max_block_transactions: 5000, max_time_ahead_ms: 10_000 },
         validators: ValidatorSet::new(validators.collect()).unwrap(),
         accounts: (0..accounts).map(|number| (account(number).public(), 1_000_000)).collect(),
+        rules: netsplit_core::ledger::Rules::Fixed,
     }
 }
 

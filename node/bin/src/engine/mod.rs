@@ -1,0 +1,191 @@
+//! The thread that owns consensus, chain and log.
+//!
+//! One input at a time, in the order that the inbox gives. The engine's clock is monotonic and starts with
+//! the thread.
+
+pub(crate) mod bft;
+pub(crate) mod pow;
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use netsplit_bft::{Fatal, RoundState, TimerId};
+use netsplit_net::{Frame, NetEvent, NetHandle, PeerKind};
+use netsplit_proto::node as wire;
+use netsplit_store::CheckedSnapshot;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{debug, error, info, warn};
+
+use crate::inbox::{Control, Event, Inbox};
+use crate::metrics::Metrics;
+use crate::proofs::wire::is_proof;
+
+/// Requests of status that may wait; more find the engine busy.
+const MAX_CONTROL: usize = 64;
+/// A step that takes longer is logged: rounds are about to time out.
+const SLOW_STEP: Duration = Duration::from_millis(500);
+
+/// A handle to the engine, which answers between two steps.
+#[derive(Clone, Debug)]
+pub(crate) struct EngineHandle {
+    control: mpsc::Sender<Control>,
+    /// See [`Consensus::lag`].
+    pub lag: watch::Receiver<u64>,
+}
+
+impl EngineHandle {
+    /// `None` when the engine has stopped or is too busy to answer within a second.
+    pub(crate) async fn round_state(&self) -> Option<RoundState> {
+        self.ask(Control::RoundState).await
+    }
+
+    /// As [`Self::round_state`], with [`Consensus::details`].
+    pub(crate) async fn details(&self) -> Option<(RoundState, wire::Status)> {
+        self.ask(Control::Details).await
+    }
+
+    async fn ask<T>(&self, question: fn(oneshot::Sender<T>) -> Control) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.control.try_send(question(reply)).ok()?;
+        tokio::time::timeout(Duration::from_secs(1), answer).await.ok()?.ok()
+    }
+
+    /// Returns when it is done, or the engine has stopped.
+    pub(crate) async fn restore(&self, snapshot: CheckedSnapshot) {
+        let (reply, done) = oneshot::channel();
+        if self.control.send(Control::Restore(Box::new(snapshot), reply)).await.is_ok() {
+            done.await.ok();
+        }
+    }
+
+    pub(crate) async fn stop(&self) {
+        // The engine may have stopped already.
+        self.control.send(Control::Stop).await.ok();
+    }
+}
+
+/// The running thread.
+pub(crate) struct EngineThread {
+    pub handle: EngineHandle,
+    /// Resolves when the thread ends: cleanly, or with what stopped it.
+    pub ended: oneshot::Receiver<Result<(), Fatal>>,
+    pub thread: JoinHandle<()>,
+}
+
+/// What connects the engine's thread to the network and the metrics.
+pub(crate) struct Links {
+    pub consensus: mpsc::Receiver<NetEvent>,
+    pub bulk: mpsc::Receiver<NetEvent>,
+    /// For the frames of `bulk` that are not the engine's.
+    pub proofs: mpsc::Sender<Frame>,
+    pub net: NetHandle,
+    pub metrics: Arc<Metrics>,
+}
+
+/// What decides the chain's blocks. Ledger, store, mempool, relay and API are the same for all.
+pub(crate) trait Consensus {
+    fn handle(&mut self, event: Stimulus, inbox: &mut Inbox) -> Result<(), Fatal>;
+
+    fn state(&self) -> RoundState;
+
+    /// Its part of the node's status, beside [`Self::state`].
+    fn details(&self) -> wire::Status;
+
+    /// The blocks by which a peer has proven to be ahead.
+    fn lag(&self) -> u64 {
+        0
+    }
+}
+
+pub(crate) enum Stimulus {
+    Boot,
+    Net(NetEvent),
+    Timer(TimerId),
+    /// Once each second.
+    Tick,
+    Restore(Box<CheckedSnapshot>),
+}
+
+/// Boots the consensus on a thread of its own.
+pub(crate) fn spawn<C: Consensus>(
+    make: impl FnOnce() -> Result<C, Fatal> + Send + 'static,
+    links: Links,
+) -> std::io::Result<EngineThread> {
+    let ((control, controls), (end, ended), (lag, lags)) =
+        (mpsc::channel(MAX_CONTROL), oneshot::channel(), watch::channel(0));
+    let Links { consensus, bulk, proofs, net, metrics } = links;
+    let mut driver =
+        Driver { inbox: Inbox::new(controls, consensus, bulk, Handle::current()), proofs, net, metrics, lag };
+    let thread = std::thread::Builder::new().name("engine".into()).spawn(move || {
+        let result = make().and_then(|consensus| driver.run(consensus));
+        if let Err(fatal) = &result {
+            error!(error = %crate::application::chain_of(fatal), "consensus stopped");
+        }
+        // Without a receiver the process is ending anyway.
+        end.send(result).ok();
+    })?;
+    Ok(EngineThread { handle: EngineHandle { control, lag: lags }, ended, thread })
+}
+
+struct Driver {
+    inbox: Inbox,
+    proofs: mpsc::Sender<Frame>,
+    net: NetHandle,
+    metrics: Arc<Metrics>,
+    lag: watch::Sender<u64>,
+}
+
+impl Driver {
+    fn run(&mut self, mut consensus: impl Consensus) -> Result<(), Fatal> {
+        let start = Instant::now();
+        consensus.handle(Stimulus::Boot, &mut self.inbox)?;
+        info!(height = consensus.state().height - 1, boot_ms = start.elapsed().as_millis(), "consensus runs");
+        loop {
+            match self.inbox.next() {
+                // Peers come and go with their consensus connection, not with this one.
+                Event::Bulk(NetEvent::PeerUp(_) | NetEvent::PeerDown(_)) => {}
+                Event::Consensus(NetEvent::PeerUp(peer)) if self.net.kind(&peer) == Some(PeerKind::Light) => {
+                }
+                Event::Bulk(NetEvent::Frame(frame)) if is_proof(&frame.bytes) => {
+                    if let Err(error) = self.proofs.try_send(frame) {
+                        debug!(%error, "frame of proofs dropped");
+                    }
+                }
+                Event::Consensus(event) | Event::Bulk(event) => {
+                    self.metrics.sessions_lost.inc_by(matches!(event, NetEvent::PeerDown(_)).into());
+                    self.step(&mut consensus, Stimulus::Net(event))?;
+                }
+                Event::Timer(id) => self.step(&mut consensus, Stimulus::Timer(id))?,
+                Event::Tick => self.step(&mut consensus, Stimulus::Tick)?,
+                // The caller may be gone.
+                Event::Control(Control::RoundState(reply)) => {
+                    reply.send(consensus.state()).ok();
+                }
+                Event::Control(Control::Details(reply)) => {
+                    reply.send((consensus.state(), consensus.details())).ok();
+                }
+                Event::Control(Control::Restore(snapshot, _done)) => {
+                    self.step(&mut consensus, Stimulus::Restore(snapshot))?;
+                }
+                Event::Control(Control::Stop) | Event::Closed => {
+                    info!(height = consensus.state().height - 1, "consensus stops");
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    fn step(&mut self, consensus: &mut impl Consensus, event: Stimulus) -> Result<(), Fatal> {
+        let start = Instant::now();
+        consensus.handle(event, &mut self.inbox)?;
+        let (took, lag) = (start.elapsed(), consensus.lag());
+        self.metrics.step.observe(took.as_secs_f64());
+        if took > SLOW_STEP {
+            warn!(ms = took.as_millis(), "a step of consensus took long");
+        }
+        self.lag.send_if_modified(|known| std::mem::replace(known, lag) != lag);
+        Ok(())
+    }
+}

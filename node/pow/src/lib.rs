@@ -1,0 +1,213 @@
+//! Proof of work: a node follows the branch with most work, and makes a block final once `final_depth` blocks
+//! stand on it.
+//!
+//! Each block above the final one keeps its changes to the state as a diff of its own. A reorganisation only picks
+//! other diffs, so nothing is undone and nothing executed again. The engine has no clock and no socket.
+
+mod mine;
+mod peers;
+mod tree;
+mod work;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use netsplit_core::ledger::WorkRules;
+use netsplit_core::{Address, Block, Commit, Hash, Header, PublicKey, SignedTransaction};
+use netsplit_store::{Chain, CheckError, CheckedBlock, InvalidBlock, Store, StoreError};
+
+pub use mine::Strategy;
+pub use peers::Message;
+use tree::Tree;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    pub rules: WorkRules,
+    pub block_time_ms: u64,
+    /// Gets rewards and fees.
+    pub miner: Address,
+    pub strategy: Strategy,
+}
+
+/// What the engine needs from the node around it.
+pub trait Host {
+    /// Unix time.
+    fn now_ms(&self) -> u64;
+
+    /// May drop the message.
+    fn send(&mut self, to: &PublicKey, message: &Message);
+
+    /// The peer has sent an invalid block.
+    fn blame(&mut self, peer: &PublicKey, error: &InvalidBlock);
+
+    /// Verified transactions for the next block.
+    fn take(&self) -> Vec<Arc<SignedTransaction>>;
+
+    /// A verified transaction of the mempool, by [`Hash::short`] of its id.
+    fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>>;
+
+    /// Whether peers have had the time to fetch the transaction from this node.
+    fn has_relayed(&self, id: &Hash) -> bool;
+
+    /// The best branch has lost and gained these blocks, parents first. [`Chain::account_at_tip`] shows it already.
+    fn switched(&mut self, undone: &[&CheckedBlock], done: &[&CheckedBlock]) -> Result<(), StoreError>;
+
+    /// Commits the block to the chain.
+    fn finalize(&mut self, block: CheckedBlock, commit: &Commit) -> Result<(), StoreError>;
+}
+
+/// Since the engine's start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    pub hashes: u64,
+    pub mined: u64,
+    pub withheld: u64,
+    /// Valid blocks that can no longer become final.
+    pub stale: u64,
+}
+
+/// Every error is one of the store, and must stop the node.
+#[derive(Debug)]
+pub struct Engine<S, H> {
+    pub host: H,
+    pub counts: Counts,
+    config: Config,
+    chain: Arc<Chain<S>>,
+    tree: Tree,
+    /// The block with most work; of equals the first.
+    best: Hash,
+    /// The same among those that are not withheld. Peers and finality follow it.
+    public: Hash,
+    peers: BTreeMap<PublicKey, peers::Peer>,
+    template: Option<mine::Template>,
+}
+
+impl<S: Store, H: Host> Engine<S, H> {
+    pub fn open(config: Config, chain: Arc<Chain<S>>, host: H) -> Result<Self, StoreError> {
+        let (tree, head, stored) = (Tree::new(&chain, &config)?, chain.head().id, chain.unfinal()?);
+        let mut engine = Self {
+            host,
+            counts: Counts::default(),
+            config,
+            chain,
+            tree,
+            best: head,
+            public: head,
+            peers: BTreeMap::new(),
+            template: None,
+        };
+        // All of them before any becomes final: a losing branch may have more blocks than the best one.
+        let mut best = head;
+        for block in stored {
+            match engine.check(&block, u64::MAX) {
+                Ok(Some(checked)) => {
+                    engine.tree.add(checked);
+                    best = engine.tree.heavier(best, block.id());
+                }
+                // Its branch had lost when the node stopped.
+                Ok(None) | Err(CheckError::Invalid(_)) => {}
+                Err(CheckError::Store(error)) => return Err(error),
+            }
+        }
+        engine.switch_to(best)?;
+        engine.public = best;
+        engine.finalize()?;
+        Ok(engine)
+    }
+
+    /// Of the branch that peers are shown; `None` while it ends at the final block.
+    pub fn tip(&self) -> Option<&Header> {
+        self.tree.get(&self.public).map(|tip| &tip.block().header)
+    }
+
+    /// The blocks above the final one, of all branches.
+    pub fn unfinal(&self) -> impl Iterator<Item = &CheckedBlock> {
+        self.tree.blocks()
+    }
+
+    /// Of the next block.
+    pub fn difficulty(&self) -> u32 {
+        self.tree.difficulty_after(&self.best)
+    }
+
+    /// `None` for a block that is known, or that cannot be judged now.
+    fn check(&self, block: &Block, now_ms: u64) -> Result<Option<CheckedBlock>, CheckError> {
+        let header = &block.header;
+        if self.tree.knows(&block.id()) || (self.tree.is_full() && header.parent != self.best) {
+            return Ok(None);
+        }
+        let Some(parent) = self.tree.parent(&header.parent, &self.chain)? else { return Ok(None) };
+        work::check(header, self.tree.difficulty_after(&header.parent))?;
+        let is_verified = |id: &Hash, transaction: &SignedTransaction| {
+            self.host.waiting(id.short()).as_deref() == Some(transaction)
+        };
+        match self.chain.check_on(&parent, block, now_ms, &is_verified) {
+            // This node's clock may be the wrong one.
+            Err(CheckError::Invalid(InvalidBlock::TimeAhead { .. })) => Ok(None),
+            checked => checked.map(Some),
+        }
+    }
+
+    /// `from` is `None` for an own block. True if it was new.
+    fn accept(&mut self, block: &Block, from: Option<&PublicKey>) -> Result<bool, StoreError> {
+        let checked = match self.check(block, self.host.now_ms()) {
+            Ok(Some(checked)) => checked,
+            Ok(None) => return Ok(false),
+            Err(CheckError::Store(error)) => return Err(error),
+            Err(CheckError::Invalid(error)) => {
+                self.host.blame(from.unwrap_or(&self.config.miner), &error);
+                return Ok(false);
+            }
+        };
+        let id = checked.id();
+        self.chain.keep_unfinal(&checked)?;
+        self.tree.add(checked);
+        // Before the switch, which takes the block's transactions from the mempool.
+        if from.is_some() && self.tree.heavier(self.public, id) == id {
+            self.announce(&id, from);
+            self.public = id;
+        }
+        let best = self.tree.heavier(self.best, id);
+        if self.reveals(best, from.is_none()) {
+            for withheld in
+                self.tree.fork(&self.public, &best).1.iter().map(|block| block.id()).collect::<Vec<_>>()
+            {
+                self.announce(&withheld, None);
+            }
+            self.public = best;
+        } else {
+            self.counts.withheld += u64::from(from.is_none());
+        }
+        self.switch_to(best)?;
+        self.finalize()?;
+        Ok(true)
+    }
+
+    fn switch_to(&mut self, best: Hash) -> Result<(), StoreError> {
+        if best == self.best {
+            return Ok(());
+        }
+        self.chain.set_tip(self.tree.changes(&best));
+        let (undone, done) = self.tree.fork(&self.best, &best);
+        (self.best, self.template) = (best, None);
+        self.host.switched(&undone, &done)
+    }
+
+    fn finalize(&mut self) -> Result<(), StoreError> {
+        loop {
+            let Some(block) =
+                self.tree.branch(&self.public).skip(self.config.rules.final_depth as usize).last().cloned()
+            else {
+                return Ok(());
+            };
+            let id = block.id();
+            let commit = Commit::new(block.block().header.height, 0, id, Vec::new());
+            // With the blocks above it, a restarted node makes it final again.
+            self.chain.sync()?;
+            self.host.finalize(block, &commit)?;
+            let dropped = self.tree.advance_to(id);
+            self.counts.stale += dropped.len() as u64 - 1;
+            self.chain.drop_unfinal(dropped.iter())?;
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Finding blocks, and when to show them.
+
+use netsplit_core::{Block, Commit, Hash, Seal};
+use netsplit_store::{Draft, Store, StoreError};
+
+use crate::{Engine, Host, work};
+
+/// So often in a block time, a template takes up new transactions.
+const REFRESHES: u64 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Strategy {
+    Honest,
+    /// After Eyal and Sirer (2014): it shows its branch only when the others are about to catch up.
+    Selfish,
+    /// The 51 % attack: it lets the others build for half the final depth, and then replaces their blocks.
+    Majority,
+}
+
+#[derive(Debug)]
+pub(crate) struct Template {
+    block: Block,
+    built_ms: u64,
+}
+
+impl<S: Store, H: Host> Engine<S, H> {
+    /// Tries so many nonces.
+    pub fn mine(&mut self, hashes: u64) -> Result<(), StoreError> {
+        let (now_ms, lasts_ms) = (self.host.now_ms(), self.config.block_time_ms / REFRESHES);
+        self.template.take_if(|template| now_ms.abs_diff(template.built_ms) > lasts_ms);
+        for _ in 0..hashes {
+            if self.template.is_none() {
+                self.template = self.build(now_ms)?;
+            }
+            let Some(Template { block: Block { header, .. }, .. }) = &mut self.template else { break };
+            self.counts.hashes += 1;
+            header.time_ms = header.time_ms.max(now_ms);
+            header.seal = Seal::Pow { difficulty: work::difficulty(header), nonce: self.counts.hashes };
+            if let Some(found) = self.template.take_if(|template| work::is_solved(&template.block.header)) {
+                self.counts.mined += 1;
+                self.accept(&found.block, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn build(&self, now_ms: u64) -> Result<Option<Template>, StoreError> {
+        let Some(parent) = self.tree.parent(&self.best, &self.chain)? else { return Ok(None) };
+        let draft = Draft {
+            proposer: self.config.miner,
+            time_ms: now_ms,
+            transactions: self.host.take(),
+            last_commit: Commit::genesis(self.chain.chain_id()),
+            evidence: Vec::new(),
+            seal: Seal::Pow { difficulty: self.difficulty(), nonce: 0 },
+        };
+        // What does not apply on this branch may apply on another, and stays in the mempool.
+        Ok(Some(Template { block: self.chain.build_on(&parent, draft, &mut |_, _| ())?, built_ms: now_ms }))
+    }
+
+    /// Whether peers are to see the branch of `best` now. Attackers are honest until a block is final.
+    pub(crate) fn reveals(&self, best: Hash, has_just_mined: bool) -> bool {
+        let (public, private) = self.tree.fork(&self.public, &best);
+        let (public, private, depth) =
+            (public.len() as u64, private.len() as u64, self.config.rules.final_depth);
+        let is_tied = |other: Hash| {
+            other != self.public && other != best && self.tree.heavier(other, self.public) == other
+        };
+        match self.config.strategy {
+            _ if self.chain.height() == 0 || 2 * public >= depth || private >= depth => true,
+            Strategy::Honest => true,
+            Strategy::Selfish if has_just_mined => {
+                private == 1 && self.tree.blocks().any(|other| is_tied(other.id()))
+            }
+            Strategy::Selfish => private <= public + 1,
+            Strategy::Majority => false,
+        }
+    }
+}

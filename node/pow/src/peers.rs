@@ -1,0 +1,179 @@
+//! What nodes say to each other. A new tip is pushed as an outline. All else, from one lost frame to a whole
+//! chain, is repaired in one way: a node that hears of an unknown tip says what it has, and gets what follows.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use bytes::Bytes;
+use netsplit_core::{Block, Hash, Height, Outline, PublicKey, decode, encode};
+use netsplit_store::{CheckedBlock, Column, Store, StoreError};
+
+use crate::{Engine, Host};
+
+/// Apart from the versions of BFT's messages, which count up from 1.
+const VERSION: u8 = 0xA1;
+const BLOCKS_AN_ANSWER: usize = 16;
+const ANSWERS_A_TICK: u32 = 32;
+
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub enum Message {
+    Tip {
+        height: Height,
+        id: Hash,
+    },
+    Outline(Outline),
+    /// Answered with blocks of the best branch, and then its tip.
+    Want {
+        final_height: Height,
+        final_id: Hash,
+        unfinal: Vec<Hash>,
+    },
+    Block(Block),
+}
+
+impl Message {
+    pub fn to_bytes(&self) -> Bytes {
+        encode(&(VERSION, self))
+    }
+
+    pub fn from_bytes(frame: &[u8]) -> Option<Self> {
+        decode("message", frame.strip_prefix(&[VERSION])?).ok()
+    }
+
+    /// A stable name for metrics.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Tip { .. } => "tip",
+            Self::Outline(_) => "outline",
+            Self::Want { .. } => "want",
+            Self::Block(_) => "block",
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Peer {
+    /// Until it delivers a new block, or the next tick.
+    is_asked: bool,
+    answers: u32,
+}
+
+impl<S: Store, H: Host> Engine<S, H> {
+    pub fn peer_up(&mut self, peer: PublicKey) {
+        self.peers.insert(peer, Peer::default());
+        self.send_tip(&peer);
+    }
+
+    pub fn peer_down(&mut self, peer: &PublicKey) {
+        self.peers.remove(peer);
+    }
+
+    pub fn peers(&self) -> usize {
+        self.peers.len()
+    }
+
+    /// Once each second.
+    pub fn tick(&mut self) {
+        for peer in std::mem::take(&mut self.peers).into_keys() {
+            self.peer_up(peer);
+        }
+    }
+
+    pub fn receive(&mut self, from: &PublicKey, message: Message) -> Result<(), StoreError> {
+        match message {
+            Message::Tip { height, id } => self.seek(from, height, &id),
+            Message::Outline(outline) => {
+                let (height, id) = (outline.header().height, outline.header().id());
+                if !self.tree.knows(&id)
+                    && let Some(block) =
+                        outline.fill(self.chain.limits().max_block_bytes, |id| self.host.waiting(id))
+                {
+                    self.accept(&block, Some(from))?;
+                }
+                self.seek(from, height, &id);
+            }
+            Message::Want { final_height, final_id, unfinal } => {
+                self.answer(from, final_height, final_id, &unfinal)?;
+            }
+            Message::Block(block) => {
+                if self.accept(&block, Some(from))? {
+                    self.peers.entry(*from).and_modify(|peer| peer.is_asked = false);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn announce(&mut self, id: &Hash, except: Option<&PublicKey>) {
+        let Some(block) = self.tree.get(id).map(CheckedBlock::block) else { return };
+        // A node that catches up has no news.
+        if except.is_some()
+            && block.header.time_ms + self.config.rules.final_depth * self.config.block_time_ms
+                < self.host.now_ms()
+        {
+            return;
+        }
+        let outline = Message::Outline(Outline::of(block.clone(), |id| self.host.has_relayed(id)));
+        for peer in self.peers.keys().filter(|peer| Some(*peer) != except) {
+            self.host.send(peer, &outline);
+        }
+    }
+
+    fn send_tip(&mut self, to: &PublicKey) {
+        let height = self.tip().map_or(self.chain.height(), |tip| tip.height);
+        self.host.send(to, &Message::Tip { height, id: self.public });
+    }
+
+    fn seek(&mut self, from: &PublicKey, height: Height, id: &Hash) {
+        let head = self.chain.head();
+        if height > head.height
+            && !self.tree.knows(id)
+            && let Some(peer) = self.peers.get_mut(from).filter(|peer| !peer.is_asked)
+        {
+            peer.is_asked = true;
+            let unfinal = self.tree.blocks().map(CheckedBlock::id).collect();
+            self.host.send(from, &Message::Want { final_height: head.height, final_id: head.id, unfinal });
+        }
+    }
+
+    fn answer(
+        &mut self,
+        to: &PublicKey,
+        mut height: Height,
+        mut parent: Hash,
+        known: &[Hash],
+    ) -> Result<(), StoreError> {
+        let Some(peer) = self.peers.get_mut(to).filter(|peer| peer.answers < ANSWERS_A_TICK) else {
+            return Ok(());
+        };
+        peer.answers += 1;
+        // No branch is longer than twice the final depth.
+        let (last, mut sent) =
+            (height.saturating_add(2 * self.config.rules.final_depth + BLOCKS_AN_ANSWER as u64), 0);
+        // A peer whose final block is not on this branch cannot use any of it.
+        while height < last
+            && sent < BLOCKS_AN_ANSWER
+            && let Some(block) = self.block_at(height + 1)?.filter(|block| block.header.parent == parent)
+        {
+            (height, parent) = (height + 1, block.id());
+            if !known.contains(&parent) {
+                self.host.send(to, &Message::Block(block));
+                sent += 1;
+            }
+        }
+        self.send_tip(to);
+        Ok(())
+    }
+
+    fn block_at(&self, height: Height) -> Result<Option<Block>, StoreError> {
+        match self.chain.block(height)? {
+            Some((bytes, _)) => Block::from_bytes(&bytes)
+                .map(Some)
+                .map_err(|source| StoreError::Corrupt { column: Column::Blocks, source }),
+            None => Ok(self
+                .tree
+                .branch(&self.public)
+                .map(CheckedBlock::block)
+                .find(|block| block.header.height == height)
+                .cloned()),
+        }
+    }
+}

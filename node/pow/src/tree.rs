@@ -1,0 +1,132 @@
+//! The valid blocks that descend from the final one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use netsplit_core::ledger::Diff;
+use netsplit_core::{Hash, Header, Height};
+use netsplit_store::{Chain, CheckedBlock, HeadInfo, Parent, Store, StoreError};
+
+use crate::{Config, work};
+
+/// Beyond so many, only the best branch grows.
+const MAX_BLOCKS: usize = 512;
+
+#[derive(Debug)]
+pub(crate) struct Tree {
+    config: Config,
+    root: (Hash, Place),
+    blocks: BTreeMap<Hash, (Place, CheckedBlock)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    height: Height,
+    time_ms: u64,
+    /// Of its branch, since some final block.
+    work: u64,
+    next_difficulty: u32,
+}
+
+impl Place {
+    fn then(self, header: &Header, config: &Config) -> Self {
+        let difficulty = work::difficulty(header);
+        // The time of the genesis says nothing about the miners.
+        let took_ms = if header.height == 1 { config.block_time_ms } else { header.time_ms - self.time_ms };
+        Self {
+            height: header.height,
+            time_ms: header.time_ms,
+            work: self.work + u64::from(difficulty),
+            next_difficulty: work::next_difficulty(difficulty, took_ms, config.block_time_ms),
+        }
+    }
+}
+
+impl Tree {
+    pub fn new<S: Store>(chain: &Chain<S>, config: &Config) -> Result<Self, StoreError> {
+        let head = chain.head();
+        let mut place = Place {
+            height: 0,
+            time_ms: chain.genesis_time_ms(),
+            work: 0,
+            next_difficulty: config.rules.first_difficulty,
+        };
+        // The next difficulty follows from the last two headers.
+        for height in head.height.saturating_sub(1)..=head.height {
+            place = chain.header(height)?.map_or(place, |header| place.then(&header, config));
+        }
+        Ok(Self { config: *config, root: (head.id, place), blocks: BTreeMap::new() })
+    }
+
+    fn place(&self, id: &Hash) -> Place {
+        self.blocks.get(id).map_or(self.root.1, |(place, _)| *place)
+    }
+
+    pub fn get(&self, id: &Hash) -> Option<&CheckedBlock> {
+        self.blocks.get(id).map(|(_, block)| block)
+    }
+
+    pub fn knows(&self, id: &Hash) -> bool {
+        *id == self.root.0 || self.blocks.contains_key(id)
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.blocks.len() >= MAX_BLOCKS
+    }
+
+    pub fn blocks(&self) -> impl Iterator<Item = &CheckedBlock> {
+        self.blocks.values().map(|(_, block)| block)
+    }
+
+    pub fn difficulty_after(&self, id: &Hash) -> u32 {
+        self.place(id).next_difficulty
+    }
+
+    /// Of equals the first.
+    pub fn heavier(&self, first: Hash, second: Hash) -> Hash {
+        if self.place(&second).work > self.place(&first).work { second } else { first }
+    }
+
+    /// From `tip` down, without the final block.
+    pub fn branch(&self, tip: &Hash) -> impl Iterator<Item = &CheckedBlock> + use<'_> {
+        std::iter::successors(self.get(tip), |block| self.get(&block.block().header.parent))
+    }
+
+    pub fn changes(&self, tip: &Hash) -> Vec<Arc<Diff>> {
+        self.branch(tip).map(|block| Arc::clone(block.changes())).collect()
+    }
+
+    /// The blocks that only the one branch has, and those of the other; parents first.
+    pub fn fork(&self, one: &Hash, other: &Hash) -> (Vec<&CheckedBlock>, Vec<&CheckedBlock>) {
+        let [mut one, mut other] = [one, other].map(|tip| self.branch(tip).collect::<Vec<_>>());
+        one.reverse();
+        other.reverse();
+        let shared = one.iter().zip(&other).take_while(|(a, b)| a.id() == b.id()).count();
+        (one.split_off(shared), other.split_off(shared))
+    }
+
+    /// Only final states have a root, so a header carries that of twice the final depth below its parent. `None` for
+    /// an unknown block, and for a branch that has outgrown that.
+    pub fn parent<S: Store>(&self, id: &Hash, chain: &Chain<S>) -> Result<Option<Parent>, StoreError> {
+        let Place { height, time_ms, .. } = self.place(id);
+        let root = chain.state_root(height.saturating_sub(2 * self.config.rules.final_depth))?;
+        Ok(root.filter(|_| self.knows(id)).map(|state_root| Parent {
+            head: HeadInfo { height, id: *id, time_ms, state_root },
+            changes: self.changes(id),
+        }))
+    }
+
+    pub fn add(&mut self, block: CheckedBlock) {
+        let header = &block.block().header;
+        self.blocks.insert(block.id(), (self.place(&header.parent).then(header, &self.config), block));
+    }
+
+    /// Makes a child of the root the root. Returns it, and all blocks that do not descend from it.
+    pub fn advance_to(&mut self, id: Hash) -> Vec<CheckedBlock> {
+        self.root = (id, self.place(&id));
+        let leaves =
+            |other: &&Hash| **other == id || self.branch(other).last().is_none_or(|first| first.id() != id);
+        let gone: Vec<Hash> = self.blocks.keys().filter(leaves).copied().collect();
+        gone.iter().filter_map(|id| Some(self.blocks.remove(id)?.1)).collect()
+    }
+}
