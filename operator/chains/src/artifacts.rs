@@ -60,6 +60,11 @@ pub trait ChainArtifacts: Send + Sync {
     /// cannot be swapped.
     fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> String;
 
+    /// A validator's address in [`ConsensusState`](crate::ConsensusState), if its chain reports that.
+    fn voter(&self, _plan: &TestnetPlan, _node: &PlannedNode) -> Option<String> {
+        None
+    }
+
     /// The accounts that [`build`](Self::build) funds for load, with their keys.
     fn wallet(&self, plan: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError>;
 }

@@ -134,6 +134,34 @@ pub struct NodeState {
     pub dialled: Vec<String>,
     /// What a Byzantine node has done so far.
     pub attack_acts: u64,
+    pub consensus: ConsensusState,
+}
+
+/// How a node's blocks come about; empty as far as its chain does not say.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConsensusState {
+    /// The height that `validators` decide and `proposers` begins with.
+    pub height: u64,
+    /// Address and power.
+    pub validators: Vec<(String, u64)>,
+    /// Places in `validators`.
+    pub proposers: Vec<u32>,
+    /// Of all branches.
+    pub unfinal: Vec<MinedBlock>,
+    pub tip: Option<Id>,
+    /// Since the start of its process.
+    pub hashes: u64,
+    pub cpu_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MinedBlock {
+    pub height: u64,
+    pub id: Id,
+    pub parent: Id,
+    /// See [`NodeState::identity`].
+    pub miner: String,
+    pub transactions: u32,
 }
 
 /// From which peer a spy first heard of a transaction.

@@ -21,8 +21,8 @@ pub use artifacts::{
     Protocol,
 };
 pub use client::{
-    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, Health, Id, Io, NodeState,
-    PeerState, Refusal, RefusalKind, Sighting, StartAt, Submission,
+    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, Health, Id, Io,
+    MinedBlock, NodeState, PeerState, Refusal, RefusalKind, Sighting, StartAt, Submission,
 };
 pub use load::{Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, SignedTransfer, Wallet};
 

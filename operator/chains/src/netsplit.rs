@@ -3,6 +3,7 @@
 mod client;
 mod keys;
 mod peers;
+pub mod stake;
 mod wallet;
 mod wire;
 
@@ -17,6 +18,7 @@ use netsplit_config::{
     HTTP_PORT, HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem, RetentionConfig, Role,
 };
 use netsplit_core::PROTOCOL_VERSION;
+use netsplit_core::ledger::{Rules, StakeRules, WorkRules};
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec as spec;
 
@@ -48,8 +50,12 @@ const GENESIS_TIME_MS: u64 = 1_704_067_200_000;
 // The spec crate may not depend on the node's crates; this crate knows both.
 const _: () = assert!(spec::MAX_VALIDATORS == netsplit_core::MAX_VALIDATORS as u64);
 
-/// The voting power of each validator: there is no stake, so all have the same.
+/// The voting power of each validator without stake.
 const POWER: u64 = 1;
+/// Of all miners together: a few per cent of one core.
+const HASHES_PER_SECOND: u64 = 20_000;
+const MINING_REWARD: u64 = 1 << 20;
+const STAKING_REWARD: u64 = 100;
 
 /// The chain of this project.
 #[derive(Debug, Clone, Copy, Default)]
@@ -82,6 +88,11 @@ impl ChainArtifacts for Netsplit {
         derive(plan.seed, Purpose::Node, &node.name).public().to_string()
     }
 
+    fn voter(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String> {
+        (node.role == spec::Role::Validator)
+            .then(|| derive(plan.seed, Purpose::Validator, &node.name).public().to_string())
+    }
+
     fn wallet(&self, plan: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError> {
         let (genesis, wallet) = genesis(plan)?;
         Ok(Arc::new(wallet.for_chain(genesis.hash())))
@@ -96,17 +107,20 @@ impl Chain for Netsplit {
 
 /// The genesis of a plan, and the accounts that it funds.
 fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> {
-    if plan.validators().next().is_none() {
+    let rules = rules(plan);
+    let is_staked = matches!(rules, Rules::Stake(_));
+    if plan.validators().next().is_none() && !rules.is_work() {
         return Err(ArtifactsError::NoValidator { testnet: plan.name.clone() });
     }
     let validator = |node: &PlannedNode| GenesisValidator {
         address: derive(plan.seed, Purpose::Validator, &node.name).public(),
-        power: POWER,
+        power: if is_staked { node.stake.unwrap_or(spec::NodeGroup::DEFAULT_STAKE).into() } else { POWER },
         name: node.name.clone(),
     };
     let wallet = LoadWallet::of_plan(plan);
     let account = |address| GenesisAccount { address, balance: BALANCE };
-    let genesis = Genesis {
+    let mut genesis = Genesis {
+        rules,
         chain_name: plan.name.clone(),
         genesis_time_ms: GENESIS_TIME_MS,
         protocol_version: PROTOCOL_VERSION,
@@ -115,8 +129,40 @@ fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> 
         validators: plan.validators().map(validator).collect(),
         accounts: wallet.keys().iter().map(|key| account(key.public())).collect(),
     };
+    if is_staked {
+        genesis.accounts.extend(
+            genesis
+                .validators
+                .iter()
+                .map(|validator| validator.address)
+                .chain([stake::delegator(plan).public()])
+                .map(account),
+        );
+    }
+    if rules.is_work() {
+        genesis.consensus.max_block_bytes = WorkRules::MAX_BLOCK_BYTES;
+    }
     genesis.validate().map_err(|problems| invalid(plan, GENESIS_FILE, &problems))?;
     Ok((genesis, wallet))
+}
+
+fn rules(plan: &TestnetPlan) -> Rules {
+    let ms = |time: Duration| time.as_millis() as u64;
+    match plan.consensus {
+        None | Some(spec::Consensus::Bft { .. }) => Rules::Fixed,
+        Some(spec::Consensus::Dpos { validators, epoch, unbonding, .. }) => Rules::Stake(StakeRules {
+            validators,
+            epoch_ms: ms(epoch),
+            unbonding_ms: ms(unbonding),
+            reward: STAKING_REWARD,
+        }),
+        Some(spec::Consensus::Pow { block_time, final_depth, halving_blocks }) => Rules::Work(WorkRules {
+            first_difficulty: (HASHES_PER_SECOND * ms(block_time) / 1000) as u32,
+            final_depth: final_depth.into(),
+            reward: MINING_REWARD,
+            halving_blocks: halving_blocks.into(),
+        }),
+    }
 }
 
 fn consensus(plan: &TestnetPlan) -> ConsensusParams {
@@ -144,11 +190,15 @@ fn node_artifacts(
             spec::Role::Validator => Role::Validator,
             spec::Role::Full => Role::Full,
             spec::Role::Light => Role::Light,
+            spec::Role::Miner => Role::Miner,
         }],
         data_dir: DATA_DIR.into(),
         genesis_file: GENESIS_FILE.into(),
         node_key_file: NODE_KEY_FILE.into(),
         validator_key_file: validates.then(|| VALIDATOR_KEY_FILE.into()),
+        hashes_per_second: node
+            .hash_rate
+            .map(|millionths| (HASHES_PER_SECOND * u64::from(millionths) / 1_000_000) as u32),
         peer: peers::config(plan, hosts, node)?,
         api: ApiConfig { listen: SocketAddr::new(hosts[node.index].bind, API_PORT) },
         http: HttpConfig { listen: SocketAddr::new(hosts[node.index].bind, HTTP_PORT) },
@@ -192,6 +242,8 @@ fn attack(plan: &TestnetPlan, hosts: &[NodeHost], conduct: &spec::Conduct) -> Op
         spec::Attack::Slow => Attack::Slow,
         spec::Attack::Lie => Attack::Lie,
         spec::Attack::Spy => Attack::Spy,
+        spec::Attack::Selfish => Attack::Selfish,
+        spec::Attack::Majority => Attack::Majority,
         spec::Attack::Sybil => Attack::Sybil { identities },
         spec::Attack::Eclipse => {
             let victim = plan.node(conduct.victim.as_ref()?)?;

@@ -30,6 +30,8 @@ fn plan(accounts: u32) -> TestnetPlan {
             regions: Vec::new(),
             pods: PodFields::default(),
             conduct: netsplit_spec::Conduct::default(),
+            stake: None,
+            hash_rate: None,
         }],
         topology: None,
         discovery: None,

@@ -129,6 +129,11 @@ pub enum Command {
         after_help = "Examples:\n  netsplit scale full=10\n  netsplit scale east=0 west=6 -t discovery"
     )]
     Scale(ScaleArgs),
+    /// Show the stakes of a testnet with `dpos`, or change one
+    #[command(
+        after_help = "Examples:\n  netsplit stake\n  netsplit stake bond spare-0 2000000 --delegator\n  netsplit stake unbond validator-1 500000"
+    )]
+    Stake(StakeArgs),
     /// Print a node's log
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left
@@ -447,6 +452,35 @@ pub struct ScaleArgs {
     /// Print the testnet's status as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct StakeArgs {
+    #[command(subcommand)]
+    pub change: Option<StakeChange>,
+    /// Act as the testnet's delegator, and not as the validator itself
+    #[arg(long, global = true)]
+    pub delegator: bool,
+    /// Name of the testnet; not needed when one runs
+    #[arg(short = 't', long, global = true, value_name = "NAME")]
+    pub testnet: Option<String>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum StakeChange {
+    /// Add 100 or more to a validator's stake. Its own bond also brings back one that was set aside
+    Bond {
+        node: String,
+        #[arg(value_parser = clap::value_parser!(u64).range(100..))]
+        amount: u64,
+    },
+    /// Take stake back; it is free after the unbonding time
+    Unbond { node: String, amount: u64 },
+    /// Move what is free to the account
+    Withdraw { node: String },
 }
 
 #[derive(Debug, Args)]

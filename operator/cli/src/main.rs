@@ -124,6 +124,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Load(args) => commands::load::run(target, &args).await?,
         Command::Restart(args) => commands::restart::run(target, &args).await?,
         Command::Scale(args) => commands::scale::run(target, &args).await?,
+        Command::Stake(args) => commands::stake::run(target, &args).await?,
         Command::Logs(args) => commands::logs::run(target, &args).await?,
         Command::Down(args) => commands::down::run(target, &args).await?,
         Command::Operator(_)

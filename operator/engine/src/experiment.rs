@@ -21,10 +21,13 @@ use tokio::{
 
 use crate::{
     RunView, Session,
+    cost::Meter,
     faults::{Adopted, Fault},
+    forks::Tree,
     graph::Graph,
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
+    standing::Aim,
     unix_ms,
 };
 
@@ -121,6 +124,7 @@ async fn drive(
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
     let mut before_faults = None;
+    let (mut aim, mut tree, mut meter) = (Aim::new(session, valid), Tree::default(), Meter::default());
     let mut tick = tokio::time::interval(STEP_EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -132,17 +136,27 @@ async fn drive(
             observed.load = session.load.report().await.map(observe);
         }
         journal.add_to(&mut observed);
+        let views = session.views();
+        let honest: Vec<_> = views
+            .iter()
+            .zip(&session.plan.nodes)
+            .filter(|(view, node)| view.following && node.is_honest())
+            .map(|(view, _)| view)
+            .collect();
+        aim.take(&honest, &mut state, &mut observed);
+        observed.branches = tree.see(&honest);
+        meter.see(&views);
         if events.is_closed() {
             observed.abort = Some("aborted by the user".to_owned());
         }
         let at_ms = unix_ms().saturating_sub(started_ms);
         if recorder.is_due(at_ms) {
             let load = session.load.report().await;
-            recorder.look(at_ms, &session.views(), load.as_ref());
+            recorder.look(at_ms, &views, load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
         }
         if state.faults().next().is_none() {
-            before_faults = Some(session.views());
+            before_faults = Some(views);
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
         let stored = next == state || journal.save(&next, actions.iter().any(acts)).await?;
@@ -168,8 +182,12 @@ async fn drive(
                     }
                     let load = session.load.report().await;
                     let graph = before_faults.map(|views| Graph::of(&session.plan, &views));
-                    let outcome =
-                        RunOutcome { graph, ..outcome(session, valid, &state, recorder, verdict, load)? };
+                    let outcome = RunOutcome {
+                        graph,
+                        cost: meter.cost(),
+                        mining: tree.outcome(&session.plan, &session.identities),
+                        ..outcome(session, valid, &state, recorder, verdict, load)?
+                    };
                     events.send(Progress::Ended(Box::new(outcome))).await.ok();
                     return Ok(());
                 }
@@ -323,6 +341,8 @@ fn outcome(
         series,
         logs: Vec::new(),
         graph: None,
+        cost: None,
+        mining: None,
     })
 }
 

@@ -9,8 +9,10 @@
 
 pub mod changes;
 mod clock;
+pub mod cost;
 pub mod experiment;
 pub mod faults;
+pub mod forks;
 pub mod graph;
 pub mod histogram;
 mod identities;
@@ -23,6 +25,7 @@ mod run_view;
 mod session;
 mod shutdown;
 mod spies;
+mod standing;
 pub mod table;
 
 pub use clock::unix_ms;

@@ -5,7 +5,7 @@ use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{graph::Graph, histogram, table};
+use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, table};
 
 /// Keys are stable: add, never rename.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,6 +21,10 @@ pub struct RunOutcome {
     /// The sessions between `nodes` before the first fault; absent if this process did not see that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<Graph>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<Cost>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mining: Option<Mining>,
     /// Figures of the testnet's load while the experiment ran; absent without load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
@@ -229,6 +233,12 @@ impl RunOutcome {
             out += &graph.to_string();
             out += "\n\n";
         }
+        if let Some(mining) = &self.mining {
+            out += &table::render(&Mining::COLUMNS, &mining.rows());
+            out.extend(mining.forks.iter().map(|fork| format!("{fork}\n")));
+            out.push('\n');
+        }
+        out.extend(self.cost.map(|cost| format!("{cost}\n\n")));
         if let Some(load) = &self.load {
             let number = |path: &str| load.pointer(path).and_then(Value::as_f64).unwrap_or(0.0);
             let unchecked = if self.is_load_unchecked() { ", no signature is checked" } else { "" };
@@ -365,6 +375,8 @@ pub mod sample {
             series: Series { points: (0..120).map(point).collect() },
             logs: Vec::new(),
             graph: None,
+            cost: None,
+            mining: None,
         }
     }
 

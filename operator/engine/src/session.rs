@@ -69,7 +69,7 @@ pub struct Session {
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
     clients: Vec<Arc<dyn ChainClient>>,
-    identities: Identities,
+    pub(crate) identities: Identities,
     spies: Arc<Spies>,
     observer: OnceLock<Arc<Observer>>,
     /// Locked by the running experiment, whose name is in the state.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use netsplit_chains::{BlockSeen, Id, NodeState};
+use netsplit_chains::{BlockSeen, ConsensusState, Id, NodeState};
 use serde::Serialize;
 
 use crate::ring::{Cursor, Ring};
@@ -43,6 +43,8 @@ pub struct NodeView {
     pub joined_height: u64,
     #[serde(skip)]
     pub attack_acts: u64,
+    #[serde(skip)]
+    pub consensus: Arc<ConsensusState>,
     pub catching_up: bool,
     /// Transactions that wait at it.
     pub mempool: u64,
@@ -184,6 +186,7 @@ impl Node {
         view.height = state.height;
         view.dialled = state.dialled.into();
         view.attack_acts = state.attack_acts;
+        view.consensus = Arc::new(state.consensus);
         view.neighbours =
             state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name).collect();
         view.peers = view.neighbours.len() as u32;

@@ -20,6 +20,9 @@ pub struct TestnetPlan {
     pub block_time: Duration,
     #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
     pub timeouts: Timeouts,
+    /// Unless it is `bft`, which the two fields above describe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consensus: Option<Consensus>,
     pub topology: Topology,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
@@ -49,6 +52,11 @@ pub struct PlannedNode {
     pub role: Role,
     #[serde(flatten)]
     pub conduct: Conduct,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stake: Option<u32>,
+    /// Of a miner, in millionths.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash_rate: Option<u32>,
     /// Index in its group.
     pub ordinal: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -94,7 +102,6 @@ impl TestnetPlan {
 
 /// The plan of a testnet that [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] has passed.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
-    let Consensus::Bft { block_time, timeouts } = testnet.consensus;
     let members =
         testnet.nodes.iter().flat_map(|group| (0..group.count).map(move |ordinal| (group, ordinal)));
     let nodes = members
@@ -105,6 +112,8 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             group: group.name.clone(),
             role: group.role,
             conduct: group.conduct.clone(),
+            stake: group.stake,
+            hash_rate: testnet.hash_rate_of(group),
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
             index,
@@ -115,8 +124,9 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         name: testnet.name.clone(),
         chain: testnet.chain,
         seed: testnet.seed(),
-        block_time,
-        timeouts,
+        block_time: testnet.consensus.block_time(),
+        timeouts: testnet.consensus.timeouts(),
+        consensus: Some(testnet.consensus).filter(|given| !matches!(given, Consensus::Bft { .. })),
         topology: testnet.topology(),
         discovery: testnet.discovery.clone(),
         seed_nodes: testnet.discovery.iter().flat_map(|found| found.seed_nodes(testnet)).flatten().collect(),

@@ -15,10 +15,12 @@ pub enum Attack {
     Sybil,
     Eclipse,
     Spy,
+    Selfish,
+    Majority,
 }
 
 impl Attack {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Equivocate,
         Self::Withhold,
         Self::Flood,
@@ -27,6 +29,8 @@ impl Attack {
         Self::Sybil,
         Self::Eclipse,
         Self::Spy,
+        Self::Selfish,
+        Self::Majority,
     ];
     pub const DEFAULT_IDENTITIES: u32 = 10;
 
@@ -40,6 +44,8 @@ impl Attack {
             Self::Sybil => "sybil",
             Self::Eclipse => "eclipse",
             Self::Spy => "spy",
+            Self::Selfish => "selfish",
+            Self::Majority => "majority",
         }
     }
 }

@@ -289,6 +289,15 @@ pub enum Expectation {
         #[serde(default = "Expectation::default_progress", with = "units::serde_duration")]
         within: Duration,
     },
+    /// At most `within` after the fault's heal, the best branches of all nodes have one block that is higher than all before the heal.
+    Converge {
+        #[serde(with = "units::serde_duration")]
+        within: Duration,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        after: Option<String>,
+    },
+    /// Limits for the mined blocks that lose.
+    Forks(ForkLimits),
     /// No two nodes finalize different blocks at one height.
     Agreement {},
     /// No two nodes compute different states from one block.
@@ -307,6 +316,16 @@ pub enum Expectation {
     /// Spies guess the origin of at most this share of the load's transfers.
     #[serde(rename_all = "camelCase")]
     Anonymity { guessed_at_most: Share },
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForkLimits {
+    /// Blocks of one branch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deepest: Option<u32>,
+    /// Of all mined blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale: Option<Share>,
 }
 
 /// The longest time from the submission of a transfer to its finality, by percentile.

@@ -7,6 +7,7 @@
 mod attack;
 mod characters;
 mod check;
+mod consensus;
 pub mod crd;
 mod discovery;
 mod experiment;
@@ -27,22 +28,23 @@ mod valid;
 pub mod wan;
 
 pub use attack::{Attack, Conduct};
-pub use check::{MAX_VALIDATORS, select};
+pub use check::{MAX_VALIDATORS, Standing, select};
+pub use consensus::{Consensus, Timeouts};
 pub use discovery::{Discovery, DiscoveryMethod};
 pub use experiment::{
-    Abort, Cut, Expectation, Experiment, Fault, FaultKind, LatencyLimits, NodeFault, Ramp, Rest,
+    Abort, Cut, Expectation, Experiment, Fault, FaultKind, ForkLimits, LatencyLimits, NodeFault, Ramp, Rest,
 };
 pub use files::{Files, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
-pub use testnet::{Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts, seed_of};
+pub use testnet::{Chain, IpFamily, Load, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{Layer, Topology, neighbours};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,
 };
-pub use valid::{NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
+pub use valid::{LiveFault, NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
 
 use serde::{Deserialize, Serialize};
 
@@ -88,7 +90,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         return Err(Problems::of(report.take_problems()));
     }
     let table = check::NodeTable::of(testnet);
-    let Consensus::Bft { block_time, .. } = testnet.consensus;
+    let block_time = testnet.consensus.block_time();
     let valid = check::experiment::TestnetContext {
         table: &table,
         block_time,
@@ -101,6 +103,19 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         Some(valid) if report.problems.is_empty() => Ok(valid),
         _ => Err(Problems::of(report.take_problems())),
     }
+}
+
+/// The nodes of a fault as the validators stand now.
+pub fn resolve(
+    fault: &LiveFault,
+    testnet: &Testnet,
+    standing: &Standing,
+) -> Result<FaultKind<NodeIndex>, Problems> {
+    let (table, mut report) =
+        (check::NodeTable::of(testnet), Report::checking(&Origin::default(), "Experiment", &fault.scope));
+    let mut selection = check::NodeSelector::new(&table, &fault.scope).with(standing);
+    check::fault::check(&mut report, &fault.path, &fault.kind, testnet.chain, &mut selection)
+        .ok_or_else(|| Problems::of(report.take_problems()))
 }
 
 /// Checks a testnet that was not read by [`parse`].

@@ -12,7 +12,7 @@ use crate::links::Matrix;
 use crate::problem::{Problem, Problems};
 use crate::read::document::{self, Draft};
 use crate::report::Report;
-use crate::testnet::{Chain, Consensus, Testnet};
+use crate::testnet::{Chain, Testnet};
 use crate::tree::{self, Node, Value};
 use crate::{API_VERSION, Document, characters, suggest};
 
@@ -146,7 +146,7 @@ fn check_testnets(drafts: &mut [(Report, Draft)]) -> Vec<KnownTestnet> {
         if let Draft::Testnet(draft) = draft {
             let testnet = &draft.testnet;
             check_testnet::check(report, testnet, draft.nodes_known || !testnet.nodes.is_empty());
-            let Consensus::Bft { block_time, .. } = testnet.consensus;
+            let block_time = testnet.consensus.block_time();
             let table =
                 (draft.nodes_known && check_testnet::is_bounded(testnet)).then(|| NodeTable::of(testnet));
             known.push(KnownTestnet {

@@ -1,17 +1,16 @@
 //! The configuration of a test network.
 
-use std::time::Duration;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::attack::Conduct;
+use crate::consensus::Consensus;
 use crate::discovery::Discovery;
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
 use crate::topology::Topology;
-use crate::units;
+use crate::units::Share;
 
 /// A test network as its user wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +73,22 @@ impl Testnet {
         self.topology.clone().unwrap_or_else(|| Topology::default_for(self))
     }
 
+    /// The millionths of the hash rate that groups name, and the miners that share the rest.
+    pub(crate) fn named_hash_rate(&self) -> (u64, u64) {
+        let miners = self.nodes.iter().filter(|group| group.role == Role::Miner);
+        miners.fold((0, 0), |(named, others), group| match group.hash_rate {
+            Some(share) => (named + u64::from(group.count) * u64::from(share.as_millionths()), others),
+            None => (named, others + u64::from(group.count)),
+        })
+    }
+
+    /// Of each node of a group of miners, in millionths.
+    pub fn hash_rate_of(&self, group: &NodeGroup) -> Option<u32> {
+        let (named, others) = self.named_hash_rate();
+        let rest = u64::from(Share::ALL.as_millionths()).saturating_sub(named) / others.max(1);
+        (group.role == Role::Miner).then(|| group.hash_rate.map_or(rest as u32, Share::as_millionths))
+    }
+
     /// A group's pod settings, laid over those of all nodes.
     pub fn pods_of(&self, group: &NodeGroup) -> PodFields {
         group.pods.over(&self.pods)
@@ -125,37 +140,6 @@ impl Chain {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Consensus {
-    #[serde(rename_all = "camelCase")]
-    Bft {
-        /// Pause between a decided block and the next proposal.
-        #[serde(with = "units::serde_duration")]
-        block_time: Duration,
-        #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
-        timeouts: Timeouts,
-    },
-}
-
-/// Timeouts of a round's steps; the chain's own default where absent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Timeouts {
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub propose: Option<Duration>,
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub prevote: Option<Duration>,
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub precommit: Option<Duration>,
-}
-
-impl Timeouts {
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-}
-
 /// `count` nodes with the same configuration, called `name-0`, `name-1`, ...
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -169,12 +153,20 @@ pub struct NodeGroup {
     pub regions: Vec<String>,
     #[serde(flatten)]
     pub conduct: Conduct,
+    /// Of each of its validators, at the genesis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stake: Option<u32>,
+    /// Of each of its miners. Those without one share the rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash_rate: Option<Share>,
     /// Pod settings of this group; see [`Testnet::pods_of`].
     #[serde(flatten)]
     pub pods: PodFields,
 }
 
 impl NodeGroup {
+    pub const DEFAULT_STAKE: u32 = 1_000_000;
+
     /// The region of the node with this ordinal: nodes take the regions in turn.
     pub fn region(&self, ordinal: u32) -> Option<&str> {
         let index = (ordinal as usize).checked_rem(self.regions.len())?;
@@ -195,16 +187,18 @@ pub enum Role {
     Full,
     /// Verifies headers, and relays nothing.
     Light,
+    Miner,
 }
 
 impl Role {
-    pub const ALL: [Self; 3] = [Self::Validator, Self::Full, Self::Light];
+    pub const ALL: [Self; 4] = [Self::Validator, Self::Full, Self::Light, Self::Miner];
 
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Validator => "validator",
             Self::Full => "full",
             Self::Light => "light",
+            Self::Miner => "miner",
         }
     }
 }

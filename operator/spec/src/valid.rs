@@ -57,6 +57,17 @@ pub struct ValidFault {
     /// Its lists of nodes are sorted and have no duplicates. The `rest` of a `partition` is resolved and
     /// always `None`: a node on no side keeps all its links.
     pub kind: FaultKind<NodeIndex>,
+    /// With it, `kind` is an assumption until the fault begins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub live: Option<LiveFault>,
+}
+
+/// What [`resolve`](crate::resolve) needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LiveFault {
+    pub(crate) scope: String,
+    pub(crate) path: String,
+    pub(crate) kind: FaultKind,
 }
 
 impl ValidFault {
@@ -84,6 +95,12 @@ pub enum ValidExpectation {
         within: Duration,
     },
     Agreement,
+    Converge {
+        #[serde(with = "units::serde_duration")]
+        within: Duration,
+        fault: usize,
+    },
+    Forks(crate::ForkLimits),
     Validity,
     Latency(LatencyLimits),
     /// Transfers a second.

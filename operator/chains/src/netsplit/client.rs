@@ -11,7 +11,8 @@ use futures::stream::{self, StreamExt};
 use hyper_util::rt::TokioIo;
 use netsplit_proto::node::node_client::NodeClient;
 use netsplit_proto::node::{
-    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest, TakeSightingsRequest,
+    GetAccountRequest, GetStakesRequest, GetStatusRequest, Stake, StreamBlocksRequest,
+    SubmitTransactionsRequest, TakeSightingsRequest,
 };
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
@@ -74,6 +75,10 @@ impl NetsplitClient {
             api: NodeClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES),
             health: HealthClient::new(channel),
         }
+    }
+
+    pub async fn stakes(&self, owner: String) -> Result<Vec<Stake>, ClientError> {
+        Ok(self.call("stakes", self.api.clone().get_stakes(GetStakesRequest { owner })).await?.stakes)
     }
 
     /// One call with its deadline.

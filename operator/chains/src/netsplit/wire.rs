@@ -4,7 +4,8 @@ use netsplit_proto::node::submit_result::Outcome;
 use netsplit_proto::node::{FinalBlock, RefusalCode, Status, SubmitResult};
 
 use crate::client::{
-    BlockSeen, ClientError, Id, NodeState, PeerState, Refusal, RefusalKind, Sighting, Submission,
+    BlockSeen, ClientError, ConsensusState, Id, MinedBlock, NodeState, PeerState, Refusal, RefusalKind,
+    Sighting, Submission,
 };
 
 /// A malformed answer, with what is wrong.
@@ -57,6 +58,15 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         joined_height: status.joined_height,
         dialled,
         attack_acts: status.attack_acts,
+        consensus: ConsensusState {
+            height: status.height,
+            validators: status.validators.into_iter().map(|one| (one.address, one.power)).collect(),
+            proposers: status.proposers,
+            unfinal: status.unfinal.into_iter().map(mined).collect::<Result<_, _>>()?,
+            tip: (!status.tip_id.is_empty()).then(|| id("the tip's id", &status.tip_id)).transpose()?,
+            hashes: status.hashes,
+            cpu_ms: status.cpu_ms,
+        },
     })
 }
 
@@ -79,6 +89,16 @@ pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malf
         state_root,
         transactions: block.transaction_count,
         transaction_ids,
+    })
+}
+
+fn mined(block: netsplit_proto::node::MinedBlock) -> Result<MinedBlock, Malformed> {
+    Ok(MinedBlock {
+        height: block.height,
+        id: id("a block id", &block.id)?,
+        parent: id("a block id", &block.parent)?,
+        miner: block.miner,
+        transactions: block.transaction_count,
     })
 }
 

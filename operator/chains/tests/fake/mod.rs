@@ -334,6 +334,13 @@ impl Node for Api {
         Err(Status::unimplemented("test"))
     }
 
+    async fn get_stakes(
+        &self,
+        _: Request<netsplit_proto::node::GetStakesRequest>,
+    ) -> Result<Response<netsplit_proto::node::Stakes>, Status> {
+        Err(Status::unimplemented("no stake"))
+    }
+
     async fn take_sightings(
         &self,
         _: Request<netsplit_proto::node::TakeSightingsRequest>,

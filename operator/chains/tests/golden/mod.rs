@@ -20,6 +20,8 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         regions: Vec::new(),
         pods: PodFields::default(),
         conduct: netsplit_spec::Conduct::default(),
+        stake: None,
+        hash_rate: None,
     };
     Testnet {
         name: "golden".to_owned(),

@@ -15,6 +15,7 @@ pub mod restart;
 pub mod run;
 pub mod scale;
 mod screen;
+pub mod stake;
 pub mod start;
 pub mod status;
 pub mod stop;

@@ -69,7 +69,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
         Err(error) => return run.conclude(Err(error), &[]).await,
     };
     run.name.clone_from(&launched.name);
-    let ended = run.start_and_follow(&mut launched).await;
+    let ended = run.start_and_follow(&mut launched, &testnet).await;
     let verdict = run.conclude(ended, &nodes).await;
     if args.keep {
         say(&format!("{} stays up: `netsplit down -t {0}`", launched.name));
@@ -105,8 +105,8 @@ impl Run<'_> {
         self.args.report.as_deref().map_or(Ok(()), report::prepare)
     }
 
-    async fn start_and_follow(&mut self, launched: &mut Launched) -> Result<Ended> {
-        let patience = self.args.timeout.map_or(self.target.patience(), |given| given.0);
+    async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
+        let patience = self.args.timeout.unwrap_or_else(|| start::patience(self.target, testnet)).0;
         tokio::select! {
             state = start::first_final(launched, patience) => {
                 let lasted = launched.since.elapsed().as_secs_f64();

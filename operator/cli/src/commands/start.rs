@@ -6,11 +6,13 @@ use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use netsplit_proto::control::{Node, Testnet as State};
+use netsplit_spec::Testnet;
 
 use super::up;
 use crate::{
     cli::StartArgs,
     targets::{Launched, Target},
+    units,
 };
 
 /// Resumes a stopped testnet.
@@ -25,6 +27,11 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
     };
     let launched = target.resume(&name).await?;
     up::bring_up(target, launched, args.timeout, true).await
+}
+
+/// How long a new testnet may take until its first final block.
+pub fn patience(target: &dyn Target, testnet: &Testnet) -> units::Duration {
+    units::Duration(target.patience() + testnet.consensus.first_final())
 }
 
 /// Waits until every node holds a final block, a new one where it had some already. Shows progress on

@@ -82,6 +82,8 @@ impl Story {
             series: Series::default(),
             logs: Vec::new(),
             graph: None,
+            cost: None,
+            mining: None,
         }
     }
 }

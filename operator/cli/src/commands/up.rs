@@ -44,7 +44,8 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         target.take_down(name, false).await?;
     }
     let launched = target.up(&testnet, !args.detach, args.fresh, args.observe).await?;
-    bring_up(target, launched, args.timeout, args.detach).await
+    let timeout = args.timeout.unwrap_or_else(|| start::patience(target, &testnet));
+    bring_up(target, launched, Some(timeout), args.detach).await
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.

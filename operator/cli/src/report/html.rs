@@ -6,7 +6,7 @@ use netsplit_plan::experiment::Outcome;
 
 use super::{
     chart::{Band, Chart, Line},
-    graph, links,
+    forks, graph, links,
 };
 
 const STYLE: &str = include_str!("style.css");
@@ -35,6 +35,8 @@ pub fn render(outcome: &RunOutcome) -> String {
                 (expectations(outcome))
                 (faults(outcome))
                 (charts(outcome))
+                @if let Some(cost) = outcome.cost { p.note { (cost) } }
+                @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
                 @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
                 @if !outcome.links.is_empty() {
                     section {

@@ -2,6 +2,7 @@
 //! did not pass.
 
 mod chart;
+mod forks;
 mod graph;
 mod html;
 mod junit;

@@ -16,8 +16,8 @@ use netsplit_backend::local::Check;
 use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
-    AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, RestartRequest, RunLoadRequest,
-    Testnet as State,
+    AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, Node, RestartRequest,
+    RunLoadRequest, Testnet as State,
 };
 use netsplit_spec::{Experiment, Testnet};
 use serde::Serialize;
@@ -98,6 +98,9 @@ pub trait Handle {
     }
 
     async fn page(&self) -> Result<Page>;
+
+    /// Reaches a node's API, which listens on `port` in the testnet.
+    fn connector(&self, node: &Node, port: u16) -> Connector;
 
     /// Applies these differences of a file. If they cannot be applied, changes nothing and fails with the
     /// command to use.

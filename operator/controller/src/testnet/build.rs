@@ -29,7 +29,7 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
     GroupSpec {
         name: group.name.clone(),
         count: group.count,
-        validates: group.role == Role::Validator,
+        validates: matches!(group.role, Role::Validator | Role::Miner),
         pod: pods.template(),
         resources: pods.resources.unwrap_or_default(),
         storage_class: pods.storage_class_name,

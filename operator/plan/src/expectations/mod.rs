@@ -2,6 +2,8 @@
 
 mod agreement;
 mod anonymity;
+mod converge;
+mod forks;
 mod honest_peer;
 mod latency;
 mod progress;
@@ -15,7 +17,8 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{agreement::fork_text, validity::states_text};
 use self::{
-    anonymity::Anonymity, honest_peer::HonestPeer, progress::Progress, recover::Recover, stall::Stall,
+    anonymity::Anonymity, converge::Converge, forks::Forks, honest_peer::HonestPeer, progress::Progress,
+    recover::Recover, stall::Stall,
 };
 use crate::experiment::{
     ExpectationResult, Observed, Outcome, Reason,
@@ -47,6 +50,8 @@ enum Rule {
     Throughput { at_least: u32 },
     HonestPeer(HonestPeer),
     Anonymity(Anonymity),
+    Converge(Converge),
+    Forks(Forks),
 }
 
 /// What the rules read.
@@ -131,6 +136,12 @@ impl Judge {
             ValidExpectation::Anonymity { guessed_at_most } => {
                 (anonymity::text(guessed_at_most), Rule::Anonymity(Anonymity::new(guessed_at_most)))
             }
+            ValidExpectation::Converge { within, fault } => {
+                (converge::text(within, &fault_ids[fault]), Rule::Converge(Converge::new(within, fault)))
+            }
+            ValidExpectation::Forks(limits) => {
+                (forks::text(limits), Rule::Forks(Forks { limits, seen: None }))
+            }
             ValidExpectation::Agreement => ("agreement".to_owned(), Rule::Agreement),
             ValidExpectation::Validity => ("validity".to_owned(), Rule::Validity),
             ValidExpectation::Latency(limits) => (latency::text(&limits), Rule::Latency(limits)),
@@ -172,6 +183,8 @@ impl Judge {
         match &mut self.rule {
             Rule::HonestPeer(rule) => rule.watch(now_ms, observed, faults, nodes),
             Rule::Anonymity(rule) => rule.watch(observed.guesses),
+            Rule::Converge(rule) => rule.watch(observed.branches, faults),
+            Rule::Forks(rule) => rule.seen = Some(observed.branches),
             _ => {}
         }
     }
@@ -194,6 +207,8 @@ impl Judge {
             Rule::Progress(progress) => progress.judge(view),
             Rule::HonestPeer(rule) => rule.judge(view),
             Rule::Anonymity(rule) => rule.judge(view),
+            Rule::Converge(rule) => rule.judge(view),
+            Rule::Forks(rule) => rule.judge(view),
             Rule::Agreement => agreement::judge(view),
             Rule::Validity => validity::judge(view),
             Rule::Latency(limits) => latency::judge(view, limits),
@@ -217,7 +232,7 @@ impl Judge {
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {
-            Rule::Stall(_) | Rule::Recover(_) => false,
+            Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
             Rule::HonestPeer(rule) => rule.can_end(),
             _ => true,
         }

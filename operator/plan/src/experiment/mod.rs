@@ -41,7 +41,8 @@ mod verdict;
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    ConductObserved, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed,
+    Branches, ConductObserved, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved,
+    Observed,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -50,7 +51,7 @@ use netsplit_spec::{Abort, Pick, ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
 use crate::expectations::Judge;
-use crate::faults::PlannedFault;
+use crate::faults::{Effect, PlannedFault};
 use agreement::Agreement;
 use ending::Ending;
 use limits::{FRESH_MS, PROOF_MS, REPORT_GRACE_MS, STEP_GAP_MS};
@@ -97,6 +98,8 @@ pub struct State {
     load: LoadSeen,
     #[serde(default)]
     abort: Option<Abort>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    validators: Vec<String>,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
@@ -143,6 +146,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         notes: experiment.picks.iter().map(|pick| picked(pick, &experiment.nodes)).collect(),
         load: LoadSeen::default(),
         abort: experiment.abort,
+        validators: Vec::new(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),
@@ -223,6 +227,13 @@ impl State {
         self.faults.iter().filter(|fault| fault.is_active()).map(|fault| &fault.plan)
     }
 
+    /// Gives a fault other nodes, unless it has been requested.
+    pub fn aim(&mut self, fault: usize, effect: Effect) {
+        if let Some(fault) = self.faults.get_mut(fault).filter(|fault| fault.requested_at_ms.is_none()) {
+            fault.plan.effect = effect;
+        }
+    }
+
     pub fn verdict(&self) -> Option<&Verdict> {
         self.verdict.as_ref()
     }
@@ -264,6 +275,7 @@ impl State {
             judge.see(&fresh, &self.faults, &self.nodes);
         }
         self.note_finality(log, &fresh);
+        self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
             self.load.see(log.now_ms, observed.load.as_ref());
             for judge in &mut self.expect {
@@ -318,6 +330,20 @@ impl State {
             let text = format!("a link differed from the testnet's `links` for {lasted}: {problem}");
             Problem::new(Reason::LinkNotAsConfigured, text)
         })
+    }
+
+    fn note_election(&mut self, log: &mut Log<'_>, now: &[String]) {
+        if now.is_empty() || now == self.validators {
+            return;
+        }
+        let before = std::mem::replace(&mut self.validators, now.to_vec());
+        for (these, others, verb) in
+            [(now, &before[..], "is elected"), (&before[..], now, "is no longer elected")]
+        {
+            for node in these.iter().filter(|node| !others.is_empty() && !others.contains(node)) {
+                log.note(TimelineKind::Note, format!("{node} {verb}"));
+            }
+        }
     }
 
     /// Follows the chain's highest final height.

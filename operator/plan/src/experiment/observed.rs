@@ -23,6 +23,11 @@ pub struct Observed {
     pub load: Option<LoadObserved>,
     #[serde(default)]
     pub guesses: Guesses,
+    #[serde(default)]
+    pub branches: Branches,
+    /// Who validates now; empty if that is not known.
+    #[serde(default)]
+    pub validators: Vec<String>,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
@@ -64,6 +69,18 @@ pub enum ConductObserved {
     Light,
     /// With the acts of its attack so far.
     Byzantine(u64),
+}
+
+/// The best branches of the honest nodes that answer. With validators each ends at its final block.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Branches {
+    /// The height of the highest block, and of the highest that all have.
+    pub top: u64,
+    pub agreed: u64,
+    /// Blocks that were mined during the run, those of them that have lost, and the longest branch of those.
+    pub mined: u64,
+    pub stale: u64,
+    pub deepest: u64,
 }
 
 /// Transfers whose origin the spies have guessed, since the testnet's start.

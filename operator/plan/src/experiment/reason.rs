@@ -21,6 +21,9 @@ pub enum Reason {
     NoTransferFinalized,
     NoHonestPeer,
     OriginsGuessed,
+    NotConverged,
+    ForkTooDeep,
+    TooManyStaleBlocks,
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,

@@ -11,7 +11,7 @@ use crate::report::Report;
 use crate::suggest;
 use crate::testnet::Chain;
 use crate::units::{clip, format_duration};
-use crate::valid::{Pick, ValidExpectation, ValidExperiment, ValidFault};
+use crate::valid::{LiveFault, Pick, ValidExpectation, ValidExperiment, ValidFault};
 
 /// Each occurrence of a repeated fault counts.
 pub(crate) const MAX_FAULTS: usize = 100;
@@ -70,11 +70,12 @@ pub(crate) fn check(
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
         let mut resolve = |report: &mut Report, scope: &str, id: &str| {
-            let mut selection = NodeSelector::new(context?.table, scope);
+            let mut selection = NodeSelector::new(context?.table, scope).with(&context?.table.standing);
             let valid = fault::check(report, &path, fault.kind.as_ref()?, context?.chain, &mut selection);
             let pick = |(selector, nodes)| Pick { fault: id.to_owned(), selector, nodes };
             picks.extend(selection.picks.into_iter().map(pick));
-            valid
+            let live = LiveFault { scope: scope.to_owned(), path: path.clone(), kind: fault.kind.clone()? };
+            Some((valid?, selection.is_live.then_some(live)))
         };
         let is_churn = matches!(fault.kind, Some(FaultKind::Leave { .. } | FaultKind::Join { .. }));
         let mut kind = resolve(report, &draft.name, &ids[n]);
@@ -86,8 +87,8 @@ pub(crate) fn check(
             if is_churn && turn > 0 && kind.is_some() {
                 kind = resolve(report, &format!("{}/{turn}", draft.name), &id);
             }
-            let (Some(lasts), Some(kind)) = (fault.lasts, kind.clone()) else { break };
-            faults.extend(occurrence.at.map(|at| ValidFault { id, at, lasts, ramp: fault.ramp, kind }));
+            let (Some(lasts), Some((kind, live))) = (fault.lasts, kind.clone()) else { break };
+            faults.extend(occurrence.at.map(|at| ValidFault { id, at, lasts, ramp: fault.ramp, kind, live }));
         }
     }
     let mut expect = Vec::new();
@@ -306,6 +307,17 @@ fn expectation_of(
             }
             let within = draft.within?;
             Some(faults.into_iter().map(|fault| ValidExpectation::Stall { within, fault }).collect())
+        }
+        "converge" => {
+            let (faults, within) = (faults_of(report, &path, draft, experiment, occurrences)?, draft.within?);
+            check_longer_than_block_time(report, &path, draft, context);
+            Some(faults.into_iter().map(|fault| ValidExpectation::Converge { within, fault }).collect())
+        }
+        "forks" => {
+            if !context?.table.is_mined {
+                report.problem(&path, "only miners make forks that heal: write `agreement: {}`");
+            }
+            Some(vec![ValidExpectation::Forks(draft.forks)])
         }
         "recover" => {
             let faults = faults_of(report, &path, draft, experiment, occurrences)?;

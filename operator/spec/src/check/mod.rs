@@ -1,7 +1,8 @@
 //! Checks what was read against the rules. Missing parts are skipped, since the reader has reported them.
 
+mod consensus;
 pub(crate) mod experiment;
-mod fault;
+pub(crate) mod fault;
 pub(crate) mod links;
 mod node_table;
 mod peers;
@@ -9,11 +10,13 @@ mod pods;
 pub(crate) mod regions;
 mod roles;
 mod selector;
+mod standing;
 pub(crate) mod testnet;
 
 pub(crate) use node_table::NodeTable;
 pub(crate) use selector::NodeSelector;
 pub use selector::select;
+pub use standing::Standing;
 pub use testnet::MAX_VALIDATORS;
 pub(crate) use testnet::region_name;
 

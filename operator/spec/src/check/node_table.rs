@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::Standing;
 use crate::attack::Attack;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
@@ -19,6 +20,8 @@ pub(crate) struct NodeTable {
     regions: BTreeMap<String, Vec<NodeIndex>>,
     /// The testnet's.
     pub seed: u64,
+    pub standing: Standing,
+    pub is_mined: bool,
 }
 
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
@@ -46,7 +49,17 @@ impl NodeTable {
             }
             groups.insert(group.name.clone(), first..roles.len());
         }
-        Self { nodes, by_name, groups, roles, attacks, regions, seed: testnet.seed() }
+        Self {
+            nodes,
+            by_name,
+            groups,
+            roles,
+            attacks,
+            regions,
+            seed: testnet.seed(),
+            standing: Standing::assumed(testnet),
+            is_mined: testnet.consensus.is_pow(),
+        }
     }
 
     pub fn nodes(&self) -> &[String] {
@@ -80,6 +93,9 @@ impl NodeTable {
                 "`{}` cannot be used here, since it picks at random: name a group or a node",
                 clip(selector)
             )),
+            _ if Standing::is_needed_by(selector) => {
+                Err(format!("`{}` can be used only in the faults of an experiment", clip(selector)))
+            }
             Some((word, _)) => Err(suggest::unknown("selector", word, &WORDS)),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::NodeTable;
+use super::{NodeTable, Standing};
 use crate::testnet::Testnet;
 use crate::units::clip;
 use crate::valid::NodeIndex;
@@ -14,13 +14,27 @@ pub(crate) struct NodeSelector<'a> {
     scope: String,
     /// Nodes that random selectors skip.
     reserved: BTreeSet<NodeIndex>,
+    standing: Option<&'a Standing>,
+    /// A selector has used the standing.
+    pub is_live: bool,
     /// Each random selector, with the nodes that it picked.
     pub picks: Vec<(String, Vec<NodeIndex>)>,
 }
 
 impl<'a> NodeSelector<'a> {
     pub fn new(table: &'a NodeTable, scope: &str) -> Self {
-        Self { table, scope: scope.to_owned(), reserved: BTreeSet::new(), picks: Vec::new() }
+        Self {
+            table,
+            scope: scope.to_owned(),
+            reserved: BTreeSet::new(),
+            standing: None,
+            is_live: false,
+            picks: Vec::new(),
+        }
+    }
+
+    pub fn with(self, standing: &'a Standing) -> Self {
+        Self { standing: Some(standing), ..self }
     }
 
     /// Excludes nodes that `selectors` name one by one from random picks.
@@ -37,6 +51,12 @@ impl<'a> NodeSelector<'a> {
 
     /// The nodes of the selector at `path`, ascending and at least one. Random selectors pick no node twice.
     pub fn find(&mut self, path: &str, selector: &str) -> Result<Vec<NodeIndex>, String> {
+        if Standing::is_needed_by(selector) {
+            self.is_live = true;
+            return self
+                .standing
+                .map_or_else(|| self.table.find(selector), |standing| standing.find(selector));
+        }
         let Some((of, count)) = random(selector)? else { return self.table.find(selector) };
         let all = match of {
             Some(of) => self.table.find(of)?,

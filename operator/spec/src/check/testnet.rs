@@ -1,12 +1,11 @@
 //! Rules of a testnet.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::{MAX_NAME, label, peers, pods, regions, roles};
+use super::{MAX_NAME, consensus, label, peers, pods, regions, roles};
 use crate::report::Report;
-use crate::testnet::{Chain, Consensus, Role, Testnet};
-use crate::units::{clip, format_duration};
+use crate::testnet::{Chain, Role, Testnet};
+use crate::units::clip;
 
 pub(crate) const MAX_GROUPS: usize = 100;
 /// Nodes in one group.
@@ -23,18 +22,13 @@ const MAX_RATE: u32 = 1_000_000;
 const MAX_ACCOUNTS: u32 = 100_000;
 /// With fewer, blocks would be pruned before a node that was cut off for seconds has fetched them.
 const MIN_RETAINED_BLOCKS: u64 = 100;
-const TIMES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_mins(10));
 
 /// `with_nodes` is false if the nodes could not be read, which was reported.
 pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     if !testnet.name.is_empty() {
         label(report, "metadata.name", &testnet.name);
     }
-    let Consensus::Bft { block_time, timeouts } = &testnet.consensus;
-    time(report, "spec.consensus.bft.blockTime", Some(*block_time));
-    time(report, "spec.consensus.bft.timeouts.propose", timeouts.propose);
-    time(report, "spec.consensus.bft.timeouts.prevote", timeouts.prevote);
-    time(report, "spec.consensus.bft.timeouts.precommit", timeouts.precommit);
+    consensus::check(report, testnet);
     if with_nodes {
         nodes(report, testnet);
     }
@@ -42,6 +36,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
         peers::topology(report, testnet);
         peers::discovery(report, testnet);
         roles::check(report, testnet);
+        consensus::groups(report, testnet);
     }
     regions::check(report, testnet, with_nodes);
     if testnet.links.is_some() && !testnet.faults {
@@ -79,14 +74,6 @@ pub(crate) fn region_name(name: &str) -> Result<(), String> {
             bad.escape_debug()
         )),
         None => Ok(()),
-    }
-}
-
-fn time(report: &mut Report, path: &str, value: Option<Duration>) {
-    let (least, most) = TIMES;
-    if value.is_some_and(|value| value < least || value > most) {
-        let (least, most) = (format_duration(least), format_duration(most));
-        report.problem(path, format!("must be between {least} and {most}"));
     }
 }
 
@@ -158,16 +145,21 @@ fn nodes(report: &mut Report, testnet: &Testnet) {
     if total > MAX_NODES {
         report.problem("spec.nodes", format!("{total} nodes in total: at most {MAX_NODES} are allowed"));
     }
-    let validators = testnet.nodes.iter().filter(|group| group.role == Role::Validator);
+    let role = if testnet.consensus.is_pow() { Role::Miner } else { Role::Validator };
+    let word = role.as_str();
+    let validators = testnet.nodes.iter().filter(|group| group.role == role);
     let validators: Vec<u64> = validators.map(|group| group.count.into()).collect();
     if validators.is_empty() {
-        report.problem("spec.nodes", "no group has `role: validator`: no node would make blocks");
+        report.problem("spec.nodes", format!("no group has `role: {word}`: no node would make blocks"));
     }
     let total: u64 = validators.iter().sum();
     if !validators.is_empty() && total == 0 {
-        report.problem("spec.nodes", "every group of validators has `count: 0`: no node would make blocks");
+        report.problem(
+            "spec.nodes",
+            format!("every group of {word}s has `count: 0`: no node would make blocks"),
+        );
     }
-    if testnet.chain == Chain::Netsplit && total > MAX_VALIDATORS {
+    if testnet.chain == Chain::Netsplit && role == Role::Validator && total > MAX_VALIDATORS {
         report.problem(
             "spec.nodes",
             format!("{total} validators in total: at most {MAX_VALIDATORS} are allowed"),

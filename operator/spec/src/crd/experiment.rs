@@ -278,6 +278,26 @@ pub struct ExpectSpec {
     /// Spies seldom guess at which node a transfer of the load was handed in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anonymity: Option<AnonymitySpec>,
+    /// At most `within` after the fault's heal, all nodes agree on a new block, which need not be final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub converge: Option<WithinSpec>,
+    /// Limits for the mined blocks that lose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forks: Option<ForksSpec>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("minProperties" = 1))]
+pub struct ForksSpec {
+    /// The most blocks of one losing branch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub deepest: Option<i32>,
+    /// Their largest share of all mined blocks, such as 10%.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::share")]
+    pub stale: Option<TextOrNumber>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -49,7 +49,7 @@ pub(super) const RULES: &[Rule] = &[
         "message": "spec.links: `faults: off` leaves out the link agents, which shape links: remove one of the two",
     },
     {
-        "rule": "self.nodes.exists(g, g.role == 'validator' && (!has(g.count) || g.count > 0))",
+        "rule": "self.nodes.exists(g, g.role in ['validator', 'miner'] && (!has(g.count) || g.count > 0))",
         "message": "spec.nodes: no group with `role: validator` has a node: no node would make blocks",
     },
     {
@@ -71,6 +71,11 @@ pub(super) const RULES: &[Rule] = &[
                  && self.nodes.filter(g, g.role == 'validator').map(g, has(g.count) ? g.count : 1) \
                  == oldSelf.nodes.filter(g, g.role == 'validator').map(g, has(g.count) ? g.count : 1)",
         "message": "validators cannot be changed, since the chain's genesis names them: make another testnet",
+    },
+    {
+        "rule": "self.nodes.filter(g, g.role == 'validator').map(g, has(g.stake) ? g.stake : 0) \
+                 == oldSelf.nodes.filter(g, g.role == 'validator').map(g, has(g.stake) ? g.stake : 0)",
+        "message": "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
     },
     {
         "rule": "has(self.ipFamily) == has(oldSelf.ipFamily) && (!has(self.ipFamily) || self.ipFamily == oldSelf.ipFamily)",
@@ -142,9 +147,56 @@ pub struct TestnetSpec {
 
 /// How the nodes agree on blocks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
 pub struct ConsensusSpec {
     /// Byzantine fault tolerant: a block is final when more than 2/3 of the validators have signed it.
-    pub bft: BftSpec,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bft: Option<BftSpec>,
+    /// The same, among validators that are elected by stake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dpos: Option<DposSpec>,
+    /// Proof of work: the branch with most work counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pow: Option<PowSpec>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DposSpec {
+    /// So many of the nodes with `role: validator` are elected.
+    #[schemars(range(min = 1, max = 128))]
+    pub validators: i32,
+    /// From one election to the next; 30s by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::duration")]
+    pub epoch: Option<TextOrNumber>,
+    /// Until stake that is taken back is free; two epochs by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::duration")]
+    pub unbonding: Option<TextOrNumber>,
+    /// As for `bft`; 500ms by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::duration")]
+    pub block_time: Option<TextOrNumber>,
+    /// As for `bft`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<TimeoutsSpec>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PowSpec {
+    /// The mean time between blocks, such as 2s.
+    #[schemars(schema_with = "schema::duration")]
+    pub block_time: TextOrNumber,
+    /// A block with so many blocks above it is never replaced; 12 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 2, max = 100))]
+    pub final_depth: Option<i32>,
+    /// The reward halves after so many blocks; 1000 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub halving_blocks: Option<i32>,
 }
 
 /// Byzantine fault tolerant consensus.
@@ -208,7 +260,7 @@ pub struct NodeGroupSpec {
     /// Its nodes are called name-0, name-1, ...
     #[schemars(length(min = 1, max = 40), regex(pattern = "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$"))]
     pub name: String,
-    /// `validator` signs votes; `full` follows and relays; `light` verifies headers.
+    /// `validator` signs votes; `full` follows and relays; `light` verifies headers; `miner` mines.
     pub role: Role,
     /// The number of nodes; 1 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -236,6 +288,14 @@ pub struct NodeGroupSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50))]
     pub victim: Option<String>,
+    /// With `dpos`: the stake of each of its validators at the genesis; 1000000 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub stake: Option<i64>,
+    /// The share of each of its miners, such as 30%. Miners without one share the rest.
+    #[serde(default, rename = "hashRate", skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::share")]
+    pub hash_rate: Option<TextOrNumber>,
     #[serde(flatten)]
     pub pods: PodFieldsSpec,
 }

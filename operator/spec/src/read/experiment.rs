@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::{Fields, boolean, count, duration, fields, links, list, number, rate, text, unit};
 use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_SELECTORS, MAX_SIDES};
-use crate::experiment::{Abort, Cut, Expectation, Experiment, Fault, FaultKind, LatencyLimits, Ramp, Rest};
+use crate::experiment::{
+    Abort, Cut, Expectation, Experiment, Fault, FaultKind, ForkLimits, LatencyLimits, Ramp, Rest,
+};
 use crate::links::LinkChange;
 use crate::report::Report;
 use crate::tree::{Node, Value};
@@ -47,6 +49,7 @@ pub(crate) struct ExpectDraft {
     pub at_least: Option<u32>,
     pub of: Option<Vec<String>>,
     pub share: Option<Share>,
+    pub forks: ForkLimits,
 }
 
 impl ExpectDraft {
@@ -59,6 +62,7 @@ impl ExpectDraft {
             at_least: None,
             of: None,
             share: None,
+            forks: ForkLimits::default(),
         }
     }
 }
@@ -109,6 +113,10 @@ impl From<&Expectation> for ExpectDraft {
             Expectation::Anonymity { guessed_at_most } => {
                 Self { share: Some(*guessed_at_most), ..Self::new("anonymity") }
             }
+            Expectation::Converge { within, after } => {
+                Self { within: Some(*within), after: after.clone(), ..Self::new("converge") }
+            }
+            Expectation::Forks(forks) => Self { forks: *forks, ..Self::new("forks") },
             Expectation::Agreement {} => Self::new("agreement"),
             Expectation::Validity {} => Self::new("validity"),
             Expectation::Latency(limits) => Self { latency: *limits, ..Self::new("latency") },
@@ -138,6 +146,8 @@ impl Draft {
                 "stall" => Expectation::Stall { within: draft.within?, after: draft.after.clone() },
                 "recover" => Expectation::Recover { within: draft.within?, after: draft.after.clone() },
                 "progress" => Expectation::Progress { within: draft.within? },
+                "converge" => Expectation::Converge { within: draft.within?, after: draft.after.clone() },
+                "forks" => Expectation::Forks(draft.forks),
                 "agreement" => Expectation::Agreement {},
                 "validity" => Expectation::Validity {},
                 "latency" => Expectation::Latency(draft.latency),
@@ -404,7 +414,7 @@ fn selector(report: &mut Report, node: &Node, path: &str) -> Option<String> {
     text(report, node, path, "a node's or a group's name")
 }
 
-const WORDS: [&str; 9] = [
+const WORDS: [&str; 11] = [
     "stall",
     "recover",
     "progress",
@@ -414,6 +424,8 @@ const WORDS: [&str; 9] = [
     "throughput",
     "honestPeer",
     "anonymity",
+    "converge",
+    "forks",
 ];
 
 /// Only for the expectations that [`read_limits`] reads.
@@ -421,6 +433,7 @@ fn example_of(word: &str) -> Option<&'static str> {
     match word {
         "latency" => Some("{p99: 500ms}"),
         "throughput" => Some("{atLeast: 90/s}"),
+        "forks" => Some("{deepest: 2, stale: 10%}"),
         "honestPeer" => Some("{of: [full-0], within: 5s}"),
         "anonymity" => Some("{guessedAtMost: 30%}"),
         _ => None,
@@ -436,6 +449,18 @@ fn read_limits(report: &mut Report, node: &Node, path: &str, draft: &mut ExpectD
         draft.within = inner
             .need(report, "within", "within: 5s")
             .and_then(|node| duration(report, node, &inner.path("within")));
+        return;
+    }
+    if draft.word == "forks" {
+        let Some(inner) = fields(report, node, path, &["deepest", "stale"]) else { return };
+        if inner.get("stale").is_none() {
+            inner.need(report, "deepest", "deepest: 2");
+        }
+        draft.forks.deepest =
+            inner.get("deepest").and_then(|node| count(report, node, &inner.path("deepest")));
+        draft.forks.stale = inner.get("stale").and_then(|node| {
+            unit(report, node, &inner.path("stale"), "a share such as `10%`", units::parse_share)
+        });
         return;
     }
     if draft.word == "anonymity" {
@@ -471,7 +496,7 @@ fn read_expectation(report: &mut Report, node: &Node, path: &str) -> ExpectDraft
         && let Some(word) = WORDS.into_iter().find(|word| word == text)
     {
         draft.word = word;
-        if matches!(word, "stall" | "recover") {
+        if matches!(word, "stall" | "recover" | "converge") {
             report.problem(path, format!("`{word}` needs a time: write `{word}: {{within: 5s}}`"));
         } else if let Some(example) = example_of(word) {
             report.problem(path, format!("`{word}` needs a limit: write `{word}: {example}`"));
@@ -512,7 +537,7 @@ fn read_expectation(report: &mut Report, node: &Node, path: &str) -> ExpectDraft
         return draft;
     }
     let known: &[&str] = match word {
-        "stall" | "recover" => &["within", "after"],
+        "stall" | "recover" | "converge" => &["within", "after"],
         "progress" => &["within"],
         _ => &[],
     };

@@ -1,6 +1,7 @@
 //! Turns the tree into types and collects every problem. A part that cannot be read is reported and left out
 //! (`None`), and reading continues.
 
+mod consensus;
 mod discovery;
 pub(crate) mod document;
 pub(crate) mod experiment;

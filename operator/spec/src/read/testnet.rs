@@ -1,18 +1,17 @@
 //! Reads a `Testnet`'s spec.
 
-use std::time::Duration;
-
 use super::{
-    Fields, choice, count, discovery, duration, fields, links, list, number, pods, rate, switch, text,
-    topology,
+    Fields, choice, consensus, count, discovery, fields, links, list, number, pods, rate, switch, text,
+    topology, unit,
 };
 use crate::attack::{Attack, Conduct};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::files::Files;
 use crate::pods::PodFields;
 use crate::report::Report;
-use crate::testnet::{Chain, Consensus, IpFamily, Load, NodeGroup, Retention, Role, Testnet, Timeouts};
+use crate::testnet::{Chain, IpFamily, Load, NodeGroup, Retention, Role, Testnet};
 use crate::tree::{Node, Value};
+use crate::units::parse_share;
 
 pub(crate) const FIELDS: &[&str] = &[
     "chain",
@@ -38,9 +37,6 @@ pub(crate) struct Draft {
     pub nodes_known: bool,
 }
 
-/// Replaces a block time that could not be read; any valid one would do.
-const PLACEHOLDER_BLOCK_TIME: Duration = Duration::from_millis(500);
-
 /// `spec` is `None` if it is missing, which was reported.
 pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files: Option<&Files>) -> Draft {
     let mut draft = Draft {
@@ -48,7 +44,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
             name,
             seed: None,
             chain: Chain::default(),
-            consensus: Consensus::Bft { block_time: PLACEHOLDER_BLOCK_TIME, timeouts: Timeouts::default() },
+            consensus: consensus::placeholder(),
             nodes: Vec::new(),
             topology: None,
             dandelion: false,
@@ -74,7 +70,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
         testnet.chain = read_chain(report, node, &spec.path("chain")).unwrap_or_default();
     }
     if let Some(node) = spec.need(report, "consensus", "consensus: {bft: {blockTime: 500ms}}") {
-        read_consensus(report, node, &mut testnet.consensus);
+        testnet.consensus = consensus::read(report, node).unwrap_or(testnet.consensus);
     }
     if let Some(node) = spec.need(report, "nodes", "nodes: [{name: validator, role: validator, count: 4}]") {
         draft.nodes_known = read_nodes(report, node, &mut testnet.nodes);
@@ -126,37 +122,23 @@ fn read_chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
     Some(cometbft)
 }
 
-fn read_consensus(report: &mut Report, node: &Node, consensus: &mut Consensus) {
-    let Some(outer) = fields(report, node, "spec.consensus", &["bft"]) else {
-        return;
-    };
-    let Some(bft) = outer.need(report, "bft", "bft: {blockTime: 500ms}") else {
-        return;
-    };
-    let Some(bft) = fields(report, bft, "spec.consensus.bft", &["blockTime", "timeouts"]) else {
-        return;
-    };
-    let Consensus::Bft { block_time, timeouts } = consensus;
-    if let Some(node) = bft.need(report, "blockTime", "blockTime: 500ms") {
-        *block_time = duration(report, node, &bft.path("blockTime")).unwrap_or(PLACEHOLDER_BLOCK_TIME);
-    }
-    let Some(node) = bft.get("timeouts") else {
-        return;
-    };
-    let known = ["propose", "prevote", "precommit"];
-    if let Some(given) = fields(report, node, &bft.path("timeouts"), &known) {
-        let mut read = |field| given.get(field).and_then(|node| duration(report, node, &given.path(field)));
-        *timeouts =
-            Timeouts { propose: read("propose"), prevote: read("prevote"), precommit: read("precommit") };
-    }
-}
-
 /// Whether every group was read in full.
 fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> bool {
     let Some(items) = list(report, node, "spec.nodes", "node groups", MAX_GROUPS) else {
         return false;
     };
-    let own = ["name", "role", "count", "region", "regions", "byzantine", "identities", "victim"];
+    let own = [
+        "name",
+        "role",
+        "count",
+        "region",
+        "regions",
+        "byzantine",
+        "identities",
+        "victim",
+        "stake",
+        "hashRate",
+    ];
     let known: Vec<&str> = own.into_iter().chain(PodFields::NAMES).collect();
     let mut whole = true;
     for (path, item) in items {
@@ -168,6 +150,8 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
                 count: 1,
                 regions: Vec::new(),
                 conduct: Conduct::default(),
+                stake: None,
+                hash_rate: None,
                 pods: PodFields::default(),
             });
             continue;
@@ -188,6 +172,10 @@ fn read_nodes(report: &mut Report, node: &Node, groups: &mut Vec<NodeGroup>) -> 
             count: size.unwrap_or(1),
             regions: regions.unwrap_or_default(),
             conduct: read_conduct(report, &group),
+            stake: group.get("stake").and_then(|node| count(report, node, &group.path("stake"))),
+            hash_rate: group.get("hashRate").and_then(|node| {
+                unit(report, node, &group.path("hashRate"), "a share such as `30%`", parse_share)
+            }),
             pods: pods::read(report, &group),
         });
     }

@@ -90,7 +90,7 @@ impl Topology {
         } else {
             Layer::Regular { nodes, degree: DEGREE }
         }];
-        if relays.iter().filter(|node| table.role(**node) == Role::Validator).count() <= LARGEST_MESH {
+        if table.find("role:validator").is_ok_and(|validators| validators.len() <= LARGEST_MESH) {
             layers.push(Layer::Mesh { nodes: vec!["role:validator".to_owned()] });
         }
         let uplinks = light.iter().flat_map(|node| [node; LIGHT_DEGREE]).zip(relays.iter().cycle());

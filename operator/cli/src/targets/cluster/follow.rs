@@ -131,6 +131,8 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         series: Series::default(),
         logs: Vec::new(),
         graph: None,
+        cost: None,
+        mining: None,
     }
 }
 

@@ -24,9 +24,10 @@ use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_backend::{kubernetes::TESTNET_LABEL, local::Check};
+use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
-    AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, RestartRequest, RunLoadRequest,
+    AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
     Testnet as State,
 };
 use netsplit_spec::{Testnet, crd};
@@ -257,6 +258,10 @@ impl Handle for Applied {
 
     async fn page(&self) -> Result<Page> {
         page::find(&self.cluster, &self.name).await
+    }
+
+    fn connector(&self, node: &Node, port: u16) -> Connector {
+        api::forwarded(self.cluster.pods(), api::pod_name(&self.name, &node.name), port)
     }
 
     async fn change(&self, _file: &str, wanted: &Testnet, _differences: &[Difference]) -> Result<()> {

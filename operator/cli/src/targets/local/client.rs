@@ -38,3 +38,11 @@ pub async fn running(dir: &TestnetDir) -> Option<(Client, State)> {
     let state = answer.ok()?.ok()?.into_inner();
     Some((client, state))
 }
+
+/// Connects to one of the supervisor's ports.
+pub fn loopback(address: String) -> netsplit_chains::Connector {
+    std::sync::Arc::new(move || {
+        let connecting = tokio::net::TcpStream::connect(address.clone());
+        Box::pin(async { Ok(Box::new(connecting.await?) as _) })
+    })
+}

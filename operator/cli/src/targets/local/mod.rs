@@ -19,10 +19,11 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend::local::{Check, LocalConfig};
+use netsplit_chains::Connector;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, EndExperimentRequest, ExperimentEvent, Fault, GetLinksRequest,
-    GetTestnetRequest, HealRequest, LoadProgress, RestartRequest, RunExperimentRequest, RunLoadRequest,
+    GetTestnetRequest, HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest,
 };
 use netsplit_spec::Testnet;
 use tonic::{Response, Streaming};
@@ -223,6 +224,10 @@ impl Handle for Supervised {
 
     async fn page(&self) -> Result<Page> {
         page::find(&self.dir, self.client.clone()).await
+    }
+
+    fn connector(&self, node: &Node, _: u16) -> Connector {
+        client::loopback(node.api.clone())
     }
 
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()> {

@@ -1,11 +1,7 @@
 //! The live page of a testnet on this machine, and the Prometheus and Grafana beside it.
 
-use std::{net::Ipv4Addr, sync::Arc};
-
 use anyhow::{Result, bail};
-use netsplit_chains::{Connector, Io};
 use netsplit_proto::control::GetPageRequest;
-use tokio::net::TcpStream;
 
 use super::client::Client;
 use crate::{paths::TestnetDir, problem, targets::Page};
@@ -21,10 +17,7 @@ pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
         }
         Err(status) => return Err(problem::from_status(status)),
     };
-    let address = (Ipv4Addr::LOCALHOST, u16::try_from(served.port)?);
-    let connect: Connector = Arc::new(move || {
-        Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as Box<dyn Io>) })
-    });
+    let connect = super::client::loopback(format!("127.0.0.1:{}", served.port));
     let url = |port| format!("http://127.0.0.1:{port}/");
     let is_observed = served.prometheus_port != 0;
     let settings = std::path::absolute(dir.grafana_settings())?.display().to_string().replace('\'', r"'\''");

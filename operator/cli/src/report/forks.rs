@@ -1,0 +1,44 @@
+//! Who has mined the blocks, and the deepest forks as trees.
+
+use maud::{Markup, html};
+use netsplit_engine::forks::{Fork, Mining};
+
+const WIDTH: usize = 828;
+const MARGIN: usize = 70;
+
+pub fn render(mining: &Mining) -> Markup {
+    html! {
+        section {
+            h2 { "Mining" }
+            table {
+                tr { @for column in Mining::COLUMNS { th { (column.trim_start_matches('>').to_lowercase()) } } }
+                @for row in mining.rows() { tr { @for cell in row { td { (cell) } } } }
+            }
+            @for fork in &mining.forks { (tree(fork)) }
+            @if !mining.forks.is_empty() { small { "Each dot is a block, with the number of its transfers." } }
+        }
+    }
+}
+
+fn tree(fork: &Fork) -> Markup {
+    let step = ((WIDTH - 2 * MARGIN) / (fork.lost.len() + 1)).min(60);
+    let x = |place: usize| MARGIN + step * place;
+    let branches = [("fine", "won", &fork.won, 30, 16), ("off", "lost", &fork.lost, 70, 94)];
+    html! {
+        figure {
+            figcaption { (fork) }
+            svg.graph viewBox=(format!("0 0 {WIDTH} 104")) role="img" aria-label=(fork) {
+                @for (class, word, blocks, y, label) in branches {
+                    path class=(class) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
+                    @for (block, place) in blocks.iter().zip(1..) {
+                        circle cx=(x(place)) cy=(y) r=((step / 3).min(6)) { title { (block.miner) ", " (block.id) } }
+                        @if step >= 24 { text.tick x=(x(place)) y=(label) text-anchor="middle" { (block.transfers) } }
+                    }
+                    text.tick x=(x(blocks.len()) + 14) y=(y + 4) { (word) }
+                }
+                circle cx=(x(0)) cy="50" r="6" {}
+                text.tick x=(x(0) - 12) y="54" text-anchor="end" { "#" (fork.height) }
+            }
+        }
+    }
+}

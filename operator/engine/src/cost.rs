@@ -1,0 +1,52 @@
+//! What a final block costs all nodes together.
+
+use std::fmt;
+
+use netsplit_observe::NodeView;
+use serde::{Deserialize, Serialize};
+
+/// Keys are stable: add, never rename.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cost {
+    pub hashes: u64,
+    pub cpu_seconds: f64,
+}
+
+impl fmt::Display for Cost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "a final block cost all nodes together {} hashes of work and {:.3} s of CPU",
+            self.hashes, self.cpu_seconds
+        )
+    }
+}
+
+/// Adds up counters that begin anew with each process of a node.
+#[derive(Default)]
+pub(crate) struct Meter {
+    last: Vec<[u64; 2]>,
+    sums: [u64; 2],
+    first_height: Option<u64>,
+    height: u64,
+}
+
+impl Meter {
+    pub fn see(&mut self, views: &[NodeView]) {
+        let now: Vec<_> = views.iter().map(|view| [view.consensus.hashes, view.consensus.cpu_ms]).collect();
+        for (now, last) in now.iter().zip(&self.last).filter(|(_, last)| **last != [0; 2]) {
+            self.sums = std::array::from_fn(|n| self.sums[n] + now[n].checked_sub(last[n]).unwrap_or(now[n]));
+        }
+        self.last = now;
+        self.height = views.iter().map(|view| view.final_height).max().unwrap_or(0);
+        self.first_height.get_or_insert(self.height);
+    }
+
+    /// `None` without a block, and for a chain that reports nothing.
+    pub fn cost(&self) -> Option<Cost> {
+        let (blocks, [hashes, cpu_ms]) = (self.height.saturating_sub(self.first_height?), self.sums);
+        (blocks > 0 && cpu_ms > 0)
+            .then(|| Cost { hashes: hashes / blocks, cpu_seconds: cpu_ms as f64 / 1000.0 / blocks as f64 })
+    }
+}

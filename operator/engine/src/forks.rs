@@ -1,0 +1,226 @@
+//! The tree of the blocks that were mined during a run, as the honest nodes have shown it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use netsplit_chains::{Id, MinedBlock};
+use netsplit_observe::NodeView;
+use netsplit_plan::{TestnetPlan, experiment::Branches};
+use serde::{Deserialize, Serialize};
+
+use crate::identities::Identities;
+
+/// Beyond so many blocks the oldest no longer count.
+const MAX_BLOCKS: usize = 10_000;
+const MAX_LISTED: usize = 5;
+
+/// Keys are stable: add, never rename.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Mining {
+    pub miners: Vec<Miner>,
+    /// The deepest ones.
+    pub forks: Vec<Fork>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Miner {
+    pub name: String,
+    pub hash_percent: f64,
+    pub blocks_percent: f64,
+    pub won: usize,
+    pub lost: usize,
+}
+
+/// Two branches from the block at `height`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Fork {
+    pub height: u64,
+    pub won: Vec<ForkBlock>,
+    pub lost: Vec<ForkBlock>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ForkBlock {
+    pub id: String,
+    pub miner: String,
+    pub transfers: u32,
+}
+
+impl std::fmt::Display for Fork {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let undone: u32 = self.lost.iter().map(|block| block.transfers).sum();
+        write!(f, "a fork after block {}, {} deep: {undone} transfers undone", self.height, self.lost.len())
+    }
+}
+
+impl Mining {
+    pub const COLUMNS: [&str; 5] = ["MINER", ">HASHES", ">BLOCKS", ">WON", ">LOST"];
+
+    pub fn rows(&self) -> Vec<Vec<String>> {
+        let row = |miner: &Miner| {
+            vec![
+                miner.name.clone(),
+                format!("{:.1}%", miner.hash_percent),
+                format!("{:.1}%", miner.blocks_percent),
+                miner.won.to_string(),
+                miner.lost.to_string(),
+            ]
+        };
+        self.miners.iter().map(row).collect()
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Tree {
+    blocks: BTreeMap<(u64, Id), MinedBlock>,
+    /// Blocks up to this height are older than the run.
+    floor: Option<u64>,
+    tip: Option<(u64, Id)>,
+    counts: Branches,
+}
+
+/// A node's best branch above its final block, from the tip down.
+fn branch(view: &NodeView) -> impl Iterator<Item = (u64, Id)> {
+    let find = |id: Id| view.consensus.unfinal.iter().find(|block| block.id == id);
+    std::iter::successors(view.consensus.tip.and_then(find), move |block| find(block.parent))
+        .map(|block| (block.height, block.id))
+}
+
+impl Tree {
+    pub fn see(&mut self, honest: &[&NodeView]) -> Branches {
+        let branches: Vec<BTreeSet<_>> = honest.iter().map(|view| branch(view).collect()).collect();
+        let tip = branches.iter().filter_map(|branch| branch.last().copied()).max();
+        let shared = branches
+            .first()
+            .and_then(|first| first.iter().rfind(|block| branches.iter().all(|other| other.contains(block))));
+        self.floor = self.floor.or(tip.map(|(height, _)| height));
+        let known = self.blocks.len();
+        for block in honest
+            .iter()
+            .flat_map(|view| &view.consensus.unfinal)
+            .filter(|block| Some(block.height) > self.floor)
+        {
+            self.blocks.entry((block.height, block.id)).or_insert_with(|| block.clone());
+        }
+        if tip.is_some() && (tip, known) != (self.tip, self.blocks.len()) {
+            self.tip = tip;
+            while self.blocks.len() > MAX_BLOCKS {
+                self.blocks.pop_first();
+            }
+            let (won, lost) = self.sorted();
+            let stale = lost.iter().map(Vec::len);
+            self.counts = Branches {
+                mined: (won.len() + stale.clone().sum::<usize>()) as u64,
+                stale: stale.clone().sum::<usize>() as u64,
+                deepest: stale.max().unwrap_or(0) as u64,
+                ..Branches::default()
+            };
+        }
+        let finals = || honest.iter().map(|view| view.final_height);
+        Branches {
+            top: finals().chain(tip.map(|(height, _)| height)).max().unwrap_or(0),
+            agreed: shared.map(|(height, _)| *height).or(finals().min()).unwrap_or(0),
+            ..self.counts
+        }
+    }
+
+    /// The winning branch, and the losing ones, the longest first. Each block is in one, after its parent.
+    fn sorted(&self) -> (Vec<&MinedBlock>, Vec<Vec<&MinedBlock>>) {
+        let mut left: BTreeMap<_, _> = self.blocks.iter().map(|(key, block)| (*key, block)).collect();
+        let mut take = |tip: &(u64, Id)| {
+            let mut branch: Vec<_> = std::iter::successors(left.remove(tip), |block| {
+                left.remove(&(block.height - 1, block.parent))
+            })
+            .collect();
+            branch.reverse();
+            branch
+        };
+        let won = self.tip.as_ref().map(&mut take).unwrap_or_default();
+        // Below a gap in what was seen, the winner is not known.
+        let judged = self
+            .blocks
+            .keys()
+            .rev()
+            .filter(|(height, _)| won.first().is_some_and(|first| *height >= first.height));
+        let mut lost: Vec<_> = judged.map(take).filter(|branch| !branch.is_empty()).collect();
+        lost.sort_by_key(|branch| std::cmp::Reverse(branch.len()));
+        (won, lost)
+    }
+
+    /// `None` without miners.
+    pub fn outcome(&self, plan: &TestnetPlan, identities: &Identities) -> Option<Mining> {
+        self.tip?;
+        let (won, lost) = self.sorted();
+        let name = |block: &MinedBlock| identities.name_of(&block.miner).unwrap_or(&block.miner).clone();
+        let miners = plan.nodes.iter().filter_map(|node| {
+            let count =
+                |branch: &Vec<&MinedBlock>| branch.iter().filter(|block| name(block) == node.name).count();
+            Some(Miner {
+                name: node.name.clone(),
+                hash_percent: f64::from(node.hash_rate?) / 1e4,
+                blocks_percent: 100.0 * count(&won) as f64 / won.len().max(1) as f64,
+                won: count(&won),
+                lost: lost.iter().map(count).sum(),
+            })
+        });
+        let listed = |block: &&MinedBlock| ForkBlock {
+            id: block.id.to_string(),
+            miner: name(block),
+            transfers: block.transactions,
+        };
+        let fork = |branch: &Vec<&MinedBlock>| {
+            let height = branch[0].height - 1;
+            Fork {
+                height,
+                won: won
+                    .iter()
+                    .filter(|block| block.height > height)
+                    .take(branch.len() + 1)
+                    .map(listed)
+                    .collect(),
+                lost: branch.iter().map(listed).collect(),
+            }
+        };
+        Some(Mining { miners: miners.collect(), forks: lost.iter().take(MAX_LISTED).map(fork).collect() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_chains::ConsensusState;
+
+    use super::*;
+
+    /// A node whose branch has these ids from height 1 on.
+    fn node(ids: &[u8]) -> NodeView {
+        let id = |place: usize| Id([ids.get(place).copied().unwrap_or(0); 32]);
+        let block = |place: usize| MinedBlock {
+            height: place as u64 + 1,
+            id: id(place),
+            parent: id(place.wrapping_sub(1)),
+            miner: String::new(),
+            transactions: 0,
+        };
+        let consensus = ConsensusState {
+            unfinal: (0..ids.len()).map(block).collect(),
+            tip: Some(id(ids.len() - 1)),
+            ..ConsensusState::default()
+        };
+        NodeView { consensus: consensus.into(), ..NodeView::default() }
+    }
+
+    #[test]
+    fn the_side_that_was_ahead_may_lose() {
+        let mut tree = Tree::default();
+        tree.see(&[&node(&[1])]);
+        assert_eq!(
+            tree.see(&[&node(&[1, 2, 3, 4]), &node(&[1, 2, 13])]),
+            Branches { top: 4, agreed: 2, mined: 4, stale: 1, deepest: 1 }
+        );
+        assert_eq!(
+            tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])]),
+            Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2 }
+        );
+    }
+}

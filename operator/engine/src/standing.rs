@@ -1,0 +1,72 @@
+//! Who validates now, and which nodes the faults that depend on it would hit.
+
+use std::collections::{BTreeMap, HashMap};
+
+use netsplit_observe::NodeView;
+use netsplit_plan::{
+    Effect, NodeIndex,
+    experiment::{Observed, Problem, Reason, State},
+};
+use netsplit_spec::{Standing, ValidExperiment};
+
+use crate::Session;
+
+pub(crate) struct Aim<'a> {
+    session: &'a Session,
+    valid: &'a ValidExperiment,
+    by_address: HashMap<String, NodeIndex>,
+    /// Faults whose selectors did not fit when they were last resolved.
+    misfits: BTreeMap<&'a str, String>,
+}
+
+impl<'a> Aim<'a> {
+    pub fn new(session: &'a Session, valid: &'a ValidExperiment) -> Self {
+        let voters = session
+            .plan
+            .nodes
+            .iter()
+            .filter_map(|node| Some((session.chain.voter(&session.plan, node)?, node.index)));
+        Self { session, valid, by_address: voters.collect(), misfits: BTreeMap::new() }
+    }
+
+    /// To be called before each step.
+    pub fn take(&mut self, honest: &[&NodeView], state: &mut State, observed: &mut Observed) {
+        let standing = self.standing(honest).unwrap_or_default();
+        if self.session.plan.consensus.is_some() {
+            observed.validators =
+                standing.powers.iter().map(|(node, _)| self.valid.nodes[*node].clone()).collect();
+        }
+        for (place, fault) in self.valid.faults.iter().enumerate() {
+            let Some(live) = &fault.live else { continue };
+            let misfit = self.misfits.remove(fault.id.as_str());
+            if state.faults().any(|requested| requested.plan.id == fault.id) {
+                observed.spoiled =
+                    observed.spoiled.take().or(misfit.map(|why| Problem::new(Reason::FaultNotApplied, why)));
+                continue;
+            }
+            match netsplit_spec::resolve(live, &self.session.spec, &standing) {
+                Ok(kind) => state.aim(place, Effect::of(&kind, fault.ramp)),
+                Err(problems) => drop(self.misfits.insert(&fault.id, problems.to_string())),
+            }
+        }
+    }
+
+    fn standing(&self, honest: &[&NodeView]) -> Option<Standing> {
+        let newest = honest
+            .iter()
+            .map(|view| &view.consensus)
+            .filter(|state| !state.validators.is_empty())
+            .max_by_key(|state| state.height)?;
+        // Blocks are streamed, and a status may be half a second old.
+        let next = honest.iter().map(|view| view.final_height + 1).max()?;
+        let node = |(address, power): &(String, u64)| Some((*self.by_address.get(address)?, *power));
+        let leader = newest
+            .proposers
+            .get(next.saturating_sub(newest.height) as usize)
+            .and_then(|place| node(newest.validators.get(*place as usize)?));
+        Some(Standing {
+            powers: newest.validators.iter().filter_map(node).collect(),
+            leader: leader.map(|(node, _)| node),
+        })
+    }
+}
