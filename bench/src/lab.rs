@@ -94,15 +94,19 @@ impl Lab {
         block_time: &str,
         peers: &str,
     ) -> Result<Testnet<'_>> {
-        let name = format!("bench-{validators}-{full}");
-        let mut text = format!(
-            "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
-             consensus: {{bft: {{blockTime: {block_time}}}}}\n  {peers}\n  nodes:\n    \
-             - {{name: validator, role: validator, count: {validators}}}\n"
+        let nodes = format!(
+            "{{name: validator, role: validator, count: {validators}}}, {{name: full, role: {role}, count: {full}}}"
         );
-        if full > 0 {
-            writeln!(text, "    - {{name: full, role: {role}, count: {full}}}")?;
-        }
+        self.launch(&format!("bft: {{blockTime: {block_time}}}"), &nodes, peers)
+    }
+
+    /// `rest` are further lines of the spec.
+    pub fn launch(&self, consensus: &str, nodes: &str, rest: &str) -> Result<Testnet<'_>> {
+        let name = "bench".to_owned();
+        let text = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
+             consensus: {{{consensus}}}\n  nodes: [{nodes}]\n  {rest}\n"
+        );
         let file = self.folder.path().join(format!("{name}.yaml"));
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
         let started = Instant::now();
@@ -224,4 +228,21 @@ pub fn processor_seconds(pid: u32) -> Result<f64> {
         fields.split_whitespace().skip(11).take(2).filter_map(|word| word.parse().ok()).collect();
     ensure!(ticks.len() == 2, "{file} has no times");
     Ok(ticks.iter().sum::<f64>() / TICKS_A_SECOND)
+}
+
+/// Each series summed over the nodes.
+pub fn read<const N: usize>(nodes: &[SocketAddr], series: [&str; N]) -> Result<[f64; N]> {
+    let texts: Option<Vec<String>> =
+        nodes.iter().map(|node| netsplit_e2e::http_get(*node, "/metrics")).collect();
+    let texts = texts.context("a node does not answer")?;
+    Ok(series.map(|name| texts.iter().filter_map(|text| netsplit_metrics::value_in(text, name)).sum()))
+}
+
+pub fn wait_until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
+    let began = Instant::now();
+    while !is_so()? {
+        ensure!(began.elapsed() < Duration::from_mins(1), "waited a minute for {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@
 //! load average shows.
 
 mod cometbft;
+mod consensus;
 mod cut;
 mod inside;
 mod kubernetes;
@@ -42,7 +43,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

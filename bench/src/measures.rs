@@ -31,6 +31,7 @@ pub enum Part {
     Heal,
     Peers,
     News,
+    Consensus,
     Links,
     Kubernetes,
 }
@@ -97,6 +98,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::News) {
         rows.extend(news::rows(lab));
+    }
+    if wanted(Part::Consensus) {
+        rows.extend(crate::consensus::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);

@@ -1,13 +1,11 @@
 //! How blocks reach nodes: as they are made, and afterwards. One run each.
 
-use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
-use netsplit_e2e::http_get;
+use anyhow::Result;
 
-use crate::lab::{Lab, Testnet};
+use crate::lab::{Lab, Testnet, read, wait_until};
 use crate::report::{Goal, Row, progress};
 
 const NODES: usize = 50;
@@ -15,13 +13,7 @@ const DEGREE: usize = 8;
 const HEIGHT: &str = "netsplit_chain_height";
 
 pub fn rows(lab: &Lab) -> Vec<Row> {
-    let row = |measure, unit, goal, limit, measured: Result<f64, &anyhow::Error>| {
-        let row = Row::new(measure, unit, goal, limit);
-        match measured {
-            Ok(value) => row.median_of(vec![value]),
-            Err(error) => row.failed(error),
-        }
-    };
+    let row = Row::once;
     let (spread, blocks, snapshot, headers) =
         (spread(lab), sync(lab, ""), sync(lab, "snapshotLag: 20"), headers(lab));
     vec![
@@ -49,13 +41,6 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
         ),
         row("light node: headers verified", "/s", Goal::AtLeast, 2000.0, headers.as_ref().copied()),
     ]
-}
-
-/// Each series summed over the nodes.
-fn read<const N: usize>(nodes: &[SocketAddr], series: [&str; N]) -> Result<[f64; N]> {
-    let texts: Option<Vec<String>> = nodes.iter().map(|node| http_get(*node, "/metrics")).collect();
-    let texts = texts.context("a node does not answer")?;
-    Ok(series.map(|name| texts.iter().filter_map(|text| netsplit_metrics::value_in(text, name)).sum()))
 }
 
 /// Flooding is computed: each node sends the whole block, and no vote, to all neighbours but one.
@@ -102,9 +87,8 @@ fn catch_up(testnet: &Testnet<'_>) -> Result<(f64, f64)> {
     let nodes = testnet.metrics_addresses()?;
     let ([height], began) = (read(&nodes[..1], [HEIGHT])?, Instant::now());
     testnet.run(&["heal"])?;
-    while !read(&nodes[nodes.len() - 1..], [HEIGHT]).is_ok_and(|[reached]| reached >= height) {
-        ensure!(began.elapsed() < Duration::from_mins(1), "the node has not caught up in a minute");
-        sleep(Duration::from_millis(20));
-    }
+    wait_until("the node to catch up", || {
+        Ok(read(&nodes[nodes.len() - 1..], [HEIGHT]).is_ok_and(|[reached]| reached >= height))
+    })?;
     Ok((height, began.elapsed().as_secs_f64()))
 }

@@ -50,6 +50,21 @@ impl Row {
         }
     }
 
+    /// Of one run.
+    pub fn once(
+        measure: &str,
+        unit: &'static str,
+        goal: Goal,
+        to_reach: f64,
+        measured: Result<f64, &anyhow::Error>,
+    ) -> Self {
+        let row = Self::new(measure, unit, goal, to_reach);
+        match measured {
+            Ok(value) => row.median_of(vec![value]),
+            Err(error) => row.failed(error),
+        }
+    }
+
     /// The median of `samples` counts.
     pub fn median_of(mut self, samples: Vec<f64>) -> Self {
         self.reached = quantile(&samples, 0.5);

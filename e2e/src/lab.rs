@@ -224,6 +224,12 @@ impl Lab {
         ended.stdout
     }
 
+    /// What a command that must succeed prints with `--json`.
+    pub fn json(&self, arguments: &[&str]) -> serde_json::Value {
+        let printed = self.ok(&[arguments, &["--json"]].concat());
+        serde_json::from_str(&printed).unwrap_or_else(|error| panic!("{arguments:?}: {error}\n{printed}"))
+    }
+
     /// Runs an experiment file; returns its exit code and outcome. Its [report](Self::report) is kept.
     pub fn experiment(&self, file: &str) -> (i32, Outcome) {
         self.start(&["run", file, "--json", "--report", REPORT]).verdict()

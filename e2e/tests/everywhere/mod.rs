@@ -2,6 +2,7 @@
 
 pub mod by_hand;
 pub mod clocks;
+pub mod consensus;
 pub mod discovery;
 pub mod disks;
 pub mod node_faults;

@@ -6,6 +6,7 @@ mod changes;
 mod chart;
 mod clocks;
 mod command_line;
+mod consensus;
 mod edits;
 #[path = "../everywhere/mod.rs"]
 mod everywhere;

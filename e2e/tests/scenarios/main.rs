@@ -5,6 +5,7 @@
 mod by_hand;
 mod clocks;
 mod cometbft;
+mod consensus;
 mod crashes;
 mod disks;
 mod endings;

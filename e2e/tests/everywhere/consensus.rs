@@ -1,0 +1,46 @@
+//! Miners and elected validators: the examples, as they are.
+
+use netsplit_e2e::{exit, until};
+use serde_json::Value;
+
+use super::{Place, peers::passes};
+
+pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place) {
+    let lab = place.lab();
+    passes(lab, include_str!("../../../examples/mining.yaml"));
+    assert!(lab.report("report.html").contains("transfers undone"));
+    lab.ok(&["down"]);
+    place.nothing_left();
+}
+
+pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
+    let lab = place.lab();
+    let file = lab.write("attacks.yaml", include_str!("../../../examples/mining-attacks.yaml"));
+    for run in ["majority", "selfish"].map(|name| lab.start(&["run", &file, "--name", name, "--json"])) {
+        let (code, outcome) = run.verdict();
+        assert_eq!(code, exit::FAILED, "{}", outcome.words());
+        assert!(outcome.words().contains("blocks have lost"), "{}", outcome.words());
+    }
+}
+
+pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place) {
+    let lab = place.lab();
+    passes(lab, include_str!("../../../examples/stake.yaml"));
+    let candidate = |node: &str| {
+        let printed = lab.json(&["stake"]);
+        let mut all = printed["candidates"].as_array().into_iter().flatten();
+        all.find(|one| one["node"] == node).cloned().unwrap_or(Value::Null)
+    };
+    assert_eq!(candidate("traitor-0")["standing"], "slashed");
+    assert_eq!(lab.run(&["stake", "bond", "traitor-0", "5"]).code, Some(exit::USAGE));
+
+    lab.ok(&["stake", "--delegator", "bond", "hopeful-0", "1100000"]);
+    until("hopeful-0 has the seat of spare-0", place.limit(), || {
+        candidate("hopeful-0")["power"].as_u64() > Some(1_100_000) && candidate("spare-0")["power"] == 0
+    });
+    lab.ok(&["stake", "--delegator", "unbond", "hopeful-0", "1000"]);
+    assert_eq!(lab.run(&["stake", "--delegator", "withdraw", "hopeful-0"]).code, Some(exit::USAGE));
+    lab.above("stake", lab.status("stake").top(), place.limit());
+    lab.ok(&["down"]);
+    place.nothing_left();
+}
