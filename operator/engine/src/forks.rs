@@ -138,12 +138,12 @@ impl Tree {
         };
         let won = self.tip.as_ref().map(&mut take).unwrap_or_default();
         // Below a gap in what was seen, the winner is not known.
-        let judged = self
-            .blocks
-            .keys()
-            .rev()
-            .filter(|(height, _)| won.first().is_some_and(|first| *height >= first.height));
-        let mut lost: Vec<_> = judged.map(take).filter(|branch| !branch.is_empty()).collect();
+        let floor = won.first().map_or(u64::MAX, |first| first.height);
+        let mut lost: Vec<_> = self.blocks.keys().rev().map(take).collect();
+        lost.retain_mut(|branch| {
+            branch.retain(|block| block.height >= floor);
+            !branch.is_empty()
+        });
         lost.sort_by_key(|branch| std::cmp::Reverse(branch.len()));
         (won, lost)
     }
