@@ -185,7 +185,8 @@ impl World {
             || power_loss.is_some_and(|at| 4 * at / STEP == now / STEP)
         {
             let (store, height) = (Arc::clone(engine.host.chain.store()), engine.host.chain.height());
-            store.crash_keeping(rng.below(store.unsynced() as u64 + 1) as usize);
+            // Not by `rng`: without this crash the miners must have the same luck, or it could not be shrunk away.
+            store.crash_keeping((now / STEP / 2) as usize % (store.unsynced() + 1));
             self.engines[node] = self.boot(node, store)?;
             self.shared.borrow_mut().out.crashes += 1;
             ensure!(

@@ -33,6 +33,7 @@ fn simpler(scenario: &Scenario) -> Vec<Scenario> {
         with(&|s| s.byzantine = None),
         with(&|s| s.loss_percent = 0),
         with(&|s| s.power_loss = None),
+        with(&|s| s.crashes.fill(Vec::new())),
         with(&|s| s.topology = Topology::Mesh),
     ];
     all.extend((0..scenario.cuts.len()).map(|cut| {
