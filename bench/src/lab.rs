@@ -1,6 +1,5 @@
 //! A testnet under measurement, driven through the command line like a user's.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

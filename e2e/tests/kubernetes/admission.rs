@@ -51,6 +51,12 @@ fn changes() -> Vec<(&'static str, String, String, &'static str)> {
             of_nodes("{name: b, role: validator}"),
             "validators cannot be changed, since the chain's genesis names them",
         ),
+        (
+            "Testnet",
+            of_nodes("{name: a, role: validator}"),
+            of_nodes("{name: a, role: validator, stake: 5}"),
+            "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
+        ),
         ("Testnet", testnet(""), testnet("ipFamily: IPv6"), "spec.ipFamily: cannot be changed"),
         (
             "Testnet",
