@@ -81,6 +81,7 @@ lint: setup
 
 walls: ## refuse dependencies that cross a wall of ARCHITECTURE.md
 	scripts/check-walls.sh
+	scripts/contracts.sh --check
 
 deny: $(TOOLS)/bin/cargo-deny
 	$(CARGO) deny --log-level error check bans licenses sources
@@ -98,6 +99,9 @@ gen: ## write what is generated: custom resource definitions, the chart's README
 	scripts/chart-readme.py
 	scripts/dashboards.py
 	NETSPLIT_GENERATE=1 $(CARGO) test --locked --workspace --lib --quiet the_generated_docs
+
+contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknown-unknown`
+	scripts/contracts.sh
 
 test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and property tests, simulation, namespaces, testnets, Kubernetes (STAGES=tests ONLY='test(cut)': a part)
 	@CARGO=$(CARGO) scripts/test.sh $(STAGES)
@@ -136,4 +140,4 @@ $(TOOLS)/bin/typos: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: help setup setup-cluster setup-observe setup-bench cometbft build images cluster-up cluster-down install demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-bench cometbft build images cluster-up cluster-down install demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean

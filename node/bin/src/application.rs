@@ -62,6 +62,10 @@ impl<S: Store> ChainApplication<S> {
 
     /// Stores a final block, and tells the mempool and the followers.
     pub(crate) fn finalize(&mut self, checked: CheckedBlock, commit: &Commit) -> Result<(), StoreError> {
+        for receipt in checked.receipts().values() {
+            self.metrics.failed.inc_by(receipt.failure.is_some().into());
+            self.metrics.fuel.inc_by(receipt.fuel);
+        }
         let size = checked.bytes().len();
         let block = checked.block().clone();
         let parent_ms = self.chain.head().time_ms;

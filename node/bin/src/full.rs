@@ -122,7 +122,9 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         about,
         attacker,
     });
-    services.serve(listeners, NodeService::new(api.clone(), setup.stop.clone()), api).await;
+    let service = NodeService::new(api.clone(), setup.stop.clone());
+    let others = service.others();
+    services.serve(listeners, (service, others), api).await;
 
     let ended = until_stop(setup, &mut services, engine).await;
     services.stop().await;

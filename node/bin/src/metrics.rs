@@ -10,6 +10,8 @@ use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, I
 pub(crate) struct Metrics {
     pub registry: Registry,
     pub transactions: IntCounter,
+    pub failed: IntCounter,
+    pub fuel: IntCounter,
     pub blocks: IntCounter,
     pub block_bytes: Histogram,
     pub block_interval: Histogram,
@@ -54,6 +56,12 @@ impl Metrics {
         let metrics = Self {
             transactions: all
                 .counter("netsplit_chain_transactions_total", "Transactions in blocks made final.")?,
+            failed: all.counter(
+                "netsplit_chain_failed_transactions_total",
+                "Those of them that have only paid their fee.",
+            )?,
+            fuel: all
+                .counter("netsplit_chain_fuel_total", "Fuel that contracts have burnt in final blocks.")?,
             blocks: all.counter("netsplit_chain_blocks_total", "Blocks made final since the start.")?,
             block_bytes: all.histogram("netsplit_chain_block_bytes", &BYTES, "Size of final blocks.")?,
             block_interval: all.histogram(

@@ -94,6 +94,10 @@ impl Pool {
         inner.mempool.get(&inner.by_short_id.get(&short_id)?.0).cloned()
     }
 
+    pub(crate) fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
+        self.lock().mempool.next_nonce(sender, account_nonce)
+    }
+
     /// How long a transaction has been here.
     pub(crate) fn age(&self, id: &Hash) -> Option<Duration> {
         self.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())

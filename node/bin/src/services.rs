@@ -13,6 +13,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
@@ -109,7 +110,12 @@ impl<'a> Services<'a> {
         self.tasks.spawn(async move { task.await.with_context(|| format!("{what} stopped")) });
     }
 
-    pub(crate) async fn serve(&mut self, listeners: Listeners, service: impl Node, node: Arc<dyn Watched>) {
+    pub(crate) async fn serve(
+        &mut self,
+        listeners: Listeners,
+        service: (impl Node, Routes),
+        node: Arc<dyn Watched>,
+    ) {
         let (health, stop) = (HealthReporter::new(), &self.setup.stop);
         report(&health, false).await;
         let context = Arc::new(HttpContext {

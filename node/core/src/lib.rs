@@ -19,7 +19,7 @@ pub use types::evidence::{Evidence, EvidenceError, SignedVote};
 pub use types::hash::{Domain, Hash};
 pub use types::key::{Address, KeyError, KeyType, PublicKey, SecretKey, Signature};
 pub use types::outline::Outline;
-pub use types::transaction::{Action, MAX_TRANSACTION_BYTES, SignedTransaction, TransactionBody};
+pub use types::transaction::{Action, MAX_TRANSACTION_BYTES, Operation, SignedTransaction, TransactionBody};
 pub use types::validator::{MAX_TOTAL_POWER, MAX_VALIDATORS, Validator, ValidatorSet, ValidatorSetError};
 pub use types::{DecodeError, Height, decode, encode};
 pub use verify::verify_batch;

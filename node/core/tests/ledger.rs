@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use common::CHAIN;
 use netsplit_core::ledger::{
-    Account, BlockContext, Diff, EmptyState, ExecuteError, GenesisError, GenesisParts, Limits, Overlay,
-    StateError, StateView, TransactionError, execute_transaction, read_account,
+    Account, BlockContext, Call, Diff, EmptyState, ExecuteError, Failure, GenesisError, GenesisParts, Limits,
+    Machine, Overlay, Run, StateError, StateView, TransactionError, Value, execute_transaction, read_account,
 };
 use netsplit_core::{Action, Address, Hash, TransactionBody, Validator, ValidatorSet};
 use proptest::prelude::*;
@@ -54,14 +54,27 @@ fn supply(view: &impl StateView) -> u128 {
     (0..10).map(|number| u128::from(read_account(view, &address(number)).unwrap().balance)).sum()
 }
 
+struct NoContracts;
+
+impl Machine for NoContracts {
+    fn enter(
+        &self,
+        _: &mut Run<'_>,
+        _: &[netsplit_core::PublicKey],
+        call: &Call,
+    ) -> Result<Option<Value>, Failure> {
+        Err(Failure::NoContract(call.contract))
+    }
+}
+
 fn run<V: StateView>(
     state: &mut Overlay<V>,
     proposer: u64,
     signer: u64,
     body: &TransactionBody,
 ) -> Result<(), TransactionError> {
-    match execute_transaction(state, &context(proposer), &address(signer), body) {
-        Ok(()) => Ok(()),
+    match execute_transaction(state, &context(proposer), &NoContracts, &address(signer), body) {
+        Ok(_) => Ok(()),
         Err(ExecuteError::Transaction(error)) => Err(error),
         Err(ExecuteError::State(error)) => panic!("{error}"),
     }
@@ -157,7 +170,7 @@ impl StateView for Broken {
 #[test]
 fn a_state_that_cannot_be_read_is_not_the_transactions_fault() {
     let mut state = Overlay::new(Broken);
-    let result = execute_transaction(&mut state, &context(0), &address(1), &body(0, 1, 2, 1));
+    let result = execute_transaction(&mut state, &context(0), &NoContracts, &address(1), &body(0, 1, 2, 1));
     assert!(matches!(result, Err(ExecuteError::State(_))));
 }
 

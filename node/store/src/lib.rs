@@ -18,7 +18,7 @@ mod tree;
 
 pub use chain::{
     Applied, Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, HeadInfo, InvalidBlock,
-    InvalidSnapshot, Parent, Pruned, Refused, Retention, SCHEMA_VERSION, StoredState,
+    InvalidSnapshot, Parent, Pruned, Receipts, Refused, Retention, SCHEMA_VERSION, StoredState,
 };
 pub use error::StoreError;
 pub use memory::MemoryStore;

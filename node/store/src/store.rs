@@ -26,10 +26,12 @@ pub enum Column {
     TreeNodes,
     /// First version that does not need a node, then the node's key; no value.
     TreeStale,
+    /// Height to the receipts of its block; contract and inverted height of its events to nothing.
+    Receipts,
 }
 
 impl Column {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Meta,
         Self::Blocks,
         Self::Commits,
@@ -38,6 +40,7 @@ impl Column {
         Self::State,
         Self::TreeNodes,
         Self::TreeStale,
+        Self::Receipts,
     ];
 
     /// The name on disk. Renaming one is a change of schema.
@@ -51,6 +54,7 @@ impl Column {
             Self::State => "state",
             Self::TreeNodes => "tree-nodes",
             Self::TreeStale => "tree-stale",
+            Self::Receipts => "receipts",
         }
     }
 

@@ -51,7 +51,7 @@ impl<S: Store + 'static> Blocks<S> {
     }
 
     /// On a thread that may block: a block of thousands of transactions takes a while to read and to hash.
-    async fn read<T: Send + 'static>(
+    pub(super) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Chain<S>) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
@@ -70,11 +70,16 @@ fn stored<S: Store>(chain: &Chain<S>, height: Height) -> Result<Option<(Bytes, C
     chain.block(height).map_err(|error| store_error(&error))
 }
 
+pub(super) fn missing<S: Store>(chain: &Chain<S>, height: Height) -> Status {
+    Status::not_found(format!(
+        "this node has no block {height}, only {} to {}",
+        chain.first_block(),
+        chain.height()
+    ))
+}
+
 fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<FinalBlock, Status> {
-    let (bytes, commit) = stored(chain, height)?.ok_or_else(|| {
-        let (first, head) = (chain.first_block(), chain.height());
-        Status::not_found(format!("this node has no block {height}, only {first} to {head}"))
-    })?;
+    let (bytes, commit) = stored(chain, height)?.ok_or_else(|| missing(chain, height))?;
     let block = Block::from_bytes(&bytes).map_err(|error| store_error(&error))?;
     let ids = block.transactions.iter().map(|transaction| transaction.id()).collect();
     if own.executed_root.is_none() {

@@ -3,7 +3,9 @@
 mod about;
 mod blocks;
 mod convert;
+mod describe;
 mod followers;
+mod ledger;
 mod light;
 mod service;
 mod stakes;
@@ -14,6 +16,7 @@ use futures::stream;
 use netsplit_proto::node::node_server::{Node, NodeServer};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic_health::server::HealthReporter;
 use tower::util::MapResponseLayer;
 
@@ -50,7 +53,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Serves until `stop`; open calls get a second to end.
 pub(crate) async fn serve(
     listener: TcpListener,
-    service: impl Node,
+    (service, others): (impl Node, Routes),
     health: HealthReporter,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -82,6 +85,7 @@ pub(crate) async fn serve(
         .http2_keepalive_timeout(Some(TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(MAX_STREAMS * STREAM_WINDOW)
+        .add_routes(others)
         .add_service(node)
         .add_service(health_server)
         .add_service(reflection)

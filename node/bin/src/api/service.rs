@@ -4,16 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_core::Height;
+use netsplit_proto::ledger::ledger_server::LedgerServer;
 use netsplit_proto::node as wire;
 use netsplit_proto::node::node_server::Node;
-use netsplit_store::{Chain, Store};
+use netsplit_store::{Chain, RocksStore, Store};
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use super::About;
 use super::blocks::{Blocks, store_error};
 use super::convert::{address_of, batch_of, bytes_of, final_block, hash_of, submit_result};
 use super::followers::{BlockStream, Followers};
+use super::ledger::LedgerService;
 use crate::admission::AdmissionHandle;
 use crate::byzantine::Attacker;
 use crate::engine::EngineHandle;
@@ -48,6 +51,14 @@ impl<S: Store + 'static> NodeService<S> {
     pub(crate) fn new(context: Arc<ApiContext<S>>, stop: CancellationToken) -> Self {
         let blocks = Arc::new(Blocks::new(context.chain.clone(), context.feed.clone()));
         Self { followers: Followers::new(context.feed.head(), stop), context, blocks }
+    }
+}
+
+impl NodeService<RocksStore> {
+    /// What a full node serves beside this service.
+    pub(crate) fn others(&self) -> Routes {
+        let ledger = LedgerService { node: self.context.clone(), blocks: self.blocks.clone() };
+        Routes::new(LedgerServer::new(ledger).max_decoding_message_size(super::MAX_REQUEST_BYTES))
     }
 }
 

@@ -53,7 +53,14 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
     services.spawn("reading frames", read(inbound, services.gossip.clone(), client));
     services.spawn("following headers", headers::Follower::open(setup, &services, light.clone())?.run());
     services
-        .serve(listeners, LightService::new(light.clone(), services.about.clone(), setup.stop.clone()), light)
+        .serve(
+            listeners,
+            (
+                LightService::new(light.clone(), services.about.clone(), setup.stop.clone()),
+                tonic::service::Routes::default(),
+            ),
+            light,
+        )
         .await;
     let ended = services.watch().await;
     services.stop().await;

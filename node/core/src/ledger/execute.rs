@@ -3,7 +3,8 @@
 use super::account::{Account, read_account, write_account};
 use super::overlay::{Overlay, StateError, StateView};
 use super::stake::{self, StakeError};
-use crate::{Action, Address, Hash, Height, TransactionBody};
+use super::{Diff, FUEL_A_COIN, Failure, Machine, Receipt, Run, contract, lock, market, token};
+use crate::{Action, Address, Hash, Height, Operation, TransactionBody};
 
 /// What the block gives to each of its transactions.
 #[derive(Clone, Copy, Debug)]
@@ -43,25 +44,70 @@ pub enum ExecuteError {
 pub fn execute_transaction<V: StateView>(
     state: &mut Overlay<V>,
     block: &BlockContext,
+    machine: &dyn Machine,
     signer: &Address,
     body: &TransactionBody,
-) -> Result<(), ExecuteError> {
+) -> Result<Option<Receipt>, ExecuteError> {
     if body.chain_id != block.chain_id {
         return Err(TransactionError::Chain { expected: block.chain_id, actual: body.chain_id }.into());
     }
     // Each step reads what the step before wrote: signer, receiver and proposer may be one account.
     let mut own = Overlay::new(&*state);
     debit(&mut own, signer, body)?;
+    let mut receipt = None;
     match &body.action {
         Action::Transfer { to, amount } => credit(&mut own, to, *amount)?,
         Action::Stake { candidate, action } => {
             stake::execute(&mut own, (signer, candidate), *action, block.time_ms)?;
         }
+        Action::Operation(operation) => {
+            let (done, changes) =
+                perform(&own, block, machine, (signer, body.nonce), operation, body.fuel())?;
+            own.merge(changes);
+            let price = done.fuel.div_ceil(FUEL_A_COIN);
+            credit(&mut own, &block.proposer, price)?;
+            credit(&mut own, signer, body.fuel().div_ceil(FUEL_A_COIN) - price)?;
+            receipt = Some(done);
+        }
     }
     credit(&mut own, &block.proposer, body.fee)?;
     let diff = own.into_diff();
     state.merge(diff);
-    Ok(())
+    Ok(receipt)
+}
+
+/// What an operation does, apart from nonce and fees: nothing, if it fails.
+pub fn perform(
+    state: &dyn StateView,
+    block: &BlockContext,
+    machine: &dyn Machine,
+    sender @ (signer, _): (&Address, u64),
+    operation: &Operation,
+    fuel: u64,
+) -> Result<(Receipt, Diff), StateError> {
+    /// A reason may quote a contract or a sender, and is shown in terminals.
+    const MAX_REASON: usize = 300;
+    let mut run = Run { state: Overlay::new(state), block, fuel, events: Vec::new() };
+    let ended = match operation {
+        Operation::Token(action) => token::execute(&mut run.state, signer, action).map(|()| None),
+        Operation::Market(action) => {
+            market::execute(&mut run.state, sender, action, block.time_ms).map(|()| None)
+        }
+        Operation::Lock(action) => lock::execute(&mut run.state, signer, action, block).map(|()| None),
+        Operation::Contract(action) => contract::execute(&mut run, machine, sender, action),
+    };
+    let fuel = fuel - run.fuel;
+    match ended {
+        Ok(returned) => {
+            Ok((Receipt { failure: None, fuel, returned, events: run.events }, run.state.into_diff()))
+        }
+        Err(Failure::State(error)) => Err(error),
+        Err(failure) => {
+            let reason =
+                failure.to_string().chars().filter(|letter| !letter.is_control()).take(MAX_REASON).collect();
+            Ok((Receipt { failure: Some(reason), fuel, ..Receipt::default() }, Diff::default()))
+        }
+    }
 }
 
 fn debit<V: StateView>(

@@ -5,15 +5,30 @@
 //! undoes it.
 
 mod account;
+mod contract;
 mod execute;
 mod genesis;
+mod lock;
+mod market;
 mod overlay;
+mod receipt;
+mod record;
 mod rules;
 mod stake;
+mod token;
 
 pub use account::{Account, account_key, read_account};
-pub use execute::{BlockContext, ExecuteError, TransactionError, execute_transaction};
+pub use contract::{
+    CONSTRUCTOR, Call, Contract, ContractAction, FUEL_A_COIN, MAX_BLOCK_FUEL, MAX_FUEL, Machine, Run, Value,
+};
+pub use execute::{BlockContext, ExecuteError, TransactionError, execute_transaction, perform};
 pub use genesis::{GenesisError, GenesisParts, Limits};
+pub use lock::{Lock, LockAction, LockState, Terms};
+pub use market::{MarketAction, Offer};
+pub use netsplit_contract::{Amount, COIN};
 pub use overlay::{Diff, EmptyState, Overlay, Stacked, StateError, StateView};
+pub use receipt::{Event, Failure, Receipt};
+pub use record::{Record, created_by};
 pub use rules::{Rules, StakeRules, WorkRules};
 pub use stake::{Candidate, Delegation, StakeAction, StakeError, Staking, Standing};
+pub use token::{Holding, Token, TokenAction, balance, pay};

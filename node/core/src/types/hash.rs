@@ -29,6 +29,11 @@ pub enum Domain {
     StateKey,
     /// Names a seed for a pseudo-random stream.
     Seed,
+    /// An offer, a lock or a contract.
+    Created,
+    Code,
+    /// What opens a lock.
+    Secret,
 }
 
 impl Domain {
@@ -44,6 +49,9 @@ impl Domain {
             Self::MerkleNode => b"netsplit/mk-node",
             Self::StateKey => b"netsplit/statkey",
             Self::Seed => b"netsplit/seed...",
+            Self::Created => b"netsplit/created",
+            Self::Code => b"netsplit/code...",
+            Self::Secret => b"netsplit/secret.",
         }
     }
 }

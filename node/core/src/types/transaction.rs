@@ -9,7 +9,9 @@ use bytes::Bytes;
 use super::hash::{Domain, Hash};
 use super::key::{Address, PublicKey, SecretKey, Signature};
 use super::{DecodeError, decode, encode};
-use crate::ledger::StakeAction;
+use crate::ledger::{
+    ContractAction, FUEL_A_COIN, LockAction, MAX_FUEL, MarketAction, StakeAction, TokenAction,
+};
 use crate::sign_bytes;
 
 /// Limit on the encoded form of one signed transaction, in bytes; it fits one frame of the peer protocol.
@@ -49,17 +51,39 @@ pub enum Action {
         candidate: Address,
         action: StakeAction,
     },
+    Operation(Box<Operation>),
+}
+
+/// An action that depends on what others have done before it. If it fails, it is still in its block and pays its
+/// fee, and its receipt says why.
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub enum Operation {
+    Token(TokenAction),
+    Market(MarketAction),
+    Lock(LockAction),
+    Contract(ContractAction),
+}
+
+impl From<Operation> for Action {
+    fn from(operation: Operation) -> Self {
+        Self::Operation(Box::new(operation))
+    }
 }
 
 impl TransactionBody {
-    /// What this transaction takes from its signer at most: fee and amount. Wider than a balance, so it
+    /// The most fuel that it may burn.
+    pub fn fuel(&self) -> u64 {
+        if matches!(self.action, Action::Operation(_)) { self.gas_limit.min(MAX_FUEL) } else { 0 }
+    }
+
+    /// What its signer must hold: the fee, and amount or fuel. Wider than a balance, so it
     /// cannot overflow.
     pub fn cost(&self) -> u128 {
         let amount = match self.action {
             Action::Transfer { amount, .. } | Action::Stake { action: StakeAction::Bond { amount }, .. } => {
                 amount
             }
-            Action::Stake { .. } => 0,
+            Action::Stake { .. } | Action::Operation(_) => self.fuel().div_ceil(FUEL_A_COIN),
         };
         u128::from(self.fee) + u128::from(amount)
     }

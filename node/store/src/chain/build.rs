@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use netsplit_core::ledger::{
-    BlockContext, ExecuteError, Overlay, Stacked, Staking, TransactionError, execute_transaction,
+    BlockContext, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, Staking, TransactionError,
+    execute_transaction,
 };
 use netsplit_core::{Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, encode};
 
@@ -79,6 +80,7 @@ impl<S: Store> Chain<S> {
             .max_block_bytes
             .saturating_sub(size_of::<u32>() + encode(&(&header, &last_commit, &evidence)).len());
         let mut included = Vec::with_capacity(transactions.len());
+        let mut fuel = 0;
         for transaction in transactions {
             if included.len() == self.limits.max_block_transactions {
                 break;
@@ -91,8 +93,13 @@ impl<S: Store> Chain<S> {
                 refused(&transaction, Refused::Malformed);
                 continue;
             };
-            match execute_transaction(&mut state, &context, &transaction.signer, &body) {
-                Ok(()) => {
+            // Not skipped: the next ones of its sender would look out of order.
+            if fuel + body.fuel() > MAX_BLOCK_FUEL {
+                break;
+            }
+            match execute_transaction(&mut state, &context, &self.vm, &transaction.signer, &body) {
+                Ok(_) => {
+                    fuel += body.fuel();
                     room -= size;
                     included.push(transaction);
                 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
-    Diff, ExecuteError, Overlay, Stacked, Staking, TransactionError, execute_transaction,
+    Diff, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, Staking, TransactionError, execute_transaction,
 };
 use netsplit_core::verify::verify_batch_threaded;
 use netsplit_core::{
@@ -13,7 +13,7 @@ use netsplit_core::{
     SignedTransaction, ValidatorSet,
 };
 
-use super::{Chain, HeadInfo, Parent};
+use super::{Chain, HeadInfo, Parent, Receipts};
 use crate::error::StoreError;
 use crate::store::Store;
 
@@ -29,6 +29,7 @@ pub struct CheckedBlock {
     /// Ids of the transactions, in their order.
     pub(super) ids: Vec<Hash>,
     pub(super) changes: Arc<Diff>,
+    pub(super) receipts: Receipts,
     /// The validators of the next block, if they are others.
     pub(super) elected: Option<ValidatorSet>,
 }
@@ -44,6 +45,10 @@ impl CheckedBlock {
 
     pub fn changes(&self) -> &Arc<Diff> {
         &self.changes
+    }
+
+    pub fn receipts(&self) -> &Receipts {
+        &self.receipts
     }
 
     pub fn id(&self) -> Hash {
@@ -136,7 +141,7 @@ impl<S: Store> Chain<S> {
         self.check_proofs(block, &head)?;
         let ids: Vec<Hash> = block.transactions.iter().map(|transaction| transaction.id()).collect();
         self.check_signatures(block, &ids, already_verified)?;
-        let (changes, elected) = self.execute(parent, block)?;
+        let (changes, receipts, elected) = self.execute(parent, block)?;
         let next = elected.as_ref().map_or(block.header.validators_hash, ValidatorSet::hash);
         expect("next validators hash", &next, &block.header.next_validators_hash)?;
         Ok(CheckedBlock {
@@ -145,6 +150,7 @@ impl<S: Store> Chain<S> {
             bytes,
             ids,
             changes: Arc::new(changes),
+            receipts,
             elected,
         })
     }
@@ -245,21 +251,28 @@ impl<S: Store> Chain<S> {
         }
     }
 
-    fn execute(&self, parent: &Parent, block: &Block) -> Result<(Diff, Option<ValidatorSet>), CheckError> {
+    fn execute(
+        &self,
+        parent: &Parent,
+        block: &Block,
+    ) -> Result<(Diff, Receipts, Option<ValidatorSet>), CheckError> {
         let context = self.context(&block.header);
         let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
+        let (mut receipts, mut fuel) = (Receipts::new(), 0);
         for (index, transaction) in block.transactions.iter().enumerate() {
             let body =
                 transaction.decode_body().map_err(|source| InvalidBlock::Malformed { index, source })?;
-            execute_transaction(&mut state, &context, &transaction.signer, &body).map_err(
-                |error| match error {
+            fuel += body.fuel();
+            at_most("units of fuel", fuel as usize, MAX_BLOCK_FUEL as usize)?;
+            let receipt = execute_transaction(&mut state, &context, &self.vm, &transaction.signer, &body)
+                .map_err(|error| match error {
                     ExecuteError::Transaction(source) => InvalidBlock::Transaction { index, source }.into(),
                     ExecuteError::State(error) => CheckError::Store(error.into()),
-                },
-            )?;
+                })?;
+            receipts.extend(receipt.map(|receipt| (index as u32, receipt)));
         }
         let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;
-        Ok((state.into_diff(), elected))
+        Ok((state.into_diff(), receipts, elected))
     }
 }
 

@@ -53,6 +53,7 @@ impl<S: Store> Chain<S> {
             self.sets().add(height + 1, elected, &mut batch);
         }
         put_index(&mut batch, height, &checked.ids);
+        super::ledger::put_receipts(&mut batch, height, &checked.receipts);
         batch.put(Column::Blocks, height.to_be_bytes(), checked.bytes);
         batch.put(Column::Commits, height.to_be_bytes(), commit.to_bytes());
         let head = HeadInfo { height, id: checked.id, time_ms: header.time_ms, state_root };

@@ -7,6 +7,7 @@
 mod build;
 mod check;
 mod commit;
+mod ledger;
 mod prune;
 mod record;
 mod snapshot;
@@ -29,6 +30,7 @@ use crate::tree::{self, ProvenValue};
 pub use build::{Draft, Refused};
 pub use check::{CheckError, CheckedBlock, InvalidBlock};
 pub use commit::Applied;
+pub use ledger::Receipts;
 pub use prune::{Pruned, Retention};
 pub use record::SCHEMA_VERSION;
 use record::{ChainRecord, HeadRecord, PruneRecord};
@@ -58,6 +60,7 @@ pub struct Chain<S> {
     protocol_version: u32,
     limits: Limits,
     rules: Rules,
+    vm: netsplit_vm::Vm,
     sets: Mutex<Sets>,
     /// See [`Chain::set_tip`].
     tip: RwLock<Vec<Arc<Diff>>>,
@@ -90,6 +93,7 @@ impl<S: Store> Chain<S> {
             protocol_version: genesis.protocol_version,
             limits: genesis.limits,
             rules: genesis.rules,
+            vm: netsplit_vm::Vm::default(),
             tip: RwLock::default(),
             threads,
             head: RwLock::new(head),

@@ -66,6 +66,6 @@ impl<S: Store> Chain<S> {
         }
         batch.delete(Column::Blocks, key);
         batch.delete(Column::Commits, key);
-        Ok(())
+        self.delete_receipts(height, batch)
     }
 }

@@ -1,0 +1,57 @@
+//! What became of an action that can fail in its block. No header covers it: each node computes its own.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+
+use super::{Amount, StateError, Value};
+use crate::{Address, Hash};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct Receipt {
+    /// Why nothing has changed but nonce, fee and the price of the fuel.
+    pub failure: Option<String>,
+    pub fuel: u64,
+    pub returned: Option<Value>,
+    pub events: Vec<Event>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct Event {
+    pub contract: Address,
+    pub name: String,
+    pub values: Vec<Value>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// The node's fault, not the transaction's.
+    #[error(transparent)]
+    State(#[from] StateError),
+    #[error("{holder} has {held} units of {}, and {} are needed", needed.symbol, needed.units)]
+    TooLittle { holder: Address, held: u64, needed: Amount },
+    #[error("an amount would exceed 64 bits")]
+    Overflow,
+    #[error("there is no token {0}")]
+    NoToken(String),
+    #[error("the symbol {0} is taken")]
+    SymbolTaken(String),
+    #[error("offer {0} is sold out or cancelled, or was never made")]
+    NoOffer(Hash),
+    #[error("the offer has only {0} units left")]
+    TooFewLeft(u64),
+    #[error("there is no contract {0}")]
+    NoContract(Address),
+    #[error("the fuel has run out")]
+    OutOfFuel,
+    #[error("the code is refused: {0}")]
+    Code(String),
+    #[error("the contract has failed: {0}")]
+    Contract(String),
+    #[error("{0}")]
+    Rule(&'static str),
+}
+
+impl Failure {
+    pub fn unless(holds: bool, rule: &'static str) -> Result<(), Self> {
+        if holds { Ok(()) } else { Err(Self::Rule(rule)) }
+    }
+}

@@ -1,0 +1,159 @@
+//! Tokens. A symbol is taken once, so no token can pose as another. The supply is always the sum of all balances,
+//! offers and locks.
+
+use borsh::{BorshDeserialize, BorshSerialize};
+
+use super::account::write_account;
+use super::{Account, Amount, COIN, Failure, Overlay, Record, StateError, StateView, read_account};
+use crate::Address;
+
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct Token {
+    pub name: String,
+    pub decimals: u8,
+    pub supply: u64,
+    pub minter: Option<Address>,
+}
+
+impl Record for Token {
+    const PREFIX: u8 = b't';
+    type Key = String;
+}
+
+/// Units of a token, by holder and symbol; never 0.
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct Holding(pub u64);
+
+impl Record for Holding {
+    const PREFIX: u8 = b'b';
+    type Key = (Address, String);
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub enum TokenAction {
+    /// The signer gets the supply.
+    Create {
+        symbol: String,
+        token: Token,
+    },
+    Mint {
+        to: Address,
+        amount: Amount,
+    },
+    Transfer {
+        to: Address,
+        amount: Amount,
+    },
+    Burn(Amount),
+}
+
+impl Token {
+    /// A whole token still fits 64 bits.
+    pub const MAX_DECIMALS: u8 = 18;
+
+    pub(super) fn find(state: &impl StateView, symbol: &String) -> Result<Self, Failure> {
+        Self::read(state, symbol)?.ok_or_else(|| Failure::NoToken(symbol.clone()))
+    }
+
+    fn check(&self, symbol: &str) -> Result<(), Failure> {
+        Failure::unless(
+            (1..=12).contains(&symbol.len()) && symbol.bytes().all(|letter| letter.is_ascii_uppercase()),
+            "a symbol is 1 to 12 of the letters A to Z",
+        )?;
+        Failure::unless(
+            self.name.len() <= 64 && !self.name.contains(char::is_control),
+            "a token's name is one line of at most 64 bytes",
+        )?;
+        Failure::unless(self.decimals <= Self::MAX_DECIMALS, "a token has at most 18 decimals")
+    }
+}
+
+pub(super) fn execute(
+    state: &mut Overlay<impl StateView>,
+    signer: &Address,
+    action: &TokenAction,
+) -> Result<(), Failure> {
+    match action {
+        TokenAction::Create { symbol, token } => {
+            token.check(symbol)?;
+            if symbol == COIN || Token::read(state, symbol)?.is_some() {
+                return Err(Failure::SymbolTaken(symbol.clone()));
+            }
+            token.write(state, symbol);
+            give(state, signer, &Amount::new(token.supply, symbol))
+        }
+        TokenAction::Mint { to, amount } => {
+            let token = Token::find(state, &amount.symbol)?;
+            Failure::unless(token.minter == Some(*signer), "this account may not mint the token")?;
+            let supply = token.supply.checked_add(amount.units).ok_or(Failure::Overflow)?;
+            Token { supply, ..token }.write(state, &amount.symbol);
+            give(state, to, amount)
+        }
+        TokenAction::Transfer { to, amount } => pay(state, signer, to, amount),
+        TokenAction::Burn(amount) => {
+            let token = Token::find(state, &amount.symbol)?;
+            take(state, signer, amount)?;
+            let supply = token.supply.checked_sub(amount.units).ok_or(Failure::Overflow)?;
+            Token { supply, ..token }.write(state, &amount.symbol);
+            Ok(())
+        }
+    }
+}
+
+/// Of coins or of a token, as all functions below.
+pub fn balance(state: &impl StateView, holder: &Address, symbol: &str) -> Result<u64, StateError> {
+    if symbol == COIN {
+        return Ok(read_account(state, holder)?.balance);
+    }
+    Ok(Holding::read(state, &(*holder, symbol.to_owned()))?.map_or(0, |held| held.0))
+}
+
+pub fn pay(
+    state: &mut Overlay<impl StateView>,
+    from: &Address,
+    to: &Address,
+    amount: &Amount,
+) -> Result<(), Failure> {
+    take(state, from, amount)?;
+    give(state, to, amount)
+}
+
+pub(super) fn take(
+    state: &mut Overlay<impl StateView>,
+    holder: &Address,
+    amount: &Amount,
+) -> Result<(), Failure> {
+    change(state, holder, &amount.symbol, |held| {
+        held.checked_sub(amount.units).ok_or_else(|| Failure::TooLittle {
+            holder: *holder,
+            held,
+            needed: amount.clone(),
+        })
+    })
+}
+
+pub(super) fn give(
+    state: &mut Overlay<impl StateView>,
+    holder: &Address,
+    amount: &Amount,
+) -> Result<(), Failure> {
+    change(state, holder, &amount.symbol, |held| held.checked_add(amount.units).ok_or(Failure::Overflow))
+}
+
+fn change(
+    state: &mut Overlay<impl StateView>,
+    holder: &Address,
+    symbol: &str,
+    new: impl FnOnce(u64) -> Result<u64, Failure>,
+) -> Result<(), Failure> {
+    let held = balance(state, holder, symbol)?;
+    match new(held)? {
+        same if same == held => {}
+        balance if symbol == COIN => {
+            write_account(state, holder, &Account { balance, ..read_account(state, holder)? });
+        }
+        0 => Holding::remove(state, &(*holder, symbol.to_owned())),
+        units => Holding(units).write(state, &(*holder, symbol.to_owned())),
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! Operations in blocks.
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod common;
+
+use std::sync::Arc;
+
+use common::{CHAIN, account, advance, build, genesis, unknown};
+use netsplit_core::ledger::{Amount, Call, Contract, ContractAction, MAX_FUEL, Token, TokenAction, Value};
+use netsplit_core::{Block, Operation, SignedTransaction, TransactionBody};
+use netsplit_store::{Chain, Column, MemoryStore, Retention};
+
+fn signed(nonce: u64, operation: Operation) -> Arc<SignedTransaction> {
+    Arc::new(SignedTransaction::sign(
+        &TransactionBody { chain_id: CHAIN, nonce, fee: 1, gas_limit: MAX_FUEL, action: operation.into() },
+        &account(0),
+    ))
+}
+
+fn burn(nonce: u64) -> Arc<SignedTransaction> {
+    signed(nonce, Operation::Token(TokenAction::Burn(Amount::new(5, "TIN"))))
+}
+
+#[test]
+fn a_snapshot_has_contracts_and_no_removed_record_and_receipts_go_with_their_blocks() {
+    let [chain, late] = [(); 2].map(|()| Chain::open(MemoryStore::new(), &genesis(9)).unwrap());
+    let (owner, arguments) = (account(0).public(), vec![Value::Number(1)]);
+    let contract = Contract::address(&owner, 0);
+    let add = Operation::Contract(ContractAction::Call(Call {
+        contract,
+        method: "add".to_owned(),
+        arguments: arguments.clone(),
+        send: None,
+    }));
+    let deploy = ContractAction::Deploy {
+        code: include_bytes!("../../../contracts/wasm/counter.wasm").to_vec(),
+        arguments,
+        send: None,
+    };
+    let create = TokenAction::Create {
+        symbol: "TIN".to_owned(),
+        token: Token { name: String::new(), decimals: 0, supply: 5, minter: None },
+    };
+    advance(
+        &chain,
+        vec![
+            signed(0, Operation::Contract(deploy)),
+            signed(1, Operation::Token(create)),
+            signed(2, add.clone()),
+        ],
+    );
+    advance(&chain, vec![burn(3), signed(4, add.clone())]);
+    assert_eq!(chain.event_heights(&contract, u64::MAX, 9).unwrap(), [2, 1]);
+
+    let (_, snapshot) = chain.snapshot().unwrap().unwrap();
+    advance(&chain, Vec::new());
+    late.restore(late.check_snapshot(&snapshot, &chain.certified_header(3).unwrap().unwrap()).unwrap())
+        .unwrap();
+    assert_eq!(late.try_out(&owner, &add, 0).unwrap().returned, Some(Value::Number(4)));
+    chain.prune(Retention { blocks: 1, states: 1 }).unwrap();
+    assert!(chain.store().is_empty(Column::Receipts));
+}
+
+#[test]
+fn the_fuel_of_a_block_is_bounded() {
+    let chain = Chain::open(MemoryStore::new(), &genesis(1)).unwrap();
+    let mut block = build(&chain, (0..12).map(burn).collect());
+    assert_eq!(block.transactions.len(), 10);
+    block.transactions.push(burn(10));
+    block.header.tx_root = Block::tx_root(&block.transactions);
+    assert!(format!("{:?}", chain.check(&block, u64::MAX, &unknown).unwrap_err()).contains("units of fuel"));
+}
