@@ -2,8 +2,8 @@
 
 mod client;
 mod keys;
+mod mix;
 mod peers;
-pub mod stake;
 mod wallet;
 mod wire;
 
@@ -22,7 +22,9 @@ use netsplit_core::ledger::{Rules, StakeRules, WorkRules};
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec as spec;
 
+pub use self::client::channel;
 use self::keys::{Purpose, derive};
+pub use self::keys::{delegator_key, ready_key, validator_key};
 use self::wallet::{BALANCE, LoadWallet};
 use crate::Chain;
 use crate::artifacts::{
@@ -135,7 +137,7 @@ fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> 
                 .validators
                 .iter()
                 .map(|validator| validator.address)
-                .chain([stake::delegator(plan).public()])
+                .chain([delegator_key(plan).public()])
                 .map(account),
         );
     }

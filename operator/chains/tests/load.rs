@@ -37,7 +37,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         discovery: None,
         ip_family: None,
         links: None,
-        load: Some(Load { transfers_per_second: 100, accounts }),
+        load: Some(Load { transfers_per_second: 100, accounts, mix: None, offers: None }),
         retention: None,
         faults: true,
         storage: None,

@@ -134,6 +134,8 @@ pub enum Command {
         after_help = "Examples:\n  netsplit stake\n  netsplit stake bond spare-0 2000000 --delegator\n  netsplit stake unbond validator-1 500000"
     )]
     Stake(StakeArgs),
+    /// Use the chain: accounts, transfers, tokens, contracts, the market, swaps
+    Wallet(Box<crate::commands::wallet::WalletArgs>),
     /// Print a node's log
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left

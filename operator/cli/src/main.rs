@@ -125,6 +125,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Restart(args) => commands::restart::run(target, &args).await?,
         Command::Scale(args) => commands::scale::run(target, &args).await?,
         Command::Stake(args) => commands::stake::run(target, &args).await?,
+        Command::Wallet(args) => commands::wallet::run(target, &args).await?,
         Command::Logs(args) => commands::logs::run(target, &args).await?,
         Command::Down(args) => commands::down::run(target, &args).await?,
         Command::Operator(_)

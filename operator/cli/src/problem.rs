@@ -43,7 +43,13 @@ pub fn exit_code(error: &anyhow::Error) -> ExitCode {
 
 /// Whether it was found before anything was started, so that there is nothing to clean up.
 pub fn is_usage(error: &anyhow::Error) -> bool {
-    error.chain().any(|cause| cause.is::<Usage>() || cause.is::<Refusal>())
+    use netsplit_wallet::{Error, keys::KeyError};
+    error.chain().any(|cause| {
+        cause.is::<Usage>()
+            || cause.is::<Refusal>()
+            || cause.is::<KeyError>()
+            || matches!(cause.downcast_ref(), Some(Error::Refused(_) | Error::NotFound(_)))
+    })
 }
 
 /// The supervisor's message; the gRPC code only separates usage errors from others.

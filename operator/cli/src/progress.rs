@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use anyhow::{Context as _, Result};
 use netsplit_chains::{Bar, LoadReport};
 use netsplit_plan::experiment::TimelineEvent;
-use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadProgress};
+use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 
 /// An event of an experiment's timeline.
 pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
@@ -38,6 +38,16 @@ pub fn to_progress(report: &LoadReport, done: bool) -> LoadProgress {
         latency_max_ms: report.latency.max_ms,
         refused_by_reason,
         done,
+        kinds: report
+            .kinds
+            .iter()
+            .map(|(name, latency)| LoadKind {
+                name: (*name).to_owned(),
+                committed: latency.samples,
+                latency_p50_ms: latency.p50_ms,
+                latency_p99_ms: latency.p99_ms,
+            })
+            .collect(),
         signatures_checked: report.signatures_checked,
         latency_histogram: report.latency_histogram.iter().map(bar).collect(),
     }

@@ -188,6 +188,18 @@ impl RunOutcome {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))
     }
 
+    pub const KIND_COLUMNS: [&str; 5] = ["KIND", ">FINAL", ">P50 MS", ">P90 MS", ">P99 MS"];
+
+    /// A row for each kind of a mixed load.
+    pub fn kinds(&self) -> Vec<Vec<String>> {
+        let kinds = self.load.iter().filter_map(|load| load["kinds"].as_object()).flatten();
+        let numbers = |latency: &Value| {
+            ["samples", "p50Ms", "p90Ms", "p99Ms"]
+                .map(|key| format!("{:.0}", latency[key].as_f64().unwrap_or(0.0)))
+        };
+        kinds.map(|(kind, latency)| [kind.clone()].into_iter().chain(numbers(latency)).collect()).collect()
+    }
+
     /// The document of `--json`: without the fields that only the report has.
     #[must_use]
     pub fn brief(&self) -> Self {
@@ -258,6 +270,9 @@ impl RunOutcome {
             let bars: Vec<(f64, u64)> =
                 bars.filter_map(|bar| Some((bar["upToMs"].as_f64()?, bar["count"].as_u64()?))).collect();
             out += &histogram::line(&bars);
+            if !self.kinds().is_empty() {
+                out += &table::render(&Self::KIND_COLUMNS, &self.kinds());
+            }
             out.push('\n');
         }
         for log in self.logs.iter().filter(|log| !log.lines.is_empty()) {

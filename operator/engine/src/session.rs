@@ -139,6 +139,11 @@ impl Session {
         }))
     }
 
+    /// Reaches the node's API.
+    pub fn connector(&self, node: &str) -> Connector {
+        connector(&self.backend, node, self.chain.ports().api)
+    }
+
     /// The newest final height that each node reports; `None` for one that does not answer.
     pub async fn heights(&self) -> Vec<Option<u64>> {
         let ask = |client: &Arc<dyn ChainClient>| {

@@ -38,7 +38,7 @@ pub use files::{Files, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
-pub use testnet::{Chain, IpFamily, Load, NodeGroup, Retention, Role, Testnet, seed_of};
+pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{Layer, Topology, neighbours};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,

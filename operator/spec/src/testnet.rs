@@ -232,10 +232,34 @@ pub struct Load {
     /// How many accounts send them.
     #[serde(default = "Load::default_accounts")]
     pub accounts: u32,
+    /// Only transfers without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mix: Option<Mix>,
+    /// Open offers in the market of the trades.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offers: Option<u32>,
+}
+
+/// The weight of each kind of transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mix {
+    pub transfers: u32,
+    pub calls: u32,
+    pub trades: u32,
+}
+
+impl Mix {
+    pub const KINDS: [&str; 3] = ["transfers", "calls", "trades"];
+
+    pub fn weights(self) -> [u64; 3] {
+        [self.transfers, self.calls, self.trades].map(u64::from)
+    }
 }
 
 impl Load {
     pub const DEFAULT_ACCOUNTS: u32 = 1_000;
+    pub const DEFAULT_OFFERS: u32 = 10;
+    pub(crate) const RATE_OF_A_MIX: u32 = 100;
 
     fn default_accounts() -> u32 {
         Self::DEFAULT_ACCOUNTS

@@ -44,7 +44,10 @@ fn the_examples_are_valid_and_show_the_same_testnet() {
         testnet.consensus,
         Consensus::Bft { block_time: Duration::from_millis(500), timeouts: Timeouts::default() }
     );
-    assert_eq!(testnet.load, Some(Load { transfers_per_second: 100, accounts: 1_000 }));
+    assert_eq!(
+        testnet.load,
+        Some(Load { transfers_per_second: 100, accounts: 1_000, mix: None, offers: None })
+    );
     assert_eq!(
         testnet.nodes.iter().map(|group| (group.role, group.count)).collect::<Vec<_>>(),
         [(Role::Validator, 4), (Role::Full, 2)]

@@ -2,6 +2,7 @@
 
 import { act, copy, drawSelection, takeToken } from "./actions.js";
 import { $, setText } from "./dom.js";
+import { drawLastBlocks, lookUp } from "./explorer.js";
 import { drawNetwork, drawNodes, onNodeClick } from "./graph.js";
 import * as panels from "./panels.js";
 
@@ -109,6 +110,9 @@ addEventListener("click", async ({ target: { dataset } }) => {
   if (dataset.copy) copy(dataset.copy);
   if (dataset.action && testnet && (await act(address, dataset.action, testnet, selected))) select([]);
 });
+$("last-blocks").onclick = () => testnet && drawLastBlocks(testnet.chain);
+$("key").onkeydown = ({ key, target }) => key === "Enter" && lookUp(address, target.value.trim());
+addEventListener("click", ({ target }) => lookUp(address, target.closest("[data-key]")?.dataset.key));
 addEventListener("hashchange", takeToken);
 document.addEventListener("visibilitychange", () => address && follow());
 

@@ -47,6 +47,7 @@ export function drawChain({ chain: { health, blocks, heights, nowMs }, nodes }, 
   setList($("blocks"), blocks, ["li", "b", "span"], (block, item) => {
     const reached = heights.filter((height) => height >= block.height).length;
     item.style.setProperty("--reach", `${(100 * reached) / heights.length}%`);
+    setAttribute(item, "data-key", block.height);
     setAttribute(item, "title", `final at ${reached} of ${heights.length} nodes`);
     return [`#${block.height}`, `${block.id} · ${block.transactions} tx`];
   });

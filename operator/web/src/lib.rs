@@ -7,6 +7,7 @@
 //! | `GET /api/testnets` | the ids of the testnets |
 //! | `GET /api/testnets/ID` | a snapshot |
 //! | `GET /api/testnets/ID/stream` | server-sent events: a snapshot, then its parts as they change |
+//! | `GET /api/testnets/ID/chain/KEY` | what `netsplit wallet show KEY --json` prints |
 //! | `POST /api/testnets/ID/actions` | a fault, a restart or a heal; needs the token |
 
 mod action;

@@ -11,6 +11,7 @@ use axum::{
     serve::ListenerExt as _,
 };
 use netsplit_monitor::Monitor;
+use netsplit_wallet::{Error, Ledger};
 use serde::Serialize;
 use tokio::{net::TcpListener, sync::Semaphore};
 
@@ -22,13 +23,14 @@ use crate::{
 };
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const FILES: [(&str, &str, &str); 10] = [
+const FILES: [(&str, &str, &str); 11] = [
     ("/", "text/html; charset=utf-8", include_str!("../page/index.html")),
     ("/icon.svg", "image/svg+xml", include_str!("../page/icon.svg")),
     ("/style.css", "text/css; charset=utf-8", include_str!("../page/style.css")),
     ("/main.js", SCRIPT, include_str!("../page/main.js")),
     ("/actions.js", SCRIPT, include_str!("../page/actions.js")),
     ("/dom.js", SCRIPT, include_str!("../page/dom.js")),
+    ("/explorer.js", SCRIPT, include_str!("../page/explorer.js")),
     ("/graph.js", SCRIPT, include_str!("../page/graph.js")),
     ("/layout.js", SCRIPT, include_str!("../page/layout.js")),
     ("/links.js", SCRIPT, include_str!("../page/links.js")),
@@ -52,6 +54,7 @@ pub fn router(host: Arc<dyn Host>, token: Token) -> Router {
         .route("/api/testnets", get(list))
         .route("/api/testnets/{id}", get(snapshot))
         .route("/api/testnets/{id}/stream", get(stream))
+        .route("/api/testnets/{id}/chain/{key}", get(explore))
         .route("/api/testnets/{id}/actions", post(act));
     for (path, kind, text) in FILES {
         routes = routes.route(path, get(([(CONTENT_TYPE, kind)], text)));
@@ -92,6 +95,29 @@ async fn list(State(site): State<Arc<Site>>) -> Result<Response, Refusal> {
 
 async fn snapshot(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Result<Response, Refusal> {
     json(&site.find(&id)?.1.snapshot().await)
+}
+
+async fn explore(
+    State(site): State<Arc<Site>>,
+    Path((id, key)): Path<(String, String)>,
+) -> Result<Response, Refusal> {
+    let session = Arc::clone(&site.find(&id)?.1.session);
+    if session.plan.chain != netsplit_spec::Chain::Netsplit {
+        return Err((StatusCode::NOT_FOUND, "only the built-in chain can be explored".to_owned()));
+    }
+    let serving = session
+        .views()
+        .into_iter()
+        .zip(&session.plan.nodes)
+        .filter(|(view, node)| view.following && node.serves_honestly());
+    let best = serving
+        .max_by_key(|(view, _)| view.final_height)
+        .map(|(view, node)| (view.name, session.connector(&node.name)));
+    match async { Ledger::connect(best, false).await?.find(&key).await }.await {
+        Ok(found) => json(&found),
+        Err(Error::NotFound(why) | Error::Refused(why)) => Err((StatusCode::NOT_FOUND, why)),
+        Err(error) => Err((StatusCode::BAD_GATEWAY, error.to_string())),
+    }
 }
 
 async fn stream(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Result<Response, Refusal> {

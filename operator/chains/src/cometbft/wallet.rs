@@ -30,7 +30,7 @@ impl Wallet for KeyValueWallet {
 
     fn transfer(&self, account: usize, nonce: u64) -> SignedTransfer {
         let bytes = Bytes::from(format!("{}={nonce}", self.addresses[account]));
-        SignedTransfer { id: id(&bytes), bytes }
+        SignedTransfer { id: id(&bytes), bytes, kind: None }
     }
 
     fn is_checked(&self) -> bool {

@@ -22,6 +22,8 @@ const PUBLISH_TICKS: u64 = 25;
 const CLEAN_TICKS: u64 = 100;
 /// Longest wait for nonces and a block stream before the clock starts anyway.
 const READY_LIMIT: Duration = Duration::from_secs(3);
+/// A load with a duration gives up when what it needs on the chain is not final by then.
+const PREPARE_LIMIT: Duration = Duration::from_mins(1);
 /// Longest wait for lanes to use up their last credit.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
@@ -34,6 +36,13 @@ pub(super) async fn run(
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
     let tracker = Arc::new(Tracker::new(wallet.as_ref()));
+    let patience = config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT);
+    tokio::select! {
+        prepared = timeout(patience, prepare(wallet.as_ref(), &clients)) => if prepared.is_err() {
+            return tracker.report(due(config.rate, config.duration.unwrap_or_default()), Duration::ZERO);
+        },
+        _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
+    }
     // Both sets end their tasks when they go out of scope, and so when this future is dropped.
     let mut follower = JoinSet::new();
     let (open, mut opened) = watch::channel(false);
@@ -99,6 +108,17 @@ pub(super) async fn run(
     let report = tracker.report(offered, ran);
     publish.send_replace(report.clone());
     report
+}
+
+async fn prepare(wallet: &dyn Wallet, clients: &[Arc<dyn ChainClient>]) {
+    for client in clients.iter().cycle() {
+        match wallet.prepare(client.as_ref()).await {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, "the load is not prepared yet"),
+        }
+        tokio::time::sleep(20 * TICK).await;
+    }
 }
 
 /// Gives credit by the clock: at any time the total is rate x time since the start, even when ticks were

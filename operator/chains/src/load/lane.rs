@@ -247,7 +247,7 @@ impl Lane {
         }
         self.gate.spend(batch.len() as u64);
         let accounts = &self.accounts;
-        self.tracker.sending(batch.iter().map(|s| (s.transfer.id, accounts[s.slot].number, s.nonce)));
+        self.tracker.sending(batch.iter().map(|s| (&s.transfer, accounts[s.slot].number, s.nonce)));
         self.submitting = true;
         let client = Arc::clone(&self.client);
         let transactions = batch.iter().map(|signed| signed.transfer.bytes.clone()).collect();

@@ -34,6 +34,9 @@ pub struct LoadReport {
     pub committed_per_second: f64,
     /// From submitting to a node until the block arrives on the followed stream.
     pub latency: Latency,
+    /// The same for each kind of a mix.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kinds: BTreeMap<&'static str, Latency>,
     /// The same as a histogram, from the first bar with a transfer to the last.
     pub latency_histogram: Vec<Bar>,
     /// How long the load has run, without settling.
@@ -67,6 +70,23 @@ pub struct Latency {
     pub p90_ms: f64,
     pub p99_ms: f64,
     pub max_ms: f64,
+}
+
+impl Latency {
+    fn of(micros: &Histogram<u64>) -> Self {
+        if micros.is_empty() {
+            return Self::default();
+        }
+        let quantile = |share| micros.value_at_quantile(share) as f64 / 1000.0;
+        Self {
+            samples: micros.len(),
+            mean_ms: micros.mean() / 1000.0,
+            p50_ms: quantile(0.5),
+            p90_ms: quantile(0.9),
+            p99_ms: quantile(0.99),
+            max_ms: micros.max() as f64 / 1000.0,
+        }
+    }
 }
 
 /// Transfers that took at most `up_to_ms`, and longer than the limit of the bar before.
@@ -132,6 +152,7 @@ pub(super) struct Counters {
     dropped: BTreeMap<Dropped, u64>,
     /// Microseconds.
     latency: Histogram<u64>,
+    kinds: BTreeMap<&'static str, Histogram<u64>>,
     /// When the last transfer was committed, since the start.
     pub last_commit: Duration,
 }
@@ -148,6 +169,7 @@ impl Counters {
             dropped: BTreeMap::new(),
             latency: Histogram::new_with_bounds(1, limit, 3)
                 .expect("1 to an hour at three digits are valid bounds"),
+            kinds: BTreeMap::new(),
             last_commit: Duration::ZERO,
         }
     }
@@ -166,6 +188,13 @@ impl Counters {
         self.latency.saturating_record(latency.as_micros() as u64);
     }
 
+    pub fn commit_of(&mut self, kind: &'static str, latency: Duration) {
+        self.kinds
+            .entry(kind)
+            .or_insert_with(|| Histogram::new_from(&self.latency))
+            .saturating_record(latency.as_micros() as u64);
+    }
+
     /// `ran` is how long the load has run, `offered` the transfers that its rate required.
     pub fn report(&self, offered: u64, ran: Duration, signatures_checked: bool) -> LoadReport {
         let mut latencies = Spread::default();
@@ -173,7 +202,6 @@ impl Counters {
             latencies.record(value.value_iterated_to(), value.count_at_value());
         }
         let over = ran.max(self.last_commit).as_secs_f64();
-        let quantile = |q: f64| self.latency.value_at_quantile(q) as f64 / 1000.0;
         LoadReport {
             offered,
             submitted: self.submitted,
@@ -183,18 +211,8 @@ impl Counters {
             dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
             committed: self.committed,
             committed_per_second: if over > 0.0 { self.committed as f64 / over } else { 0.0 },
-            latency: if self.latency.is_empty() {
-                Latency::default()
-            } else {
-                Latency {
-                    samples: self.latency.len(),
-                    mean_ms: self.latency.mean() / 1000.0,
-                    p50_ms: quantile(0.5),
-                    p90_ms: quantile(0.9),
-                    p99_ms: quantile(0.99),
-                    max_ms: self.latency.max() as f64 / 1000.0,
-                }
-            },
+            latency: Latency::of(&self.latency),
+            kinds: self.kinds.iter().map(|(kind, latency)| (*kind, Latency::of(latency))).collect(),
             latency_histogram: histogram(&self.latency),
             seconds: ran.as_secs_f64(),
             signatures_checked,

@@ -9,8 +9,8 @@ use futures::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::Wallet;
 use super::report::{Counters, LoadReport};
+use super::{SignedTransfer, Wallet};
 use crate::client::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
 
 /// A transfer whose nonce the chain has passed may still appear on a stream that lags; after this time it is
@@ -26,6 +26,7 @@ struct Flight {
     account: usize,
     nonce: u64,
     sent: Instant,
+    kind: Option<&'static str>,
 }
 
 struct State {
@@ -95,11 +96,11 @@ impl Tracker {
 
     /// Records transfers before they are sent, so that no block can be earlier. One that is sent again keeps
     /// its first time.
-    pub fn sending(&self, transfers: impl Iterator<Item = (Id, usize, u64)>) {
+    pub fn sending<'a>(&self, transfers: impl Iterator<Item = (&'a SignedTransfer, usize, u64)>) {
         let sent = Instant::now();
         let mut state = self.lock();
-        for (id, account, nonce) in transfers {
-            state.flights.entry(id).or_insert(Flight { account, nonce, sent });
+        for (transfer, account, nonce) in transfers {
+            state.flights.entry(transfer.id).or_insert(Flight { account, nonce, sent, kind: transfer.kind });
             state.counters.submitted += 1;
         }
     }
@@ -120,6 +121,9 @@ impl Tracker {
             if let Some(flight) = state.flights.remove(id) {
                 self.confirm(flight.account, flight.nonce + 1);
                 state.counters.commit(now - flight.sent, since_start);
+                if let Some(kind) = flight.kind {
+                    state.counters.commit_of(kind, now - flight.sent);
+                }
             }
         }
         drop(state);

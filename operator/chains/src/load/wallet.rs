@@ -4,11 +4,17 @@ use bytes::Bytes;
 use netsplit_plan::TestnetPlan;
 use netsplit_spec::Load;
 
-use crate::client::Id;
+use crate::client::{ChainClient, ClientError, Id};
 
 /// Funded accounts with their keys. Signing takes some ten microseconds of processor time and is called from
 /// threads that may block.
+#[async_trait::async_trait]
 pub trait Wallet: Send + Sync {
+    /// A step towards what its transactions need on the chain; true once that is final.
+    async fn prepare(&self, _node: &dyn ChainClient) -> Result<bool, ClientError> {
+        Ok(true)
+    }
+
     /// How many accounts there are, numbered from 0.
     fn accounts(&self) -> usize;
 
@@ -36,4 +42,6 @@ pub struct SignedTransfer {
     pub id: Id,
     /// The encoded transaction.
     pub bytes: Bytes,
+    /// In a mix.
+    pub kind: Option<&'static str>,
 }

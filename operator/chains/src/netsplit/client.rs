@@ -11,8 +11,7 @@ use futures::stream::{self, StreamExt};
 use hyper_util::rt::TokioIo;
 use netsplit_proto::node::node_client::NodeClient;
 use netsplit_proto::node::{
-    GetAccountRequest, GetStakesRequest, GetStatusRequest, Stake, StreamBlocksRequest,
-    SubmitTransactionsRequest, TakeSightingsRequest,
+    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest, TakeSightingsRequest,
 };
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
@@ -56,29 +55,12 @@ impl fmt::Debug for NetsplitClient {
 impl NetsplitClient {
     /// Must be called within a tokio runtime.
     pub fn new(node: &str, connector: Connector) -> Self {
-        // The address is not used: the connector knows where the node is.
-        let endpoint = Endpoint::from_static("http://node")
-            .http2_keep_alive_interval(KEEPALIVE_EVERY)
-            .keep_alive_timeout(KEEPALIVE_LIMIT)
-            .keep_alive_while_idle(true);
-        let channel = endpoint.connect_with_connector_lazy(service_fn(move |_| {
-            let connecting = connector();
-            async move {
-                match timeout(CONNECT_LIMIT, connecting).await {
-                    Ok(connected) => connected.map(TokioIo::new),
-                    Err(elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, elapsed)),
-                }
-            }
-        }));
+        let channel = channel(connector);
         Self {
             node: node.to_owned(),
             api: NodeClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES),
             health: HealthClient::new(channel),
         }
-    }
-
-    pub async fn stakes(&self, owner: String) -> Result<Vec<Stake>, ClientError> {
-        Ok(self.call("stakes", self.api.clone().get_stakes(GetStakesRequest { owner })).await?.stakes)
     }
 
     /// One call with its deadline.
@@ -93,6 +75,24 @@ impl NetsplitClient {
             Err(elapsed) => Err(ClientError::unreachable(&self.node, call, elapsed)),
         }
     }
+}
+
+/// To all services of a node; it connects when first used.
+pub fn channel(connector: Connector) -> Channel {
+    // The address is not used: the connector knows where the node is.
+    let endpoint = Endpoint::from_static("http://node")
+        .http2_keep_alive_interval(KEEPALIVE_EVERY)
+        .keep_alive_timeout(KEEPALIVE_LIMIT)
+        .keep_alive_while_idle(true);
+    endpoint.connect_with_connector_lazy(service_fn(move |_| {
+        let connecting = connector();
+        async move {
+            match timeout(CONNECT_LIMIT, connecting).await {
+                Ok(connected) => connected.map(TokioIo::new),
+                Err(elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, elapsed)),
+            }
+        }
+    }))
 }
 
 /// Separates failures of the network from errors of the node. tonic reports what it cannot classify, such as

@@ -1,6 +1,9 @@
 //! The purposes of keys.
 
 use netsplit_core::SecretKey;
+use netsplit_plan::TestnetPlan;
+
+use crate::load::account_count;
 
 /// What a key is for. The contexts keep the purposes apart: equal inputs give unrelated keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +24,21 @@ impl Purpose {
             Self::LoadAccount => "netsplit testnet v1 load account key",
         }
     }
+}
+
+pub fn validator_key(plan: &TestnetPlan, node: &str) -> SecretKey {
+    derive(plan.seed, Purpose::Validator, node)
+}
+
+/// With stake: a funded account that is no candidate, and that no load uses.
+pub fn delegator_key(plan: &TestnetPlan) -> SecretKey {
+    derive(plan.seed, Purpose::LoadAccount, "delegator")
+}
+
+/// The account that users begin with. It is the last one of the load, since a further one would change the genesis
+/// of every stored chain.
+pub fn ready_key(plan: &TestnetPlan) -> SecretKey {
+    derive(plan.seed, Purpose::LoadAccount, &(account_count(plan) - 1).to_string())
 }
 
 /// Derives the key of a holder for a purpose from a testnet's seed.

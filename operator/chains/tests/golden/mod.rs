@@ -39,7 +39,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         discovery: None,
         ip_family: None,
         links: None,
-        load: Some(Load { transfers_per_second: 100, accounts: 3 }),
+        load: Some(Load { transfers_per_second: 100, accounts: 3, mix: None, offers: None }),
         retention: None,
         faults: true,
         storage: None,

@@ -39,6 +39,12 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
         println!("{}", line(&last));
         let bars: Vec<_> = last.latency_histogram.iter().map(|bar| (bar.up_to_ms, bar.count)).collect();
         print!("{}", histogram::line(&bars));
+        for kind in &last.kinds {
+            println!(
+                "  {}: {} final, p50 {:.0} ms, p99 {:.0} ms",
+                kind.name, kind.committed, kind.latency_p50_ms, kind.latency_p99_ms
+            );
+        }
         for (reason, count) in &last.refused_by_reason {
             println!("  refused, {reason}: {count}");
         }
@@ -68,7 +74,7 @@ pub fn line(load: &LoadProgress) -> String {
 
 pub fn json(load: &LoadProgress) -> Value {
     let bar = |bar: &LatencyBar| json!({ "upToMs": bar.up_to_ms, "count": bar.count });
-    json!({
+    let mut all = json!({
         "seconds": load.seconds, "offered": load.offered, "accepted": load.accepted, "refused": load.refused,
         "refusedByReason": load.refused_by_reason, "committed": load.committed,
         "committedPerSecond": load.committed_per_second,
@@ -78,5 +84,9 @@ pub fn json(load: &LoadProgress) -> Value {
         },
         "latencyHistogram": load.latency_histogram.iter().map(bar).collect::<Vec<_>>(),
         "signaturesChecked": load.signatures_checked,
-    })
+    });
+    for kind in &load.kinds {
+        all["kinds"][&kind.name] = json!({ "committed": kind.committed, "latencyMs": { "p50": kind.latency_p50_ms, "p99": kind.latency_p99_ms } });
+    }
+    all
 }

@@ -22,3 +22,4 @@ pub mod stop;
 mod story;
 pub mod top;
 pub mod up;
+pub mod wallet;

@@ -1,10 +1,12 @@
 //! `netsplit stake`.
 
-use anyhow::{Context as _, Result};
-use netsplit_chains::netsplit::stake::{Candidate, StakeAction, StakeError, Staker};
+use std::time::Duration;
+
+use anyhow::Result;
 use netsplit_engine::table;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
+use netsplit_wallet::stake::{Candidate, StakeAction, Staker};
 
 use super::start;
 use crate::{
@@ -24,21 +26,9 @@ pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
         ))
         .into());
     }
-    let serving = found
-        .state
-        .nodes
-        .iter()
-        .zip(&plan.nodes)
-        .filter(|(node, planned)| node.state == "running" && planned.serves_honestly());
-    let (node, _) = serving.max_by_key(|(node, _)| node.final_height).context("no honest full node runs")?;
-    let connector = found.handle.connector(node, netsplit_chains::of(plan.chain).ports().api);
-    let staker = Staker::new(&plan, &node.name, connector, args.delegator);
-
+    let staker = Staker::new(&plan, super::wallet::ledger(&found, &plan, None).await?, args.delegator);
     if let Some(change) = &args.change {
-        let spinner = start::spinner().with_message("waiting for its block");
-        let changed = tokio::time::timeout(target.patience(), apply(&staker, change)).await;
-        spinner.finish_and_clear();
-        changed.context("the change is not final yet, and may still be: see `netsplit status`")??;
+        start::spinning("waiting for its block", apply(&staker, change, target.patience())).await?;
     }
     let candidates = staker.candidates().await?;
     if args.json {
@@ -57,7 +47,7 @@ pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
     Ok(())
 }
 
-async fn apply(staker: &Staker<'_>, change: &StakeChange) -> Result<()> {
+async fn apply(staker: &Staker<'_>, change: &StakeChange, patience: Duration) -> Result<()> {
     let (node, action) = match change {
         StakeChange::Bond { node, amount } => (node, StakeAction::Bond { amount: *amount }),
         StakeChange::Unbond { node, amount } => (node, StakeAction::Unbond { amount: *amount }),
@@ -66,10 +56,9 @@ async fn apply(staker: &Staker<'_>, change: &StakeChange) -> Result<()> {
     let candidates = staker.candidates().await?;
     let names: Vec<String> = candidates.iter().map(|one| one.node.clone()).collect();
     let unknown = || Usage(format!("no validator is called `{node}`{}", nearest::hint(node, &names)));
-    match staker.act(candidates.iter().find(|one| one.node == *node).ok_or_else(unknown)?, action).await {
-        Err(StakeError::Refused(why)) => Err(Usage(why).into()),
-        done => Ok(done?),
-    }
+    Ok(staker
+        .act(candidates.iter().find(|one| one.node == *node).ok_or_else(unknown)?, action, patience)
+        .await?)
 }
 
 fn row(one: Candidate) -> Vec<String> {

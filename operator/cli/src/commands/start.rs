@@ -104,3 +104,10 @@ pub fn spinner() -> ProgressBar {
     bar.enable_steady_tick(Duration::from_millis(100));
     bar
 }
+
+pub async fn spinning<T>(message: &'static str, work: impl Future<Output = T>) -> T {
+    let spinner = spinner().with_message(message);
+    let done = work.await;
+    spinner.finish_and_clear();
+    done
+}

@@ -10,10 +10,7 @@ pub fn render(mining: &Mining) -> Markup {
     html! {
         section {
             h2 { "Mining" }
-            table {
-                tr { @for column in Mining::COLUMNS { th { (column.trim_start_matches('>').to_lowercase()) } } }
-                @for row in mining.rows() { tr { @for cell in row { td { (cell) } } } }
-            }
+            (super::html::table(&Mining::COLUMNS, &mining.rows()))
             @for fork in &mining.forks { (tree(fork)) }
             @if !mining.forks.is_empty() { small { "Each dot is a block, with the number of its transfers." } }
         }

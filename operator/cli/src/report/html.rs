@@ -35,6 +35,9 @@ pub fn render(outcome: &RunOutcome) -> String {
                 (expectations(outcome))
                 (faults(outcome))
                 (charts(outcome))
+                @if !outcome.kinds().is_empty() {
+                    section { h2 { "From submit to final, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
+                }
                 @if let Some(cost) = outcome.cost { p.note { (cost) } }
                 @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
                 @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
@@ -69,6 +72,16 @@ fn expectations(outcome: &RunOutcome) -> Markup {
                     }
                 }
             }
+        }
+    }
+}
+
+/// One of the summary's tables.
+pub fn table(columns: &[&str], rows: &[Vec<String>]) -> Markup {
+    html! {
+        table {
+            tr { @for column in columns { th { (column.trim_start_matches('>').to_lowercase()) } } }
+            @for row in rows { tr { @for cell in row { td { (cell) } } } }
         }
     }
 }

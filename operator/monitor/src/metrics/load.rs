@@ -30,6 +30,22 @@ pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
     ] {
         failed.with_label_values(&[cause]).inc_by(count);
     }
+    let finals = all.counters(
+        "netsplit_load_kind_final_total",
+        &["kind"],
+        "With a mix: final transfers, calls and trades.",
+    )?;
+    let quantiles = all.float_gauges(
+        "netsplit_load_kind_latency_seconds",
+        &["kind", "percentile"],
+        "Their time to the final block, since the load began: 50, 90, 99.",
+    )?;
+    for (kind, latency) in &load.kinds {
+        finals.with_label_values(&[kind]).inc_by(latency.samples);
+        for (percentile, ms) in [("50", latency.p50_ms), ("90", latency.p90_ms), ("99", latency.p99_ms)] {
+            quantiles.with_label_values(&[kind, percentile]).set(ms / 1e3);
+        }
+    }
     let bucket = |bound_ms: f64| {
         let bars = load.latency_histogram.iter().take_while(|bar| bar.up_to_ms <= bound_ms);
         (bound_ms / 1e3, bars.map(|bar| bar.count).sum())

@@ -48,6 +48,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     if let Some(load) = &testnet.load {
         between(report, "spec.load.transfersPerSecond", load.transfers_per_second.into(), 1, MAX_RATE.into());
         between(report, "spec.load.accounts", load.accounts.into(), 1, MAX_ACCOUNTS.into());
+        mix(report, load, testnet.chain);
     }
     if let Some(size) = &testnet.storage {
         storage(report, size);
@@ -74,6 +75,24 @@ pub(crate) fn region_name(name: &str) -> Result<(), String> {
             bad.escape_debug()
         )),
         None => Ok(()),
+    }
+}
+
+fn mix(report: &mut Report, load: &crate::Load, chain: Chain) {
+    if load.mix.is_some_and(|mix| mix.weights() == [0; 3]) {
+        report.problem(
+            "spec.load.mix",
+            "has no weight above 0: write `{transfers: 70, calls: 20, trades: 10}`",
+        );
+    } else if load.mix.is_some() && chain != Chain::Netsplit {
+        report.problem("spec.load.mix", "only the built-in chain has contracts and a market: remove it");
+    }
+    match load.offers {
+        Some(offers) if load.mix.is_some_and(|mix| mix.trades > 0) => {
+            between(report, "spec.load.offers", offers.into(), 1, 100_000);
+        }
+        Some(_) => report.problem("spec.load.offers", "is for trades: add them to `mix`, or remove it"),
+        None => {}
     }
 }
 

@@ -364,14 +364,39 @@ pub struct LinksSpec {
 /// Signed transfers sent while the testnet runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("anyOf" = [{"required": ["transfersPerSecond"]}, {"required": ["mix"]}]))]
 pub struct LoadSpec {
-    /// Over all nodes together, such as 100/s.
+    /// Over all nodes together, such as 100/s, which is the default with a mix.
     #[schemars(schema_with = "schema::rate")]
-    pub transfers_per_second: TextOrNumber,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfers_per_second: Option<TextOrNumber>,
     /// How many accounts send them; 1000 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub accounts: Option<i32>,
+    /// The weight of each kind of transaction; only transfers without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mix: Option<MixSpec>,
+    /// Open offers in the market of the trades; 10 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100_000))]
+    pub offers: Option<i32>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct MixSpec {
+    /// Of coins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub transfers: Option<i32>,
+    /// Of a contract that counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub calls: Option<i32>,
+    /// Partial fills of offers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub trades: Option<i32>,
 }
 
 /// How much history a node keeps.

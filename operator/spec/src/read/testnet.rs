@@ -9,7 +9,7 @@ use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::files::Files;
 use crate::pods::PodFields;
 use crate::report::Report;
-use crate::testnet::{Chain, IpFamily, Load, NodeGroup, Retention, Role, Testnet};
+use crate::testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet};
 use crate::tree::{Node, Value};
 use crate::units::parse_share;
 
@@ -218,15 +218,28 @@ fn read_regions(report: &mut Report, group: &Fields<'_>) -> Option<Vec<String>> 
 }
 
 fn read_load(report: &mut Report, node: &Node) -> Option<Load> {
-    let load = fields(report, node, "spec.load", &["transfersPerSecond", "accounts"])?;
-    let transfers_per_second = load
-        .need(report, "transfersPerSecond", "transfersPerSecond: 100")
-        .and_then(|node| rate(report, node, &load.path("transfersPerSecond")));
+    let load = fields(report, node, "spec.load", &["transfersPerSecond", "accounts", "mix", "offers"])?;
+    let mix = load.get("mix");
+    let given = if mix.is_some() {
+        load.get("transfersPerSecond")
+    } else {
+        load.need(report, "transfersPerSecond", "transfersPerSecond: 100")
+    };
+    let transfers_per_second = given.and_then(|node| rate(report, node, &load.path("transfersPerSecond")));
     let accounts = load
         .get("accounts")
         .map_or(Some(Load::DEFAULT_ACCOUNTS), |node| count(report, node, &load.path("accounts")));
     Some(Load {
-        transfers_per_second: transfers_per_second.unwrap_or(1),
+        transfers_per_second: transfers_per_second.unwrap_or(Load::RATE_OF_A_MIX),
+        mix: mix.and_then(|node| read_mix(report, node)),
+        offers: load.get("offers").and_then(|node| count(report, node, &load.path("offers"))),
         accounts: accounts.unwrap_or(Load::DEFAULT_ACCOUNTS),
     })
+}
+
+fn read_mix(report: &mut Report, node: &Node) -> Option<Mix> {
+    let mix = fields(report, node, "spec.load.mix", &Mix::KINDS)?;
+    let [transfers, calls, trades] =
+        Mix::KINDS.map(|kind| mix.get(kind).map_or(Some(0), |node| count(report, node, &mix.path(kind))));
+    Some(Mix { transfers: transfers?, calls: calls?, trades: trades? })
 }

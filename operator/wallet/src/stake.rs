@@ -3,21 +3,14 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use netsplit_chains::netsplit::{delegator_key, validator_key};
 pub use netsplit_core::ledger::StakeAction;
-use netsplit_core::{Action, SecretKey, SignedTransaction, TransactionBody};
+use netsplit_core::{Action, SecretKey};
 use netsplit_plan::TestnetPlan;
+use netsplit_proto::node::{GetStakesRequest, node_client::NodeClient};
 use serde::Serialize;
 
-use super::client::NetsplitClient;
-use super::keys::{Purpose, derive};
-use crate::{ArtifactsError, ChainClient as _, ClientError, Connector, Submission};
-
-const POLL: Duration = Duration::from_millis(50);
-
-/// A funded account that is no candidate, and that no load uses.
-pub(super) fn delegator(plan: &TestnetPlan) -> SecretKey {
-    derive(plan.seed, Purpose::LoadAccount, "delegator")
-}
+use crate::{Error, Ledger, Result, Sender};
 
 /// The keys are those of `netsplit stake --json`: add, never rename.
 #[derive(Debug, Serialize)]
@@ -33,46 +26,30 @@ pub struct Candidate {
     pub bound_for_ms: u64,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum StakeError {
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    #[error(transparent)]
-    Plan(#[from] ArtifactsError),
-    #[error("{0}")]
-    Refused(String),
-}
-
 /// Acts as the delegator, or as each candidate itself.
 #[derive(Debug)]
 pub struct Staker<'a> {
     plan: &'a TestnetPlan,
-    client: NetsplitClient,
+    ledger: Ledger,
     delegator: Option<SecretKey>,
 }
 
 impl<'a> Staker<'a> {
-    pub fn new(plan: &'a TestnetPlan, node: &str, connector: Connector, delegates: bool) -> Self {
-        Self {
-            plan,
-            client: NetsplitClient::new(node, connector),
-            delegator: delegates.then(|| delegator(plan)),
-        }
-    }
-
-    fn key(&self, node: &str) -> SecretKey {
-        derive(self.plan.seed, Purpose::Validator, node)
+    pub fn new(plan: &'a TestnetPlan, ledger: Ledger, delegates: bool) -> Self {
+        Self { plan, ledger, delegator: delegates.then(|| delegator_key(plan)) }
     }
 
     /// The largest stake first.
-    pub async fn candidates(&self) -> Result<Vec<Candidate>, ClientError> {
+    pub async fn candidates(&self) -> Result<Vec<Candidate>> {
         let names: Vec<_> = self
             .plan
             .validators()
-            .map(|node| (self.key(&node.name).public().to_string(), &node.name))
+            .map(|node| (validator_key(self.plan, &node.name).public().to_string(), &node.name))
             .collect();
+        let request =
+            GetStakesRequest { owner: self.delegator.iter().map(|key| key.public().to_string()).collect() };
         let mut stakes =
-            self.client.stakes(self.delegator.iter().map(|key| key.public().to_string()).collect()).await?;
+            self.ledger.ask(|node| async { NodeClient::new(node).get_stakes(request).await }).await?.stakes;
         stakes.sort_by_key(|one| Reverse(one.stake));
         let candidates = stakes.into_iter().map(|one| Candidate {
             node: names
@@ -90,32 +67,18 @@ impl<'a> Staker<'a> {
         Ok(candidates.collect())
     }
 
-    /// Returns when it is final; the caller sets the deadline.
-    pub async fn act(&self, candidate: &Candidate, action: StakeAction) -> Result<(), StakeError> {
+    /// Returns when it is final.
+    pub async fn act(&self, candidate: &Candidate, action: StakeAction, patience: Duration) -> Result<()> {
         // A proposer drops what does not apply without a word to its sender.
         if let Some(why) = obstacle(candidate, action) {
-            return Err(StakeError::Refused(why));
+            return Err(Error::Refused(why));
         }
-        let own = self.key(&candidate.node);
-        let signer = self.delegator.as_ref().unwrap_or(&own);
-        let address = signer.public().to_string();
-        let nonce = self.client.next_nonce(&address).await?;
-        let body = TransactionBody {
-            chain_id: super::genesis(self.plan)?.0.hash(),
-            nonce,
-            fee: 1,
-            gas_limit: 0,
-            action: Action::Stake { candidate: own.public(), action },
-        };
-        if let Some(Submission::Refused(refusal)) =
-            self.client.submit(vec![SignedTransaction::sign(&body, signer).to_bytes()]).await?.pop()
-        {
-            return Err(StakeError::Refused(refusal.message));
-        }
-        while self.client.next_nonce(&address).await? == nonce {
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(())
+        let own = validator_key(self.plan, &candidate.node);
+        let action = Action::Stake { candidate: own.public(), action };
+        Sender::new(self.delegator.clone().unwrap_or(own), patience)
+            .send(&self.ledger, action)
+            .await
+            .map(drop)
     }
 }
 

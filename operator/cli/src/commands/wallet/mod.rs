@@ -1,0 +1,227 @@
+//! `netsplit wallet`.
+
+mod accounts;
+mod actions;
+mod args;
+mod text;
+
+use std::{cmp::Reverse, time::Duration};
+
+use anyhow::{Result, bail, ensure};
+use netsplit_chains::netsplit::ready_key;
+use netsplit_core::Address;
+use netsplit_engine::table;
+use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
+use netsplit_proto::ledger::Transaction;
+use netsplit_wallet::{
+    Ledger, Sender,
+    swap::{Ending, Swap},
+};
+use serde::Serialize;
+use serde_json::json;
+
+pub use self::args::WalletArgs;
+use self::{
+    accounts::{Accounts, READY},
+    args::{Command, Read, SwapStep},
+};
+use super::start;
+use crate::{
+    nearest,
+    problem::{ChainFailed, Usage},
+    targets::{self, Found, Target},
+};
+
+pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
+    let accounts = Accounts::read(args.wallet.clone())?;
+    let open = async || -> Result<User<'_>> {
+        let found = targets::find(target, args.testnet.as_deref()).await?;
+        let plan = plan_testnet(&found.handle.current_spec().await?);
+        Ok(User {
+            ledger: ledger(&found, &plan, args.node.as_deref()).await?,
+            plan,
+            accounts: &accounts,
+            args,
+            target,
+        })
+    };
+    match &args.command {
+        Command::New { name } => {
+            let address = accounts.add(name)?;
+            args.print(
+                &json!({ "name": name, "address": address }),
+                &format!("{name} is {address}\nits key is in {}\n", accounts.file.display()),
+            )
+        }
+        Command::Accounts => {
+            let rows: Vec<_> = accounts
+                .keys
+                .accounts
+                .iter()
+                .map(|(name, one)| vec![name.clone(), one.address.to_string()])
+                .collect();
+            let all: Vec<_> = rows.iter().map(|row| json!({ "name": row[0], "address": row[1] })).collect();
+            args.print(&json!({ "accounts": all }), &table::render(&["ACCOUNT", "ADDRESS"], &rows))
+        }
+        Command::Read(what) => open().await?.read(what).await,
+        Command::Change(change) => {
+            let user = open().await?;
+            let action = user.action(change).await?;
+            user.conclude(user.sender()?.send(&user.ledger, action)).await
+        }
+        Command::Swap(step) => open().await?.swap(step).await,
+    }
+}
+
+/// Through the testnet's honest full nodes.
+pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> Result<Ledger> {
+    ensure!(
+        plan.chain == netsplit_spec::Chain::Netsplit,
+        Usage(format!("testnet `{}` does not run the built-in chain", plan.name))
+    );
+    let mut nodes: Vec<_> = found
+        .state
+        .nodes
+        .iter()
+        .filter(|node| plan.node(&node.name).is_some_and(PlannedNode::serves_honestly))
+        .collect();
+    nodes.sort_by_key(|node| {
+        Reverse((Some(&*node.name) == pinned, node.state == "running", node.final_height))
+    });
+    let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
+    if let Some(unknown) = pinned.filter(|pinned| !names.iter().any(|name| name == pinned)) {
+        bail!(Usage(format!("no honest full node is called `{unknown}`{}", nearest::hint(unknown, &names))));
+    }
+    let port = netsplit_chains::of(plan.chain).ports().api;
+    Ok(Ledger::connect(
+        nodes.iter().map(|node| (node.name.clone(), found.handle.connector(node, port))),
+        pinned.is_some(),
+    )
+    .await?)
+}
+
+impl WalletArgs {
+    fn print(&self, json: &impl Serialize, text: &str) -> Result<()> {
+        if self.json {
+            println!("{}", serde_json::to_string_pretty(json)?);
+        } else {
+            print!("{text}");
+        }
+        Ok(())
+    }
+}
+
+/// Of one testnet.
+struct User<'a> {
+    target: &'a dyn Target,
+    args: &'a WalletArgs,
+    accounts: &'a Accounts,
+    plan: TestnetPlan,
+    ledger: Ledger,
+}
+
+impl User<'_> {
+    fn address(&self, account: &str) -> Result<Address, Usage> {
+        match account {
+            READY => Ok(ready_key(&self.plan).public()),
+            _ if account.starts_with("ns1") => {
+                account.parse::<Address>().map_err(|error| Usage(error.to_string()))
+            }
+            name => Ok(self.accounts.find(name)?.address),
+        }
+    }
+
+    fn sender(&self) -> Result<Sender> {
+        let WalletArgs { from, nonce, fuel, timeout, .. } = self.args;
+        let key = if from == READY { ready_key(&self.plan) } else { self.accounts.key(from)? };
+        let patience = self.target.patience()
+            + self.plan.consensus.map(|consensus| consensus.first_final()).unwrap_or_default();
+        Ok(Sender { key, patience: timeout.map_or(patience, |given| given.0), nonce: *nonce, fuel: *fuel })
+    }
+
+    async fn conclude(
+        &self,
+        sending: impl Future<Output = netsplit_wallet::Result<Transaction>>,
+    ) -> Result<()> {
+        let done = start::spinning("waiting for its block", sending).await?;
+        self.args.print(&done, &text::transaction(&done))?;
+        ensure!(
+            done.receipt.is_none_or(|receipt| receipt.failure.is_none()),
+            ChainFailed("the transaction has failed, and paid only its fee".to_owned())
+        );
+        Ok(())
+    }
+
+    async fn read(&self, what: &Read) -> Result<()> {
+        let (ledger, args) = (&self.ledger, self.args);
+        match what {
+            Read::Balance { account } => {
+                let holdings = ledger
+                    .holdings(&self.address(account.as_ref().unwrap_or(&args.from))?.to_string())
+                    .await?;
+                args.print(&holdings, &text::holdings(&holdings))
+            }
+            Read::Show { key } => {
+                let found = ledger
+                    .find(&self.address(key).map_or(key.clone(), |address| address.to_string()))
+                    .await?;
+                args.print(&found, &text::found(&found))
+            }
+            Read::Tokens => {
+                let all = ledger.tokens().await?;
+                args.print(&all, &text::tokens(&all.tokens))
+            }
+            Read::Offers => {
+                let mut all = ledger.offers().await?;
+                all.offers.sort_by_cached_key(text::pair_and_price);
+                args.print(&all, &text::offers(&all.offers))
+            }
+            Read::Query(call) => {
+                let receipt = ledger.try_out(&self.address(&args.from)?, &self.call(call).await?).await?;
+                args.print(&receipt, &format!("{}\n", receipt.returned()))
+            }
+        }
+    }
+
+    async fn swap(&self, step: &SwapStep) -> Result<()> {
+        let (SwapStep::Offer { other, .. } | SwapStep::Accept { other, .. } | SwapStep::Finish { other, .. }) =
+            step;
+        let found = targets::find(self.target, Some(&other.with)).await?;
+        let there = ledger(&found, &plan_testnet(&found.handle.current_spec().await?), None).await?;
+        let swap = Swap { sender: &self.sender()?, first: &self.ledger, second: &there };
+        match step {
+            SwapStep::Offer { taker, first, second, lasts, .. } => {
+                self.conclude(swap.offer(
+                    self.address(taker)?,
+                    (first.on(swap.first).await?, second.on(swap.second).await?),
+                    lasts.0,
+                ))
+                .await
+            }
+            SwapStep::Accept { id, first, second, .. } => {
+                self.conclude(swap.accept(id, (first.on(swap.first).await?, second.on(swap.second).await?)))
+                    .await
+            }
+            SwapStep::Finish { id, .. } => {
+                let mut last = String::new();
+                let finished = swap.finish(id, |news| {
+                    if std::mem::replace(&mut last, news.to_owned()) != news {
+                        eprintln!("{news}");
+                    }
+                });
+                let Ok(ending) =
+                    tokio::time::timeout(self.args.timeout.map_or(Duration::MAX, |given| given.0), finished)
+                        .await
+                else {
+                    bail!("the swap has not ended: repeat this command before its lock expires")
+                };
+                let word = match ending? {
+                    Ending::Swapped => "swapped",
+                    Ending::Refunded => "refunded",
+                    Ending::Lost => bail!(ChainFailed("the other party has taken both amounts".to_owned())),
+                };
+                self.args.print(&json!({ "ending": word }), &format!("{word}\n"))
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Why a command did not do its work, and what that has cost.
+
+use netsplit_core::Hash;
+use tonic::{Code, Status};
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// Nothing was sent.
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0}")]
+    NotFound(String),
+    #[error("{node} does not answer: {why}")]
+    Unreachable { node: String, why: String },
+    #[error("{node} is behind: it has block {height}, and another node {newest}; leave out --node")]
+    Behind { node: String, height: u64, newest: u64 },
+    #[error(
+        "transaction {0} is not final yet, and may still be: look with `netsplit wallet show {0}` before you send it again"
+    )]
+    NotFinal(Hash),
+    #[error(
+        "nonce {nonce} is used, and {node} has no transaction {id}: another one of this account was quicker"
+    )]
+    Replaced { node: String, id: Hash, nonce: u64 },
+}
+
+impl Error {
+    pub fn of(node: &str, status: &Status) -> Self {
+        let why = status.message().to_owned();
+        match status.code() {
+            Code::NotFound => Self::NotFound(why),
+            Code::InvalidArgument | Code::FailedPrecondition | Code::ResourceExhausted => Self::Refused(why),
+            Code::Unimplemented => {
+                Self::Refused(format!("{node} runs an older program: stop the testnet, and start it again"))
+            }
+            _ => Self::Unreachable { node: node.to_owned(), why },
+        }
+    }
+
+    pub(crate) fn unless(holds: bool, why: &str) -> Result<()> {
+        if holds { Ok(()) } else { Err(Self::Refused(why.to_owned())) }
+    }
+}
+
+pub(crate) fn optional<T>(answer: Result<T>) -> Result<Option<T>> {
+    match answer {
+        Err(Error::NotFound(_)) => Ok(None),
+        answer => answer.map(Some),
+    }
+}

@@ -1,0 +1,140 @@
+//! Accounts in a file. Names and addresses are open, so that only signing needs the passphrase. Each key is sealed with
+//! XChaCha20-Poly1305, under Argon2id of the passphrase.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use argon2::{Algorithm, Argon2, Params, Version};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use chacha20poly1305::XChaCha20Poly1305;
+use chacha20poly1305::aead::{Aead as _, KeyInit as _};
+use netsplit_core::{Address, SecretKey};
+use serde::{Deserialize, Serialize};
+
+const FORMAT: u32 = 1;
+
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    #[error("cannot use the wallet {0}: {1}")]
+    File(PathBuf, io::Error),
+    #[error("the passphrase is wrong, or the wallet is damaged")]
+    Passphrase,
+    #[error("the wallet has an account `{0}` already")]
+    Taken(String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Keys {
+    format: u32,
+    pub accounts: BTreeMap<String, Account>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Account {
+    pub address: Address,
+    /// Base64 of 24 random bytes, which are salt and nonce, and of the sealed seed.
+    sealed: String,
+}
+
+impl Keys {
+    /// Empty if there is no such file.
+    pub fn read(file: &Path) -> Result<Self, KeyError> {
+        let failed = |error| KeyError::File(file.to_owned(), error);
+        let keys: Self = match fs::read(file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Self { format: FORMAT, accounts: BTreeMap::new() }
+            }
+            read => serde_json::from_slice(&read.map_err(failed)?).map_err(|error| failed(error.into()))?,
+        };
+        if keys.format == FORMAT {
+            Ok(keys)
+        } else {
+            Err(failed(io::Error::other("a newer netsplit has written it")))
+        }
+    }
+
+    /// Makes an account, and returns when it is durable. All accounts of a file have one passphrase.
+    pub fn add(file: &Path, name: &str, passphrase: &str) -> Result<Address, KeyError> {
+        let failed = |error| KeyError::File(file.to_owned(), error);
+        let file = fs::canonicalize(file).or_else(|_| std::path::absolute(file)).map_err(failed)?;
+        let folder = file.parent().unwrap_or(&file);
+        // Two commands at once must not lose a key.
+        let lock = fs::create_dir_all(folder).and_then(|()| File::open(folder)).map_err(failed)?;
+        lock.lock().map_err(failed)?;
+
+        let (mut keys, key) = (Self::read(&file)?, SecretKey::from_seed(rand::random()));
+        keys.accounts.values().next().map(|first| first.open(passphrase)).transpose()?;
+        if keys
+            .accounts
+            .insert(name.to_owned(), Account::seal(&key, passphrase).ok_or(KeyError::Passphrase)?)
+            .is_some()
+        {
+            return Err(KeyError::Taken(name.to_owned()));
+        }
+        let write = || {
+            let mut next = tempfile::NamedTempFile::new_in(folder)?;
+            writeln!(next, "{}", serde_json::to_string_pretty(&keys)?)?;
+            next.as_file().sync_all()?;
+            next.persist(&file)?;
+            lock.sync_all()
+        };
+        write().map(|()| key.public()).map_err(failed)
+    }
+}
+
+impl Account {
+    fn seal(key: &SecretKey, passphrase: &str) -> Option<Self> {
+        let salt: [u8; 24] = rand::random();
+        let seed = cipher(passphrase, &salt)?.encrypt(&salt.into(), &key.seed()[..]).ok()?;
+        Some(Self { address: key.public(), sealed: BASE64_STANDARD.encode([&salt[..], &seed].concat()) })
+    }
+
+    pub fn open(&self, passphrase: &str) -> Result<SecretKey, KeyError> {
+        let open = || {
+            let bytes = BASE64_STANDARD.decode(&self.sealed).ok()?;
+            let (salt, seed) = bytes.split_first_chunk::<24>()?;
+            cipher(passphrase, salt)?.decrypt(salt.into(), seed).ok()?.try_into().ok()
+        };
+        open()
+            .map(SecretKey::from_seed)
+            .filter(|key| key.public() == self.address)
+            .ok_or(KeyError::Passphrase)
+    }
+}
+
+/// The costs are part of the format: 19 MiB, two passes.
+fn cipher(passphrase: &str, salt: &[u8]) -> Option<XChaCha20Poly1305> {
+    let mut key = [0; 32];
+    Argon2::new(Algorithm::Argon2id, Version::V0x13, Params::new(19 << 10, 2, 1, None).ok()?)
+        .hash_password_into(passphrase.as_bytes(), salt, &mut key)
+        .ok()?;
+    Some(XChaCha20Poly1305::new(&key.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[test]
+    fn no_key_is_lost_or_open_to_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = &folder.path().join("new/wallet.json");
+        std::thread::scope(|scope| {
+            for name in ["a", "b", "c"] {
+                scope.spawn(move || Keys::add(file, name, "right").unwrap());
+            }
+        });
+        assert!(matches!(Keys::add(file, "a", "right"), Err(KeyError::Taken(_))));
+        assert!(matches!(Keys::add(file, "d", "wrong"), Err(KeyError::Passphrase)));
+        assert_eq!(Keys::read(file).unwrap().accounts.values().flat_map(|one| one.open("right")).count(), 3);
+        assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
+
+        fs::write(file, "{").unwrap();
+        assert!(Keys::add(file, "d", "right").is_err() && fs::read(file).unwrap() == b"{");
+    }
+}

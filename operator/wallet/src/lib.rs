@@ -1,0 +1,17 @@
+//! A user of the built-in chain: keys in an encrypted file, transactions from their trial to their final block, stake,
+//! and swaps between two chains.
+
+mod amount;
+mod error;
+pub mod keys;
+mod ledger;
+mod read;
+mod send;
+pub mod stake;
+pub mod swap;
+
+pub use amount::Written;
+pub use error::{Error, Result};
+pub use ledger::Ledger;
+pub use read::Found;
+pub use send::Sender;
