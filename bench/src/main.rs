@@ -10,6 +10,7 @@ mod cut;
 mod inside;
 mod kubernetes;
 mod lab;
+mod ledger;
 mod links;
 mod measures;
 mod news;
@@ -43,7 +44,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

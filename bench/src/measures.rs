@@ -16,7 +16,7 @@ use crate::peers;
 use crate::report::{Goal, Row, progress};
 
 /// Transfers a second offered to find the validators' highest rate; above the goal.
-const SATURATING: u32 = 12_000;
+pub const SATURATING: u32 = 12_000;
 const STEADY: u32 = 2_000;
 const NAMESPACES: usize = 100;
 const SPLIT: Duration = Duration::from_secs(10);
@@ -32,6 +32,7 @@ pub enum Part {
     Peers,
     News,
     Consensus,
+    Ledger,
     Links,
     Kubernetes,
 }
@@ -101,6 +102,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Consensus) {
         rows.extend(crate::consensus::rows(lab));
+    }
+    if wanted(Part::Ledger) {
+        rows.extend(crate::ledger::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);

@@ -185,6 +185,7 @@ impl Lab {
             command.args(["--on", "kubernetes", "--namespace", namespace]).env("KUBECONFIG", kubeconfig);
         }
         command.args(arguments).current_dir(self.work()).env("NETSPLIT_STATE_DIR", self.state());
+        command.env("NETSPLIT_WALLET", "wallet.json").env("NETSPLIT_PASSPHRASE", "scenario");
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(user) = self.user {
             command.uid(user).gid(user).env("HOME", self.work());

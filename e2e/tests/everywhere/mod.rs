@@ -10,6 +10,7 @@ pub mod page;
 pub mod peers;
 pub mod topologies;
 pub mod verdicts;
+pub mod wallet;
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 

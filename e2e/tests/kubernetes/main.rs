@@ -24,6 +24,7 @@ mod scope;
 mod succession;
 mod test_cluster;
 mod waiting;
+mod wallet;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -23,3 +23,4 @@ mod peers;
 mod ping;
 mod topologies;
 mod verdicts;
+mod wallet;

@@ -1,0 +1,42 @@
+//! Calls and trades beside transfers: four validators, more offered than they take. One run each.
+
+use anyhow::{Result, ensure};
+
+use crate::lab::{Lab, read};
+use crate::measures::SATURATING;
+use crate::report::{Goal, Row, progress};
+
+pub fn rows(lab: &Lab) -> [Row; 2] {
+    [
+        ("calls of a counter (baseline: transfers)", 0.5, ["mix: {transfers: 1}", "mix: {calls: 1}"]),
+        // Two equal runs differ by a tenth.
+        (
+            "fills among 10,000 open offers (baseline: among 10)",
+            0.9,
+            ["mix: {trades: 1}", "mix: {trades: 1}, offers: 10000"],
+        ),
+    ]
+    .map(|(measure, share, loads)| {
+        progress(measure);
+        let rates = rate(lab, loads[0]).and_then(|baseline| Ok((baseline, rate(lab, loads[1])?)));
+        let baseline = rates.as_ref().ok().map(|rates| rates.0);
+        Row {
+            baseline,
+            ..Row::once(
+                measure,
+                "/s",
+                Goal::AtLeast,
+                share * baseline.unwrap_or(0.0),
+                rates.as_ref().map(|rates| rates.1),
+            )
+        }
+    })
+}
+
+fn rate(lab: &Lab, load: &str) -> Result<f64> {
+    let testnet = lab.up_with(4, 0, "100ms", &format!("load: {{{load}}}"))?;
+    let rate = testnet.load(SATURATING, 15)?.committed_per_second;
+    let [failed] = read(&testnet.metrics_addresses()?, ["netsplit_chain_failed_transactions_total"])?;
+    ensure!(failed == 0.0, "{failed} transactions have failed");
+    Ok(rate)
+}
