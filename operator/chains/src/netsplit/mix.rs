@@ -12,8 +12,8 @@ use netsplit_spec::{Load, Mix};
 use super::keys::{Purpose, derive};
 
 const COUNTER: &[u8] = include_bytes!("../../../../contracts/wasm/counter.wasm");
-/// 5,000 calls fit a block.
-const CALL_FUEL: u64 = 40_000;
+/// A call burns some 59,000.
+const CALL_FUEL: u64 = 64_000;
 const SYMBOL: &str = "LOADTEST";
 const OFFERED: u64 = 1 << 40;
 /// The host's nonce.
