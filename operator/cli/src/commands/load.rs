@@ -45,7 +45,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
                 kind.name, kind.committed, kind.latency_p50_ms, kind.latency_p99_ms
             );
         }
-        for (reason, count) in &last.refused_by_reason {
+        for (reason, count) in last.refused_by_reason.iter().filter(|(_, count)| **count > 0) {
             println!("  refused, {reason}: {count}");
         }
     }

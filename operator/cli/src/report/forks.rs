@@ -26,7 +26,7 @@ fn tree(fork: &Fork) -> Markup {
             figcaption { (fork) }
             svg.graph viewBox=(format!("0 0 {WIDTH} 104")) role="img" aria-label=(fork) {
                 @for (class, word, blocks, y, label) in branches {
-                    path class=(class) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
+                    path fill="none" class=(class) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
                     @for (block, place) in blocks.iter().zip(1..) {
                         circle cx=(x(place)) cy=(y) r=((step / 3).min(6)) { title { (block.miner) ", " (block.id) } }
                         @if step >= 24 { text.tick x=(x(place)) y=(label) text-anchor="middle" { (block.transfers) } }
