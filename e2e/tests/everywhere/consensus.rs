@@ -15,9 +15,11 @@ pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place) {
 
 pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
     let lab = place.lab();
-    let file = lab.write("attacks.yaml", include_str!("../../../examples/mining-attacks.yaml"));
-    for run in ["majority", "selfish"].map(|name| lab.start(&["run", &file, "--name", name, "--json"])) {
-        let (code, outcome) = run.verdict();
+    let documents: Vec<_> = include_str!("../../../examples/mining-attacks.yaml").split("---").collect();
+    for attack in documents.chunks(2) {
+        let file = lab.write("attack.yaml", &attack.join("---"));
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        let (code, outcome) = lab.decided(&file);
         assert_eq!(code, exit::FAILED, "{}", outcome.words());
         assert!(outcome.words().contains("blocks have lost"), "{}", outcome.words());
     }

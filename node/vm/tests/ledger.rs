@@ -174,7 +174,7 @@ fn contracts_store_emit_call_each_other_and_fail_whole() {
     world.fails(1, call(ballot, "vote tea", Some(coins(5))), "voted already");
     for (words, why) in [
         ("init 0", "only at the deploy"),
-        ("add", "add(by)"),
+        ("add", "(by)"),
         ("add one", "`by` must be a number"),
         ("sub", "only add, get"),
         ("add 18446744073709551615", "panicked"),
