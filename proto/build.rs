@@ -8,6 +8,7 @@ const FILES: &[&str] = &[
     "proto/netsplit/peer/v1/peer.proto",
     "proto/netsplit/node/v1/node.proto",
     "proto/netsplit/ledger/v1/ledger.proto",
+    "proto/netsplit/files/v1/files.proto",
     "proto/netsplit/control/v1/control.proto",
     "proto/netsplit/agent/v1/agent.proto",
     "proto/netsplit/admin/v1/admin.proto",
@@ -23,6 +24,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `bytes` fields as `Bytes`: a frame or a transaction is handed on without a copy.
     tonic_prost_build::configure()
         .bytes(".")
+        .message_attribute(".netsplit.files.v1.File", JSON)
+        .message_attribute(".netsplit.files.v1.File", "#[derive(serde::Deserialize)]")
         .message_attribute(".netsplit.ledger", JSON)
         .field_attribute("Lock.record", "#[serde(skip)]")
         .field_attribute("TryOutRequest.operation", "#[serde(skip)]")

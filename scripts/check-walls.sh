@@ -19,6 +19,7 @@ forbid() { # PACKAGE NAME...
 
 forbid netsplit-core tokio tonic rocksdb prometheus
 forbid netsplit-vm tokio tonic rocksdb prometheus
+forbid netsplit-files tokio tonic rocksdb prometheus
 forbid netsplit-discovery tokio tonic rocksdb prometheus
 forbid netsplit-bft tonic rocksdb prometheus
 forbid netsplit-pow tokio tonic prometheus
@@ -28,7 +29,7 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 for package in netsplit-{spec,plan,chains,wallet,links,observe,node-shim,backend,engine,monitor,web,controller} netsplit; do
-    forbid "$package" netsplit-net netsplit-store netsplit-bft netsplit-pow netsplit-vm netsplit-discovery netsplit-node
+    forbid "$package" netsplit-net netsplit-store netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
 forbid netsplit-engine clap maud prometheus

@@ -1,4 +1,4 @@
-//! Generated types of the protocols: [`peer`] between nodes, [`node`] and [`ledger`] the API for a node's users, [`admin`]
+//! Generated types of the protocols: [`peer`] between nodes, [`node`], [`ledger`] and [`files`] the API for a node's users, [`admin`]
 //! its test controls, [`control`] between the command line and a testnet's supervisor, [`agent`] between the
 //! operator and the link agents in its pods. The `.proto` files in `proto/` are the reference.
 
@@ -9,8 +9,8 @@ mod generated {
 }
 
 pub use generated::netsplit::{
-    admin::v1 as admin, agent::v1 as agent, control::v1 as control, ledger::v1 as ledger, node::v1 as node,
-    peer::v1 as peer,
+    admin::v1 as admin, agent::v1 as agent, control::v1 as control, files::v1 as files, ledger::v1 as ledger,
+    node::v1 as node, peer::v1 as peer,
 };
 
 /// The compiled descriptors of all protocols, for gRPC reflection.

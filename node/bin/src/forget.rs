@@ -10,7 +10,7 @@ use tracing::warn;
 
 /// Its data is deleted at the next start, when nothing has it open, and the mark last.
 const MARK: &str = "forget";
-const DATA: [&str; 5] = ["db", "wal", "peers", "header", MARK];
+const DATA: [&str; 6] = ["db", "files", "wal", "peers", "header", MARK];
 /// For the answer to the call that has asked for it.
 const LINGER: Duration = Duration::from_millis(200);
 

@@ -20,6 +20,7 @@ use crate::engine::bft::Bft;
 use crate::engine::pow::{self, Pow};
 use crate::engine::{self, EngineThread, Links};
 use crate::feed::Feed;
+use crate::files::Files;
 use crate::pool::Pool;
 use crate::proofs;
 use crate::relay::Relay;
@@ -49,6 +50,8 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         None => about.net.clone(),
     };
 
+    let files =
+        Files::start(config, net.clone(), &mut services, &mut inbound).context("cannot start a thread")?;
     let application = ChainApplication {
         chain: chain.clone(),
         pool: pool.clone(),
@@ -123,7 +126,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         attacker,
     });
     let service = NodeService::new(api.clone(), setup.stop.clone());
-    let others = service.others();
+    let others = service.others(files);
     services.serve(listeners, (service, others), api).await;
 
     let ended = until_stop(setup, &mut services, engine).await;

@@ -20,6 +20,7 @@ mod discovery;
 mod engine;
 mod feed;
 mod file;
+mod files;
 mod forget;
 mod full;
 mod http;

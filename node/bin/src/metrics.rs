@@ -33,6 +33,10 @@ pub(crate) struct Metrics {
     pub stale_blocks: IntCounter,
     pub reorganisations: Histogram,
     pub undone: IntCounter,
+    pub files_sent: IntCounter,
+    pub files_received: IntCounter,
+    pub files_choked: IntCounter,
+    pub files_stored: IntGauge,
     pub sessions_lost: IntCounter,
     pub known_nodes: IntGaugeVec,
     pub malformed: IntCounter,
@@ -131,6 +135,12 @@ impl Metrics {
             )?,
             undone: all
                 .counter("netsplit_pow_undone_transactions_total", "Transactions returned to the mempool.")?,
+            files_sent: all.counter("netsplit_files_sent_bytes_total", "Pieces of files sent to peers.")?,
+            files_received: all
+                .counter("netsplit_files_received_bytes_total", "Verified pieces from peers.")?,
+            files_choked: all
+                .counter("netsplit_files_choked_total", "Requests declined since their peer is in debt.")?,
+            files_stored: all.gauge("netsplit_files_stored_bytes", "Verified pieces on the disk.")?,
             sessions_lost: all
                 .counter("netsplit_peer_sessions_lost_total", "Sessions with peers that have ended.")?,
             known_nodes: all.gauges(

@@ -22,4 +22,5 @@ pub enum Attack {
     Spy,
     Selfish,
     Majority,
+    Leech,
 }

@@ -13,8 +13,8 @@ pub use discovery::DiscoveryConfig;
 pub use genesis::{ConsensusParams, Genesis, GenesisAccount, GenesisValidator};
 pub use netsplit_core::mempool::MempoolLimits;
 pub use node::{
-    AdminConfig, ApiConfig, HttpConfig, LogConfig, LogFormat, NodeConfig, PeerAddress, PeerConfig,
-    PeerLimits, RetentionConfig, Role,
+    AdminConfig, ApiConfig, FilesConfig, HttpConfig, LogConfig, LogFormat, NodeConfig, PeerAddress,
+    PeerConfig, PeerLimits, RetentionConfig, Role,
 };
 pub use problems::{ConfigError, Problem};
 

@@ -65,6 +65,18 @@ pub struct NodeConfig {
     pub admin: Option<AdminConfig>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub byzantine: Option<Attack>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<FilesConfig>,
+}
+
+/// Limits of shared files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct FilesConfig {
+    /// 4 GiB without it.
+    pub disk_bytes: Option<u64>,
+    pub upload_bits_per_second: Option<u64>,
+    pub download_bits_per_second: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

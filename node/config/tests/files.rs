@@ -50,6 +50,7 @@ fn node() -> NodeConfig {
         admin: Some(AdminConfig { socket: "data/admin.sock".into(), group: true }),
         byzantine: None,
         hashes_per_second: None,
+        files: None,
     }
 }
 

@@ -65,7 +65,7 @@ pub enum Class {
     Consensus = 0,
     /// Transactions.
     Relay = 1,
-    /// Value sync, later files and snapshots.
+    /// Value sync, files and snapshots.
     Bulk = 2,
 }
 

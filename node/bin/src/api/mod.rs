@@ -4,6 +4,7 @@ mod about;
 mod blocks;
 mod convert;
 mod describe;
+mod files;
 mod followers;
 mod ledger;
 mod light;

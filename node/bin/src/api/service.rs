@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_core::Height;
+use netsplit_proto::files::files_server::FilesServer;
 use netsplit_proto::ledger::ledger_server::LedgerServer;
 use netsplit_proto::node as wire;
 use netsplit_proto::node::node_server::Node;
@@ -21,6 +22,7 @@ use crate::admission::AdmissionHandle;
 use crate::byzantine::Attacker;
 use crate::engine::EngineHandle;
 use crate::feed::Feed;
+use crate::files::Files;
 use crate::http::Watched;
 use crate::pool::Pool;
 use crate::scrape::Reading;
@@ -56,9 +58,10 @@ impl<S: Store + 'static> NodeService<S> {
 
 impl NodeService<RocksStore> {
     /// What a full node serves beside this service.
-    pub(crate) fn others(&self) -> Routes {
+    pub(crate) fn others(&self, files: Files) -> Routes {
         let ledger = LedgerService { node: self.context.clone(), blocks: self.blocks.clone() };
         Routes::new(LedgerServer::new(ledger).max_decoding_message_size(super::MAX_REQUEST_BYTES))
+            .add_service(FilesServer::new(files).max_decoding_message_size(super::MAX_REQUEST_BYTES))
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use netsplit_bft::{Message, Status, SyncResponse};
 use netsplit_core::ledger::Account;
 use netsplit_core::{Hash, Height, SecretKey, encode};
+use netsplit_files as files;
 use netsplit_net::Class;
 use rand::seq::SliceRandom as _;
 
@@ -65,8 +66,26 @@ pub(super) fn withhold(class: Class, frame: &[u8]) -> Option<Vec<Bytes>> {
     Some(vec![instead.to_bytes()])
 }
 
+/// It takes pieces of files and announces them, and gives none.
+pub(super) fn leech(frame: &Bytes) -> Option<Bytes> {
+    match files::Message::from_bytes(frame)? {
+        files::Message { file, body: files::Body::Piece { piece, .. } } => {
+            Some(files::Message { file, body: files::Body::Decline(piece) }.to_bytes())
+        }
+        // Unchanged, but counted.
+        files::Message { body: files::Body::Request(_), .. } => Some(frame.clone()),
+        _ => None,
+    }
+}
+
 /// Well-formed answers with wrong contents.
 pub(super) fn lie(frame: &[u8]) -> Option<Bytes> {
+    if let Some(mut message) = files::Message::from_bytes(frame)
+        && let files::Body::Piece { proven, .. } = &mut message.body
+    {
+        *proven.last_mut()? ^= 1;
+        return Some(message.to_bytes());
+    }
     if let Ok(Message::SyncResponse(mut answer)) = Message::from_bytes(frame) {
         Arc::make_mut(&mut answer).commit.as_mut()?.block = INVENTED;
         return Some(Message::SyncResponse(answer).to_bytes());

@@ -75,7 +75,7 @@ impl Attacker {
         services.spawn("the attack", async move {
             own.begin().await?;
             match &own.attack {
-                Attack::Equivocate | Attack::Spy | Attack::Selfish | Attack::Majority => {}
+                Attack::Equivocate | Attack::Spy | Attack::Selfish | Attack::Majority | Attack::Leech => {}
                 Attack::Lie | Attack::Withhold => own.boast().await,
                 Attack::Slow => own.send_late(due).await,
                 Attack::Flood => flood::run(&own).await,
@@ -156,6 +156,7 @@ impl Interceptor for Attacker {
                 .as_ref()
                 .filter(|_| class == Class::Consensus)
                 .and_then(|key| forge::equivocate(&bytes, key, &self.chain_id)),
+            Attack::Leech => forge::leech(&bytes).map(|refusal| vec![refusal]),
             Attack::Lie => (class == Class::Bulk).then(|| forge::lie(&bytes)).flatten().map(|lie| vec![lie]),
             Attack::Withhold | Attack::Sybil { .. } | Attack::Eclipse { .. } => {
                 forge::withhold(class, &bytes)

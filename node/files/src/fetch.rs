@@ -1,0 +1,118 @@
+//! Asks peers for pieces, and takes their answers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use netsplit_core::{Hash, PublicKey};
+use rand::seq::IteratorRandom as _;
+
+use crate::file::LAST;
+use crate::pace::Window;
+use crate::search::STARVED_AFTER;
+use crate::shelf::proves_size;
+use crate::{Body, FileError, Host, Swarm};
+
+/// After this time others are asked for the same piece, so that a slow peer does not hold up the end.
+const LATE: Duration = Duration::from_secs(2);
+const LOST: Duration = Duration::from_secs(30);
+const AFTER_DECLINE: Duration = Duration::from_millis(100);
+
+/// A peer that is asked.
+#[derive(Debug, Default)]
+pub(crate) struct Source {
+    /// With the time of each request.
+    open: BTreeMap<(Hash, u32), Duration>,
+    window: Window,
+    rests_until: Duration,
+    /// In a row.
+    declines: u32,
+}
+
+impl<H: Host> Swarm<H> {
+    pub(crate) fn ask(&mut self, peer: PublicKey) {
+        let now = self.host.now();
+        loop {
+            let source = self.sources.entry(peer).or_default();
+            source.open.retain(|_, asked| now < *asked + LOST);
+            if source.open.len() >= source.window.size()
+                || now < source.rests_until
+                || !self.download.allows(now)
+            {
+                return;
+            }
+            let Some((id, piece)) = self.choose(&peer, now) else { return };
+            self.sources.entry(peer).or_default().open.insert((id, piece), now);
+            self.download.spend(now);
+            self.send(&peer, id, Body::Request(piece));
+        }
+    }
+
+    fn choose(&mut self, peer: &PublicKey, now: Duration) -> Option<(Hash, u32)> {
+        let mut choices = Vec::new();
+        for (id, file) in self.files.iter().filter(|(_, file)| file.is_fetched()) {
+            let open = self.sources.iter().flat_map(|(other, source)| {
+                source.open.iter().filter(move |(_, at)| other == peer || now < **at + LATE)
+            });
+            let asked: Vec<u32> = open.filter_map(|((of, piece), _)| (of == id).then_some(*piece)).collect();
+            choices.extend(file.choose(peer, &asked, &mut self.random).map(|piece| (*id, piece)));
+        }
+        choices.into_iter().choose(&mut self.random)
+    }
+
+    pub(crate) fn declined(&mut self, from: PublicKey, request: (Hash, u32)) {
+        let source = self.sources.entry(from).or_default();
+        if source.open.remove(&request).is_some() {
+            source.declines = (source.declines + 1).min(5);
+            (source.window, source.rests_until) =
+                (Window::default(), self.host.now() + AFTER_DECLINE * source.declines);
+            self.download.refund();
+        }
+    }
+
+    pub(crate) fn take(
+        &mut self,
+        from: PublicKey,
+        (id, piece): (Hash, u32),
+        size: u64,
+        proven: &[u8],
+    ) -> Result<(), FileError> {
+        let (source, now) = (self.sources.entry(from).or_default(), self.host.now());
+        // One that was given up as lost is still of use.
+        if let Some(asked) = source.open.remove(&(id, piece)) {
+            source.window.answered(now.saturating_sub(asked));
+            source.declines = 0;
+        }
+        let Some(file) = self
+            .files
+            .get_mut(&id)
+            .filter(|file| file.is_fetched() && (file.stored.is_some() || piece == LAST))
+        else {
+            return Ok(());
+        };
+        if file.stored.is_none() && proves_size(&id, size, proven) {
+            match self.shelf.reserve(size) {
+                Ok(room) => file.stored = Some(self.shelf.place(&id, &room)?),
+                Err(refusal) => {
+                    file.problem = Some(refusal.to_string());
+                    return Ok(());
+                }
+            }
+        }
+        if let Some(stored) = &mut file.stored
+            && let piece = piece.min(stored.pieces() - 1)
+            && stored.write(piece, proven)?
+        {
+            self.counts.received_bytes += proven.len() as u64;
+            if !file.have.has(piece) {
+                file.arrived(piece, from, now);
+                (file.next_search, file.searches) = (now + STARVED_AFTER, 0);
+                self.credit.gave(&from);
+            }
+        } else {
+            self.credit.cheated(&from);
+            self.peer_down(&from);
+            self.host.blame(&from);
+        }
+        Ok(())
+    }
+}

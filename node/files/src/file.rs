@@ -1,0 +1,127 @@
+//! One file: which pieces are here, and which at each peer.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::time::Duration;
+
+use netsplit_core::{Hash, PublicKey};
+use rand::{RngExt as _, rngs::SmallRng};
+
+use crate::bits::Bits;
+use crate::shelf::{PIECE_BYTES, Stored};
+use crate::wire::Body;
+
+/// See [`Body::Request`].
+pub(crate) const LAST: u32 = u32::MAX;
+/// The rarest of so many pieces is fetched, which bounds the cost for a large file.
+const COMPARED: usize = 256;
+const RATE_OVER: Duration = Duration::from_secs(2);
+const PARTS: u32 = 64;
+
+#[derive(Debug, Default)]
+pub(crate) struct File {
+    pub name: String,
+    /// Once its size is proven.
+    pub stored: Option<Stored>,
+    pub have: Bits,
+    pub peers: BTreeMap<PublicKey, Bits>,
+    /// If it is only here for others: until when.
+    pub carried_until: Option<Duration>,
+    /// Why it is not fetched.
+    pub problem: Option<String>,
+    pub news: Vec<(u32, PublicKey)>,
+    pub next_greeting: Duration,
+    pub next_search: Duration,
+    pub searches: u32,
+    arrivals: VecDeque<Duration>,
+}
+
+/// A file as its user sees it.
+#[derive(Clone, Debug)]
+pub struct Progress {
+    pub id: Hash,
+    pub name: String,
+    pub size: Option<u64>,
+    pub bytes: u64,
+    pub is_whole: bool,
+    pub is_carried: bool,
+    /// Those with any piece of it.
+    pub peers: usize,
+    pub bytes_per_second: u64,
+    /// For each 64th of it a digit: 0 if nothing is here, 9 if all.
+    pub parts: String,
+    pub problem: Option<String>,
+}
+
+impl File {
+    pub fn is_whole(&self) -> bool {
+        self.stored.as_ref().is_some_and(|stored| self.have.count() == stored.pieces())
+    }
+
+    pub fn is_fetched(&self) -> bool {
+        self.problem.is_none() && !self.is_whole()
+    }
+
+    pub fn bytes(&self) -> u64 {
+        (u64::from(self.have.count()) * PIECE_BYTES).min(self.stored.as_ref().map_or(0, Stored::size))
+    }
+
+    pub fn greeting(&self, wants_reply: bool) -> Body {
+        Body::Have { name: self.name.clone(), pieces: self.have.clone(), wants_reply }
+    }
+
+    /// With its proof. A damaged piece is fetched again.
+    pub fn read(&mut self, piece: u32) -> io::Result<Option<Vec<u8>>> {
+        let Some(stored) = &self.stored else { return Ok(None) };
+        let piece = piece.min(stored.pieces() - 1);
+        stored.read(piece).inspect(|proven| self.have.set(piece, proven.is_some()))
+    }
+
+    pub fn arrived(&mut self, piece: u32, from: PublicKey, now: Duration) {
+        self.have.set(piece, true);
+        self.news.push((piece, from));
+        while self.arrivals.pop_front_if(|at| *at + RATE_OVER < now).is_some() {}
+        self.arrivals.push_back(now);
+    }
+
+    /// The rarest piece to ask `peer` for.
+    pub fn choose(&self, peer: &PublicKey, asked: &[u32], random: &mut SmallRng) -> Option<u32> {
+        let theirs = self.peers.get(peer)?;
+        let Some(pieces) = self.stored.as_ref().map(Stored::pieces) else {
+            return (asked.is_empty() && theirs.count() > 0).then_some(LAST);
+        };
+        let mut open = Bits::default();
+        for piece in asked {
+            open.set(*piece, true);
+        }
+        let missing =
+            theirs.without([&self.have, &open], random.random_range(0..pieces), pieces).take(COMPARED);
+        missing.min_by_key(|piece| {
+            (self.peers.values().filter(|other| other.has(*piece)).count(), random.random::<u32>())
+        })
+    }
+
+    pub fn progress(&self, id: Hash, now: Duration) -> Progress {
+        let pieces = self.stored.as_ref().map_or(1, Stored::pieces);
+        let digit = |part: u32| {
+            let range = part * pieces / PARTS..((part + 1) * pieces).div_ceil(PARTS);
+            char::from(
+                b'0' + (9 * range.clone().filter(|piece| self.have.has(*piece)).count() / range.len()) as u8,
+            )
+        };
+        let lately =
+            self.arrivals.iter().filter(|at| **at + RATE_OVER > now && !self.is_whole()).count() as u64;
+        Progress {
+            id,
+            name: self.name.clone(),
+            size: self.stored.as_ref().map(Stored::size),
+            bytes: self.bytes(),
+            is_whole: self.is_whole(),
+            is_carried: self.carried_until.is_some(),
+            peers: self.peers.values().filter(|theirs| theirs.count() > 0).count(),
+            bytes_per_second: lately * PIECE_BYTES / RATE_OVER.as_secs(),
+            parts: (0..PARTS).map(digit).collect(),
+            problem: self.problem.clone(),
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Files on disk: a folder for each, with its `name`, its `data` and the `tree` of its hashes.
+//!
+//! Which pieces are there is not stored: a start verifies all of them. So a download syncs nothing, and never makes the
+//! consensus log wait for that.
+
+use std::fs::{self, File};
+use std::io::{self, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use bao_tree::io::outboard::{EmptyOutboard, PreOrderOutboard};
+use bao_tree::io::sync::{WriteAt, decode_ranges, encode_ranges_validated, outboard};
+use bao_tree::io::{DecodeError, EncodeError};
+use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
+use netsplit_core::Hash;
+use tempfile::TempDir;
+
+use crate::FileError;
+
+pub const PIECE_BYTES: u64 = 128 << 10;
+const PIECE: BlockSize = BlockSize::from_chunk_log(7);
+/// 64 GiB.
+pub(crate) const MAX_PIECES: u32 = 1 << 19;
+/// Of the disk, for the chain.
+const KEPT_FREE: u64 = 256 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Shelf {
+    pub folder: PathBuf,
+    pub limit: u64,
+}
+
+impl Shelf {
+    pub fn folder_of(&self, id: &Hash) -> PathBuf {
+        self.folder.join(id.to_string())
+    }
+
+    fn folders(&self) -> io::Result<Vec<PathBuf>> {
+        fs::read_dir(&self.folder)?.map(|entry| Ok(entry?.path())).collect()
+    }
+
+    /// The files with their names. What has none is deleted: uploads that broke off, and what was only carried.
+    pub fn load(&self) -> io::Result<Vec<(Hash, String)>> {
+        fs::create_dir_all(&self.folder)?;
+        let mut files = Vec::new();
+        for folder in self.folders()?.into_iter().filter(|folder| folder.is_dir()) {
+            match folder.file_name().and_then(|id| id.to_str()?.parse().ok()) {
+                Some(id) if folder.join("name").try_exists()? => {
+                    files.push((id, String::from_utf8_lossy(&fs::read(folder.join("name"))?).into_owned()));
+                }
+                _ => fs::remove_dir_all(folder)?,
+            }
+        }
+        Ok(files)
+    }
+
+    pub fn name(&self, id: &Hash, name: &str) -> io::Result<()> {
+        fs::create_dir_all(self.folder_of(id))?;
+        fs::write(self.folder_of(id).join("name"), name)
+    }
+
+    pub fn remove(&self, id: &Hash) -> io::Result<()> {
+        if self.folder_of(id).exists() { fs::remove_dir_all(self.folder_of(id)) } else { Ok(()) }
+    }
+
+    /// Takes all of its space at once, so that no later write finds the disk full.
+    pub fn reserve(&self, size: u64) -> Result<Upload, FileError> {
+        let used: u64 = self
+            .folders()?
+            .iter()
+            .filter_map(|folder| Some(folder.join("data").metadata().ok()?.len()))
+            .sum();
+        let disk = nix::sys::statvfs::statvfs(&self.folder).map_err(io::Error::from)?;
+        let free = (disk.blocks_available() * disk.fragment_size()).saturating_sub(KEPT_FREE);
+        let room = self.limit.saturating_sub(used).min(free).min(u64::from(MAX_PIECES) * PIECE_BYTES);
+        if size > room {
+            return Err(FileError::NoRoom { size, room });
+        }
+        let folder = TempDir::new_in(&self.folder)?;
+        let data = File::create_new(folder.path().join("data"))?;
+        if size > 0 {
+            nix::fcntl::posix_fallocate(&data, 0, size as i64).map_err(io::Error::from)?;
+        }
+        Ok(Upload { folder, data, size, written: 0 })
+    }
+
+    pub fn place(&self, id: &Hash, upload: &Upload) -> io::Result<Stored> {
+        let folder = self.folder_of(id);
+        fs::create_dir_all(&folder)?;
+        for part in ["tree", "data"].into_iter().filter(|part| upload.folder.path().join(part).exists()) {
+            fs::rename(upload.folder.path().join(part), folder.join(part))?;
+        }
+        Stored::open(&folder, id)
+    }
+
+    /// With [`Upload::finish`], this makes a file durable.
+    pub fn sync(&self, id: &Hash) -> io::Result<()> {
+        [&self.folder_of(id).join("name"), &self.folder_of(id), &self.folder]
+            .into_iter()
+            .try_for_each(|path| File::open(path)?.sync_all())
+    }
+}
+
+/// A file on its way in from a user; deleted if dropped.
+#[derive(Debug)]
+pub struct Upload {
+    folder: TempDir,
+    data: File,
+    size: u64,
+    written: u64,
+}
+
+impl Upload {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        /// One large sync would hold up those of the consensus log.
+        const SYNC_EVERY: u64 = 8 << 20;
+        self.written += bytes.len() as u64;
+        if self.written > self.size {
+            return Err(FileError::OtherSize(self.size));
+        }
+        self.data.write_all(bytes)?;
+        if self.written % SYNC_EVERY < bytes.len() as u64 {
+            self.data.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Hashes it. It may be the only copy, so it is synced.
+    pub fn finish(&mut self) -> Result<Hash, FileError> {
+        if self.written != self.size {
+            return Err(FileError::OtherSize(self.size));
+        }
+        let mut stored = Stored::open(self.folder.path(), &Hash::ZERO)?;
+        self.data.rewind()?;
+        let id = outboard(&self.data, stored.tree.tree, &mut stored.tree)?;
+        self.data.sync_all()?;
+        stored.tree.data.sync_all()?;
+        Ok(Hash::from_bytes(id.into()))
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Stored {
+    data: File,
+    tree: PreOrderOutboard<File>,
+}
+
+fn pieces(size: u64) -> u64 {
+    size.div_ceil(PIECE_BYTES).max(1)
+}
+
+fn chunks(piece: u64) -> ChunkRanges {
+    ChunkRanges::from(ChunkNum(piece << PIECE.chunk_log())..ChunkNum((piece + 1) << PIECE.chunk_log()))
+}
+
+/// Only the last piece does.
+pub(crate) fn proves_size(id: &Hash, size: u64, proven: &[u8]) -> bool {
+    struct Nowhere;
+    impl WriteAt for Nowhere {
+        fn write_at(&mut self, _: u64, bytes: &[u8]) -> io::Result<usize> {
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let tree = EmptyOutboard { tree: BaoTree::new(size, PIECE), root: (*id.as_bytes()).into() };
+    pieces(size) <= MAX_PIECES.into()
+        && decode_ranges(proven, &chunks(pieces(size) - 1), Nowhere, tree).is_ok()
+}
+
+impl Stored {
+    pub fn open(folder: &Path, id: &Hash) -> io::Result<Self> {
+        let data = File::options().read(true).write(true).open(folder.join("data"))?;
+        let hashes =
+            File::options().read(true).write(true).create(true).truncate(false).open(folder.join("tree"))?;
+        let tree = BaoTree::new(data.metadata()?.len(), PIECE);
+        hashes.set_len(tree.outboard_size())?;
+        Ok(Self { data, tree: PreOrderOutboard { root: (*id.as_bytes()).into(), tree, data: hashes } })
+    }
+
+    pub fn size(&self) -> u64 {
+        self.tree.tree.size()
+    }
+
+    pub fn pieces(&self) -> u32 {
+        pieces(self.size()) as u32
+    }
+
+    pub fn length(&self, piece: u32) -> u64 {
+        (self.size() - u64::from(piece) * PIECE_BYTES).min(PIECE_BYTES)
+    }
+
+    /// The hashes from the file's id down to the piece, then its bytes. `None` if it is missing or damaged.
+    pub fn read(&self, piece: u32) -> io::Result<Option<Vec<u8>>> {
+        let mut proven = Vec::with_capacity(PIECE_BYTES as usize + 2048);
+        match encode_ranges_validated(&self.data, &self.tree, &chunks(piece.into()), &mut proven) {
+            Err(EncodeError::Io(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+            verified => Ok(verified.is_ok().then_some(proven)),
+        }
+    }
+
+    /// False if it is not this piece. Only what is verified gets written.
+    pub fn write(&mut self, piece: u32, proven: &[u8]) -> io::Result<bool> {
+        match decode_ranges(proven, &chunks(piece.into()), &mut self.data, &mut self.tree) {
+            Err(DecodeError::Io(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+            verified => Ok(verified.is_ok()),
+        }
+    }
+}
