@@ -137,6 +137,9 @@ DASHBOARDS = {
         lines("Messages not sent", "cps", {"{{class}}": rate("netsplit_peer_send_dropped_total{N}", "class")}),
         lines("Time to write", "s", {"log sync": mean("netsplit_wal_sync_seconds"), "block": mean("netsplit_storage_commit_seconds")}),
         lines("Sync requests", "cps", {NODE: rate("netsplit_sync_requests_total{N}", "node")}),
+        lines("Shared files", "Bps", {f"{way} {NODE}": rate(f"netsplit_files_{way}_bytes_total{{N}}", "node") for way in ("sent", "received")}),
+        lines("Shared files on disk", "bytes", {NODE: "netsplit_files_stored_bytes{N}"}),
+        lines("Choked requests for files", "cps", {NODE: rate("netsplit_files_choked_total{N}", "node")}),
         MEMPOOL,
     ],
     ("experiment", "Experiment"): [

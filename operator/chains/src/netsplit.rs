@@ -1,6 +1,7 @@
 //! Our own node, `netsplit-node`.
 
 mod client;
+pub mod files;
 mod keys;
 mod mix;
 mod peers;
@@ -14,8 +15,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_config::{
-    API_PORT, AdminConfig, ApiConfig, Attack, ConsensusParams, Genesis, GenesisAccount, GenesisValidator,
-    HTTP_PORT, HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem, RetentionConfig, Role,
+    API_PORT, AdminConfig, ApiConfig, Attack, ConsensusParams, FilesConfig, Genesis, GenesisAccount,
+    GenesisValidator, HTTP_PORT, HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem,
+    RetentionConfig, Role,
 };
 use netsplit_core::PROTOCOL_VERSION;
 use netsplit_core::ledger::{Rules, StakeRules, WorkRules};
@@ -212,6 +214,11 @@ fn node_artifacts(
         },
         byzantine: attack(plan, hosts, &node.conduct),
         log: LogConfig::default(),
+        files: plan.files.map(|limits| FilesConfig {
+            disk_bytes: limits.disk.map(|size| size.0),
+            upload_bits_per_second: limits.upload,
+            download_bits_per_second: limits.download,
+        }),
         admin: match &hosts[node.index].admin {
             AdminPlace::Nowhere => None,
             AdminPlace::OwnFolder => Some(AdminConfig { socket: ADMIN_SOCKET.into(), group: false }),
@@ -246,6 +253,7 @@ fn attack(plan: &TestnetPlan, hosts: &[NodeHost], conduct: &spec::Conduct) -> Op
         spec::Attack::Spy => Attack::Spy,
         spec::Attack::Selfish => Attack::Selfish,
         spec::Attack::Majority => Attack::Majority,
+        spec::Attack::Leech => Attack::Leech,
         spec::Attack::Sybil => Attack::Sybil { identities },
         spec::Attack::Eclipse => {
             let victim = plan.node(conduct.victim.as_ref()?)?;

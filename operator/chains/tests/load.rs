@@ -45,6 +45,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         origin: netsplit_spec::Origin::default(),
         dandelion: false,
         snapshot_lag: None,
+        files: None,
     })
 }
 

@@ -136,6 +136,8 @@ pub enum Command {
     Stake(StakeArgs),
     /// Use the chain: accounts, transfers, tokens, contracts, the market, swaps
     Wallet(Box<crate::commands::wallet::WalletArgs>),
+    /// Share files between the nodes
+    Files(crate::commands::files::FilesArgs),
     /// Print a node's log
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left

@@ -126,6 +126,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Scale(args) => commands::scale::run(target, &args).await?,
         Command::Stake(args) => commands::stake::run(target, &args).await?,
         Command::Wallet(args) => commands::wallet::run(target, &args).await?,
+        Command::Files(args) => commands::files::run(target, &args).await?,
         Command::Logs(args) => commands::logs::run(target, &args).await?,
         Command::Down(args) => commands::down::run(target, &args).await?,
         Command::Operator(_)

@@ -92,7 +92,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         _ if PodFields::NAMES.contains(&of_pods) => Takes::Nothing,
         // `faults` and `storage` have no effect on running nodes here.
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
-        ("topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "ipFamily", ..)
+        ("topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily", ..)
         | ("load", "mix" | "offers", _)
         | ("nodes", _, "regions" | "byzantine" | "identities" | "victim") => Takes::Restart,
         ("nodes", group, _) if !validates(group) => Takes::Restart,

@@ -22,6 +22,7 @@ use tokio::{
 use crate::{
     RunView, Session,
     cost::Meter,
+    download::Trial,
     faults::{Adopted, Fault},
     forks::Tree,
     graph::Graph,
@@ -123,7 +124,7 @@ async fn drive(
 ) -> Result<()> {
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
-    let mut before_faults = None;
+    let (mut before_faults, mut trial) = (None, None);
     let (mut aim, mut tree, mut meter) = (Aim::new(session, valid), Tree::default(), Meter::default());
     let mut tick = tokio::time::interval(STEP_EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -146,6 +147,9 @@ async fn drive(
         aim.take(&honest, &mut state, &mut observed);
         observed.branches = tree.see(&honest);
         meter.see(&views);
+        if matches!(state.phase(), Phase::Running | Phase::Recovering) {
+            observed.downloaded = trial.get_or_insert_with(|| Trial::start(session, valid)).ending();
+        }
         if events.is_closed() {
             observed.abort = Some("aborted by the user".to_owned());
         }

@@ -10,6 +10,7 @@
 pub mod changes;
 mod clock;
 pub mod cost;
+mod download;
 pub mod experiment;
 pub mod faults;
 pub mod forks;

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{Backend, NodeArtifacts, NodeFile, NodeState, NodeStatus};
-use netsplit_chains::{Chain, ChainClient, Connector};
+use netsplit_chains::{Chain, ChainClient, Connector, netsplit::files::Files};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
@@ -137,6 +137,16 @@ impl Session {
             refreshing: Mutex::default(),
             tasks: SyncMutex::default(),
         }))
+    }
+
+    /// The nodes that share files, each with a new client.
+    pub fn sharers(&self) -> Vec<(&PlannedNode, Files)> {
+        let full = self
+            .plan
+            .nodes
+            .iter()
+            .filter(|node| node.role != Role::Light && self.plan.chain == netsplit_spec::Chain::Netsplit);
+        full.map(|node| (node, Files::new(&node.name, self.connector(&node.name)))).collect()
     }
 
     /// Reaches the node's API.

@@ -12,7 +12,7 @@ use tokio::{
 use crate::{
     events::{EventLog, Look},
     read,
-    snapshot::{Chain, Place, Snapshot, Usage},
+    snapshot::{Chain, Held, Place, Snapshot, Usage},
     usage::{self, Sample},
 };
 
@@ -23,13 +23,14 @@ const SAMPLE_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::fr
 /// Sampling ends this long after the last snapshot.
 const VIEWER_GONE: Duration = Duration::from_secs(3);
 
-/// Records events until it is dropped. It asks nodes for their usage only while snapshots are taken.
+/// Records events until it is dropped. It asks nodes for their usage and files only while snapshots are taken.
 #[derive(Debug)]
 pub struct Monitor {
     pub session: Arc<Session>,
     layout: Vec<Place>,
     log: watch::Receiver<EventLog>,
     usage: watch::Receiver<Vec<Option<Usage>>>,
+    files: watch::Receiver<Vec<Held>>,
     viewed: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
@@ -39,11 +40,12 @@ impl Monitor {
         let layout = read::layout(&session.plan);
         let (record, log) = watch::channel(EventLog::default());
         let (publish, usage) = watch::channel(vec![None; layout.len()]);
+        let (share, files) = watch::channel(Vec::new());
         let viewed = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
         tasks.spawn(record_events(Arc::clone(&session), layout.clone(), record));
-        tasks.spawn(sample_usage(Arc::clone(&session), Arc::clone(&viewed), publish));
-        Arc::new(Self { session, layout, log, usage, viewed, _tasks: tasks })
+        tasks.spawn(sample_usage(Arc::clone(&session), Arc::clone(&viewed), publish, share));
+        Arc::new(Self { session, layout, log, usage, files, viewed, _tasks: tasks })
     }
 
     /// The part of a snapshot that changes with every block.
@@ -70,6 +72,7 @@ impl Monitor {
             chain: self.chain(),
             nodes,
             usage: self.usage.borrow().clone(),
+            files: self.files.borrow().clone(),
             base: read::base(session, &self.layout),
             links: read::links(session),
             evidence: faults.iter().map(Fault::evidence_text).collect(),
@@ -93,19 +96,36 @@ async fn record_events(session: Arc<Session>, layout: Vec<Place>, log: watch::Se
     }
 }
 
-async fn sample_usage(session: Arc<Session>, viewed: Arc<Notify>, usage: watch::Sender<Vec<Option<Usage>>>) {
+async fn sample_usage(
+    session: Arc<Session>,
+    viewed: Arc<Notify>,
+    usage: watch::Sender<Vec<Option<Usage>>>,
+    files: watch::Sender<Vec<Held>>,
+) {
     let pause = SAMPLE_PAUSE.0.max(SAMPLE_PAUSE.1 * session.plan.nodes.len() as u32);
     loop {
         viewed.notified().await;
+        let sharers = session.sharers();
         let mut last = usage::sample(&session).await;
         sleep(SAMPLE_PAUSE.0).await;
         while timeout(VIEWER_GONE, viewed.notified()).await.is_ok() {
-            let now = usage::sample(&session).await;
+            let (now, held) =
+                tokio::join!(usage::sample(&session), futures::future::join_all(sharers.iter().map(held_by)));
+            files.send_replace(held.concat());
             let between = |(now, last): (&Option<Sample>, Option<Sample>)| (*now)?.since(last?);
             usage.send_replace(now.iter().zip(last).map(between).collect());
             last = now;
             sleep(pause).await;
         }
         usage.send_modify(|all| all.fill(None));
+        files.send_replace(Vec::new());
     }
+}
+
+/// Nothing for a node that does not answer: its state says why.
+async fn held_by(
+    (node, client): &(&netsplit_plan::PlannedNode, netsplit_chains::netsplit::files::Files),
+) -> Vec<Held> {
+    let listed = timeout(SAMPLE_PAUSE.0, client.list()).await;
+    listed.into_iter().flatten().flatten().map(|file| Held { node: node.index, file }).collect()
 }

@@ -18,6 +18,9 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
     /// `None` for a node that has not answered twice in a row yet.
     pub usage: Vec<Option<Usage>>,
+    /// The shared files of the nodes that answer.
+    #[serde(default)]
+    pub files: Vec<Held>,
     /// The links without faults, from each [zone](Place::zone) to each.
     pub base: Vec<Vec<Quality>>,
     pub links: Links,
@@ -28,6 +31,13 @@ pub struct Snapshot {
     pub experiment: Option<Experiment>,
     /// Oldest first.
     pub events: Vec<Event>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Held {
+    pub node: NodeIndex,
+    #[serde(flatten)]
+    pub file: netsplit_chains::netsplit::files::File,
 }
 
 /// What the spec says about a node.

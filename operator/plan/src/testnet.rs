@@ -37,6 +37,8 @@ pub struct TestnetPlan {
     pub retention: Option<Retention>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_lag: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<netsplit_spec::FileLimits>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dandelion: bool,
     /// By index: `nodes[i].index == i`.
@@ -134,6 +136,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         load: testnet.load,
         retention: testnet.retention,
         snapshot_lag: testnet.snapshot_lag,
+        files: testnet.files,
         dandelion: testnet.dandelion,
         nodes,
     }

@@ -17,10 +17,11 @@ pub enum Attack {
     Spy,
     Selfish,
     Majority,
+    Leech,
 }
 
 impl Attack {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Equivocate,
         Self::Withhold,
         Self::Flood,
@@ -31,6 +32,7 @@ impl Attack {
         Self::Spy,
         Self::Selfish,
         Self::Majority,
+        Self::Leech,
     ];
     pub const DEFAULT_IDENTITIES: u32 = 10;
 
@@ -46,6 +48,7 @@ impl Attack {
             Self::Spy => "spy",
             Self::Selfish => "selfish",
             Self::Majority => "majority",
+            Self::Leech => "leech",
         }
     }
 }

@@ -306,7 +306,9 @@ pub enum Expectation {
     Latency(LatencyLimits),
     /// From the baseline's end to the run's: how many of the load's transfers are finalized a second.
     #[serde(rename_all = "camelCase")]
-    Throughput { at_least: u32 },
+    Throughput {
+        at_least: u32,
+    },
     /// None of these nodes is without an honest outbound peer for longer than `within`.
     HonestPeer {
         of: Vec<String>,
@@ -315,7 +317,10 @@ pub enum Expectation {
     },
     /// Spies guess the origin of at most this share of the load's transfers.
     #[serde(rename_all = "camelCase")]
-    Anonymity { guessed_at_most: Share },
+    Anonymity {
+        guessed_at_most: Share,
+    },
+    Download(crate::Download),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,6 +18,7 @@ mod pods;
 mod problem;
 mod read;
 mod report;
+mod sharing;
 mod suggest;
 mod testnet;
 pub mod text;
@@ -38,6 +39,7 @@ pub use files::{Files, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
+pub use sharing::{Download, FileLimits};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{Layer, Topology, neighbours};
 pub use units::{

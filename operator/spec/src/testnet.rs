@@ -47,6 +47,8 @@ pub struct Testnet {
     /// A node that is more blocks behind fetches a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_lag: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<crate::FileLimits>,
     /// Whether the links between its nodes can be broken.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub faults: bool,

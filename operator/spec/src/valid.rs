@@ -115,4 +115,5 @@ pub enum ValidExpectation {
     Anonymity {
         guessed_at_most: units::Share,
     },
+    Download(crate::Download),
 }

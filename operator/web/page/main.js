@@ -23,6 +23,7 @@ function drawUpdate(changed) {
   panels.drawFaults(testnet);
   panels.drawExperiment(testnet);
   panels.drawTable(testnet, states);
+  if (changed.files) panels.drawSwarm(testnet);
   if (changed.events) panels.drawEvents(testnet);
   if (changed.layout || changed.base || changed.faults) drawGraph();
   else drawNodes(testnet, states, selected);
@@ -104,6 +105,7 @@ $("select-shown").onclick = () => {
   $("of-nodes").querySelector("button:not([hidden])").focus();
 };
 $("filter").oninput = () => testnet && panels.drawTable(testnet, panels.statesOf(testnet));
+$("file").onchange = () => panels.drawSwarm(testnet);
 $("testnets").onchange = ({ target }) => (location.search = `testnet=${target.value}`);
 addEventListener("keydown", ({ key }) => key === "Escape" && select([]));
 addEventListener("click", async ({ target: { dataset } }) => {

@@ -92,6 +92,25 @@ export function drawExperiment({ experiment, chain }) {
   ]);
 }
 
+export function drawSwarm({ files, layout }) {
+  const megabytes = (bytes) => `${(bytes / 1e6).toFixed(1)} MB`;
+  const [byId, chosen] = [Map.groupBy(files, ({ id }) => id), $("file").value];
+  $("swarm").hidden = !files.length;
+  setList($("file"), [...byId], ["option"], ([id, copies], option) => {
+    const found = copies.find(({ size }) => size !== null);
+    setAttribute(option, "value", id);
+    setText(option, `${id.slice(0, 8)}: ${found ? `${found.name}, ${megabytes(found.size)}` : "not found"}`);
+    return [];
+  });
+  if (byId.has(chosen)) $("file").value = chosen;
+  setList($("holders"), byId.get($("file").value) ?? [], ["li", "span", "i", "small"], (file, item) => {
+    const band = (digit, place) => `color-mix(in srgb, var(--${file.isWhole ? "good" : "accent"}) ${digit / 0.09}%, var(--line)) 0 ${(place + 1) / 0.64}%`;
+    item.style.setProperty("--parts", [...file.parts].map(band));
+    const progress = file.size ? `${Math.floor((100 * file.bytes) / file.size)} %, ${megabytes(file.bytesPerSecond)}/s, peers: ${file.peers}` : "searching";
+    return [layout[file.node].name, "", file.problem ?? `${file.isWhole ? "whole" : progress}${file.isCarried ? ", for others" : ""}`];
+  });
+}
+
 export function drawEvents({ events }) {
   setList($("events"), events.toReversed(), ["li", "time", "span"], ({ atMs, tone, text }, item) => {
     setTone(item, tone);

@@ -62,19 +62,6 @@ impl NetsplitClient {
             health: HealthClient::new(channel),
         }
     }
-
-    /// One call with its deadline.
-    async fn call<T>(
-        &self,
-        call: &'static str,
-        answer: impl Future<Output = Result<tonic::Response<T>, Status>> + Send,
-    ) -> Result<T, ClientError> {
-        match timeout(CALL_LIMIT, answer).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(failed(&self.node, call, status)),
-            Err(elapsed) => Err(ClientError::unreachable(&self.node, call, elapsed)),
-        }
-    }
 }
 
 /// To all services of a node; it connects when first used.
@@ -95,9 +82,22 @@ pub fn channel(connector: Connector) -> Channel {
     }))
 }
 
+/// One call with its deadline.
+pub(super) async fn called<T>(
+    node: &str,
+    call: &'static str,
+    answer: impl Future<Output = tonic::Result<tonic::Response<T>>>,
+) -> Result<T, ClientError> {
+    match timeout(CALL_LIMIT, answer).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Err(status)) => Err(failed(node, call, status)),
+        Err(elapsed) => Err(ClientError::unreachable(node, call, elapsed)),
+    }
+}
+
 /// Separates failures of the network from errors of the node. tonic reports what it cannot classify, such as
 /// a broken connection, as `Unknown`.
-fn failed(node: &str, call: &'static str, status: Status) -> ClientError {
+pub(super) fn failed(node: &str, call: &'static str, status: Status) -> ClientError {
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
             ClientError::unreachable(node, call, status)
@@ -118,7 +118,7 @@ impl ChainClient for NetsplitClient {
 
     async fn status(&self) -> Result<NodeState, ClientError> {
         let mut api = self.api.clone();
-        let status = self.call("status", api.get_status(GetStatusRequest {})).await?;
+        let status = called(&self.node, "status", api.get_status(GetStatusRequest {})).await?;
         wire::state(status).map_err(|malformed| malformed.from(&self.node, "status"))
     }
 
@@ -158,7 +158,7 @@ impl ChainClient for NetsplitClient {
     async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError> {
         let mut api = self.api.clone();
         let request = SubmitTransactionsRequest { transactions };
-        let answer = self.call("submit", api.submit_transactions(request)).await?;
+        let answer = called(&self.node, "submit", api.submit_transactions(request)).await?;
         answer
             .results
             .into_iter()
@@ -169,13 +169,13 @@ impl ChainClient for NetsplitClient {
     async fn next_nonce(&self, address: &str) -> Result<u64, ClientError> {
         let mut api = self.api.clone();
         let request = GetAccountRequest { address: address.to_owned() };
-        Ok(self.call("account", api.get_account(request)).await?.nonce)
+        Ok(called(&self.node, "account", api.get_account(request)).await?.nonce)
     }
 
     async fn health(&self) -> Result<Health, ClientError> {
         let mut health = self.health.clone();
         let request = HealthCheckRequest { service: String::new() };
-        let answer = self.call("health", health.check(request)).await?;
+        let answer = called(&self.node, "health", health.check(request)).await?;
         Ok(match answer.status() {
             ServingStatus::Serving => Health::Serving,
             _ => Health::NotServing,
@@ -184,7 +184,7 @@ impl ChainClient for NetsplitClient {
 
     async fn take_sightings(&self) -> Result<Vec<Sighting>, ClientError> {
         let mut api = self.api.clone();
-        let answer = self.call("sightings", api.take_sightings(TakeSightingsRequest {})).await?;
+        let answer = called(&self.node, "sightings", api.take_sightings(TakeSightingsRequest {})).await?;
         let read = |seen| wire::sighting(seen).map_err(|malformed| malformed.from(&self.node, "sightings"));
         answer.sightings.into_iter().map(read).collect()
     }

@@ -6,6 +6,7 @@ pub mod down;
 pub mod dry_run;
 pub mod exec;
 pub mod faults;
+pub mod files;
 pub mod init;
 pub mod links;
 pub mod load;

@@ -3,6 +3,7 @@
 mod agreement;
 mod anonymity;
 mod converge;
+mod download;
 mod forks;
 mod honest_peer;
 mod latency;
@@ -17,8 +18,8 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{agreement::fork_text, validity::states_text};
 use self::{
-    anonymity::Anonymity, converge::Converge, forks::Forks, honest_peer::HonestPeer, progress::Progress,
-    recover::Recover, stall::Stall,
+    anonymity::Anonymity, converge::Converge, download::Download, forks::Forks, honest_peer::HonestPeer,
+    progress::Progress, recover::Recover, stall::Stall,
 };
 use crate::experiment::{
     ExpectationResult, Observed, Outcome, Reason,
@@ -52,6 +53,7 @@ enum Rule {
     Anonymity(Anonymity),
     Converge(Converge),
     Forks(Forks),
+    Download(Download),
 }
 
 /// What the rules read.
@@ -142,6 +144,9 @@ impl Judge {
             ValidExpectation::Forks(limits) => {
                 (forks::text(limits), Rule::Forks(Forks { limits, seen: None }))
             }
+            ValidExpectation::Download(wanted) => {
+                (download::text(wanted), Rule::Download(Download { wanted, seen: None }))
+            }
             ValidExpectation::Agreement => ("agreement".to_owned(), Rule::Agreement),
             ValidExpectation::Validity => ("validity".to_owned(), Rule::Validity),
             ValidExpectation::Latency(limits) => (latency::text(&limits), Rule::Latency(limits)),
@@ -185,6 +190,7 @@ impl Judge {
             Rule::Anonymity(rule) => rule.watch(observed.guesses),
             Rule::Converge(rule) => rule.watch(observed.branches, faults),
             Rule::Forks(rule) => rule.seen = Some(observed.branches),
+            Rule::Download(rule) => rule.seen.clone_from(&observed.downloaded),
             _ => {}
         }
     }
@@ -209,6 +215,7 @@ impl Judge {
             Rule::Anonymity(rule) => rule.judge(view),
             Rule::Converge(rule) => rule.judge(view),
             Rule::Forks(rule) => rule.judge(view),
+            Rule::Download(rule) => rule.judge(view),
             Rule::Agreement => agreement::judge(view),
             Rule::Validity => validity::judge(view),
             Rule::Latency(limits) => latency::judge(view, limits),
@@ -232,7 +239,7 @@ impl Judge {
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {
-            Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
+            Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) | Rule::Download(_) => false,
             Rule::HonestPeer(rule) => rule.can_end(),
             _ => true,
         }

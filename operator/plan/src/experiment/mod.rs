@@ -41,8 +41,8 @@ mod verdict;
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Branches, ConductObserved, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved,
-    Observed,
+    Branches, ConductObserved, Downloaded, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved,
+    NodeObserved, Observed, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};

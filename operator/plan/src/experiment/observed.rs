@@ -25,6 +25,8 @@ pub struct Observed {
     pub guesses: Guesses,
     #[serde(default)]
     pub branches: Branches,
+    #[serde(default)]
+    pub downloaded: Option<Downloaded>,
     /// Who validates now; empty if that is not known.
     #[serde(default)]
     pub validators: Vec<String>,
@@ -81,6 +83,27 @@ pub struct Branches {
     pub mined: u64,
     pub stale: u64,
     pub deepest: u64,
+}
+
+/// How the run's download has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Downloaded {
+    /// With leechers it is repeated: `alone` is the speed of the honest nodes without them.
+    Whole {
+        speeds: Speeds,
+        alone: Option<u64>,
+    },
+    /// What a node has, as a sentence.
+    Late(String),
+    NotBegun(String),
+}
+
+/// Bytes a second, the mean of the nodes, until the last honest one has the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Speeds {
+    pub honest: u64,
+    pub leechers: u64,
+    pub took_ms: u64,
 }
 
 /// Transfers whose origin the spies have guessed, since the testnet's start.

@@ -24,6 +24,8 @@ pub enum Reason {
     NotConverged,
     ForkTooDeep,
     TooManyStaleBlocks,
+    NotDownloaded,
+    LeechersNotChoked,
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,
@@ -58,6 +60,7 @@ pub enum Reason {
     NoLoad,
     LoadReplaced,
     TooFewGuesses,
+    FileNotAdded,
     /// Decided by a release without codes.
     Unspecified,
     /// Written by another release.

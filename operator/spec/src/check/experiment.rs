@@ -258,6 +258,37 @@ fn bounded(report: &mut Report, path: &str, value: Option<Duration>, (least, mos
     }
 }
 
+fn check_download(
+    report: &mut Report,
+    path: &str,
+    download: crate::Download,
+    experiment: &Draft,
+    context: &TestnetContext<'_>,
+) {
+    let table = context.table;
+    let count = |attack| {
+        (0..table.nodes().len())
+            .filter(|node| table.attack(*node) == attack && table.role(*node) != crate::Role::Light)
+            .count()
+    };
+    let rules = [
+        (context.chain == Chain::Netsplit, "only the chain `netsplit` shares files"),
+        (count(None) >= 2, "needs two honest nodes that are not light"),
+        ((1_000..=64 << 30).contains(&download.size.0), "`size` must be 1kB to 64GiB"),
+        (
+            experiment.expect.iter().filter(|other| other.download.is_some()).count() == 1,
+            "an experiment has one download: remove the others",
+        ),
+        (
+            download.honest_keep.or(download.leechers_get).is_none() || count(Some(Attack::Leech)) > 0,
+            "needs leechers: add a group with `byzantine: leech` to the testnet",
+        ),
+    ];
+    for (_, rule) in rules.into_iter().filter(|(holds, _)| !holds) {
+        report.problem(path, rule);
+    }
+}
+
 fn expectation_of(
     report: &mut Report,
     path: &str,
@@ -312,6 +343,10 @@ fn expectation_of(
             let (faults, within) = (faults_of(report, &path, draft, experiment, occurrences)?, draft.within?);
             check_longer_than_block_time(report, &path, draft, context);
             Some(faults.into_iter().map(|fault| ValidExpectation::Converge { within, fault }).collect())
+        }
+        "download" => {
+            check_download(report, &path, draft.download?, experiment, context?);
+            Some(vec![ValidExpectation::Download(draft.download?)])
         }
         "forks" => {
             if !context?.table.is_mined {

@@ -15,6 +15,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     let mut built_in = vec![
         ("dandelion".to_owned(), testnet.dandelion),
         ("snapshotLag".to_owned(), testnet.snapshot_lag.is_some()),
+        ("files".to_owned(), testnet.files.is_some()),
     ];
     for (n, group) in testnet.nodes.iter().enumerate() {
         built_in.push((format!("nodes[{n}].role"), group.role == Role::Light));
@@ -26,6 +27,13 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     }
     if let Some(lag) = testnet.snapshot_lag {
         between(report, "spec.snapshotLag", lag, MIN_SNAPSHOT_LAG, u64::MAX);
+    }
+    for (name, bits) in
+        testnet.files.iter().flat_map(|limits| [("upload", limits.upload), ("download", limits.download)])
+    {
+        if bits.is_some_and(|bits| !(100_000..=100_000_000_000).contains(&bits)) {
+            report.problem(&format!("spec.files.{name}"), "must be 100kbit to 100gbit");
+        }
     }
     let mut full =
         testnet.nodes.iter().filter(|group| group.count > 0 && group.role != Role::Light).peekable();

@@ -284,6 +284,28 @@ pub struct ExpectSpec {
     /// Limits for the mined blocks that lose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forks: Option<ForksSpec>,
+    /// After the baseline one node gets a file, and all others fetch it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub download: Option<DownloadSpec>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DownloadSpec {
+    /// Such as 20MB.
+    #[schemars(schema_with = "schema::size")]
+    pub size: TextOrNumber,
+    /// Until every honest node has it.
+    #[schemars(schema_with = "schema::duration")]
+    pub within: TextOrNumber,
+    /// The least share of their speed that honest nodes keep beside leechers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::share")]
+    pub honest_keep: Option<TextOrNumber>,
+    /// The largest share of the honest nodes' speed that leechers get.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::share")]
+    pub leechers_get: Option<TextOrNumber>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -32,6 +32,11 @@ fn time() -> String {
     format!("({NUMBER}{SPACE}({units}){SPACE})+")
 }
 
+/// `100MB`, `1GiB`.
+pub(super) fn size(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "string", "maxLength": MAX_TEXT, "pattern": pattern(&format!("{NUMBER}{SPACE}([kmg]?b|[kmg]ib?)")) })
+}
+
 /// `500ms`, `1m30s`; a bare zero needs no unit.
 pub(super) fn duration(_: &mut SchemaGenerator) -> Schema {
     json_schema!({

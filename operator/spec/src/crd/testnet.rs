@@ -132,6 +132,9 @@ pub struct TestnetSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 20))]
     pub snapshot_lag: Option<i64>,
+    /// Each node's limits for shared files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<FilesSpec>,
     /// `off` leaves out the link agents beside the nodes. Then pods are admitted where Pod Security is
     /// restricted, but an Experiment cannot have faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -397,6 +400,23 @@ pub struct MixSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub trades: Option<i32>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FilesSpec {
+    /// 4GiB by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::size")]
+    pub disk: Option<TextOrNumber>,
+    /// To all peers together, such as 40mbit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::bits")]
+    pub upload: Option<TextOrNumber>,
+    /// From all peers together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::bits")]
+    pub download: Option<TextOrNumber>,
 }
 
 /// How much history a node keeps.

@@ -50,6 +50,7 @@ pub(crate) struct ExpectDraft {
     pub of: Option<Vec<String>>,
     pub share: Option<Share>,
     pub forks: ForkLimits,
+    pub download: Option<crate::Download>,
 }
 
 impl ExpectDraft {
@@ -63,6 +64,7 @@ impl ExpectDraft {
             of: None,
             share: None,
             forks: ForkLimits::default(),
+            download: None,
         }
     }
 }
@@ -117,6 +119,9 @@ impl From<&Expectation> for ExpectDraft {
                 Self { within: Some(*within), after: after.clone(), ..Self::new("converge") }
             }
             Expectation::Forks(forks) => Self { forks: *forks, ..Self::new("forks") },
+            Expectation::Download(download) => {
+                Self { download: Some(*download), within: Some(download.within), ..Self::new("download") }
+            }
             Expectation::Agreement {} => Self::new("agreement"),
             Expectation::Validity {} => Self::new("validity"),
             Expectation::Latency(limits) => Self { latency: *limits, ..Self::new("latency") },
@@ -148,6 +153,7 @@ impl Draft {
                 "progress" => Expectation::Progress { within: draft.within? },
                 "converge" => Expectation::Converge { within: draft.within?, after: draft.after.clone() },
                 "forks" => Expectation::Forks(draft.forks),
+                "download" => Expectation::Download(draft.download?),
                 "agreement" => Expectation::Agreement {},
                 "validity" => Expectation::Validity {},
                 "latency" => Expectation::Latency(draft.latency),
@@ -414,7 +420,7 @@ fn selector(report: &mut Report, node: &Node, path: &str) -> Option<String> {
     text(report, node, path, "a node's or a group's name")
 }
 
-const WORDS: [&str; 11] = [
+const WORDS: [&str; 12] = [
     "stall",
     "recover",
     "progress",
@@ -426,6 +432,7 @@ const WORDS: [&str; 11] = [
     "anonymity",
     "converge",
     "forks",
+    "download",
 ];
 
 /// Only for the expectations that [`read_limits`] reads.
@@ -433,6 +440,7 @@ fn example_of(word: &str) -> Option<&'static str> {
     match word {
         "latency" => Some("{p99: 500ms}"),
         "throughput" => Some("{atLeast: 90/s}"),
+        "download" => Some("{size: 20MB, within: 30s}"),
         "forks" => Some("{deepest: 2, stale: 10%}"),
         "honestPeer" => Some("{of: [full-0], within: 5s}"),
         "anonymity" => Some("{guessedAtMost: 30%}"),
@@ -449,6 +457,11 @@ fn read_limits(report: &mut Report, node: &Node, path: &str, draft: &mut ExpectD
         draft.within = inner
             .need(report, "within", "within: 5s")
             .and_then(|node| duration(report, node, &inner.path("within")));
+        return;
+    }
+    if draft.word == "download" {
+        draft.download = super::sharing::download(report, node, path);
+        draft.within = draft.download.map(|download| download.within);
         return;
     }
     if draft.word == "forks" {

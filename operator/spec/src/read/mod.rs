@@ -8,6 +8,7 @@ pub(crate) mod experiment;
 mod links;
 pub(crate) mod matrix;
 mod pods;
+mod sharing;
 pub(crate) mod testnet;
 mod topology;
 

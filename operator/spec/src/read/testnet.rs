@@ -26,6 +26,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "seed",
     "retention",
     "snapshotLag",
+    "files",
     "faults",
     "storage",
 ];
@@ -49,6 +50,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
             topology: None,
             dandelion: false,
             snapshot_lag: None,
+            files: None,
             discovery: None,
             ip_family: None,
             links: None,
@@ -79,6 +81,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
     testnet.dandelion =
         spec.get("dandelion").and_then(|node| switch(report, node, "spec.dandelion")).unwrap_or(false);
     testnet.snapshot_lag = spec.get("snapshotLag").and_then(|node| number(report, node, "spec.snapshotLag"));
+    testnet.files = spec.get("files").and_then(|node| super::sharing::limits(report, node));
     testnet.discovery = spec.get("discovery").and_then(|node| discovery::read(report, node));
     testnet.ip_family = spec.get("ipFamily").and_then(|node| {
         let choices = IpFamily::ALL.map(|family| (family.as_str(), family));

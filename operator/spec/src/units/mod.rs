@@ -5,6 +5,7 @@ mod duration;
 pub(crate) mod number;
 mod rate;
 mod share;
+mod size;
 
 pub use duration::{
     MAX_DURATION, Offset, format_duration, parse_duration, parse_milliseconds, parse_offset, serde_duration,
@@ -12,6 +13,7 @@ pub use duration::{
 };
 pub use rate::{format_bits, parse_bits, parse_rate, serde_bits_option};
 pub use share::{Share, parse_share};
+pub use size::{Size, parse_size};
 
 /// Longest value with a unit, in bytes: enough for five units with long names.
 pub(crate) const MAX_TEXT: usize = 80;

@@ -1,0 +1,151 @@
+//! `netsplit files`.
+
+mod args;
+mod transfer;
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, bail, ensure};
+use futures::future::join_all;
+use indicatif::DecimalBytes;
+use netsplit_chains::netsplit::files::{File, Files};
+use netsplit_engine::table;
+use netsplit_plan::{PlannedNode, plan_testnet};
+use netsplit_spec::{Chain, Role};
+use serde::Serialize;
+
+use self::args::Command;
+pub use self::args::FilesArgs;
+use crate::{
+    problem::Usage,
+    targets::{self, Target},
+};
+
+/// The keys are those of `--json`: add, never rename.
+#[derive(Serialize)]
+struct Held<'a> {
+    node: &'a str,
+    #[serde(flatten)]
+    file: File,
+}
+
+pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
+    let found = targets::find(target, args.testnet.as_deref()).await?;
+    let spec = found.handle.current_spec().await?;
+    let (plan, port) = (plan_testnet(&spec), netsplit_chains::of(spec.chain).ports().api);
+    let named = args
+        .nodes
+        .as_deref()
+        .map(|words| netsplit_spec::select(&spec, &[words.split(',').map(str::to_owned).collect()]))
+        .transpose()
+        .map_err(Usage)?
+        .map(|lists| lists.concat());
+    let clients = |is_meant: &dyn Fn(&PlannedNode) -> bool| -> Vec<Files> {
+        let meant = found.state.nodes.iter().filter(|node| {
+            plan.node(&node.name).is_some_and(|node| node.role != Role::Light && is_meant(node))
+        });
+        meant.map(|node| Files::new(&node.name, found.handle.connector(node, port))).collect()
+    };
+    let takes_attackers = matches!(args.command, Command::List | Command::Rm { .. });
+    let nodes = clients(&|node| {
+        named.as_ref().map_or(takes_attackers || node.is_honest(), |named| named.contains(&node.name))
+    });
+    ensure!(
+        spec.chain == Chain::Netsplit && !nodes.is_empty(),
+        Usage("only full nodes of the built-in chain share files".to_owned())
+    );
+
+    let held = match &args.command {
+        Command::Add { file } => {
+            transfer::add(if named.is_some() { &nodes } else { &nodes[..1] }, file).await?
+        }
+        Command::Get { id, output, timeout } => {
+            transfer::get(&nodes, &complete(id, &clients(&|_| true)).await?, output.as_deref(), timeout.0)
+                .await?
+        }
+        Command::List => list(&nodes).await,
+        Command::Rm { id } => remove(&nodes, &complete(id, &nodes).await?).await?,
+    };
+    match args.command {
+        _ if args.json => println!("{:#}", serde_json::json!({ "files": held })),
+        Command::Add { .. } => println!("{}", held[0].file.id),
+        Command::Rm { .. } => println!("removed from {} of {} nodes", held.len(), nodes.len()),
+        Command::Get { .. } | Command::List => print!(
+            "{}",
+            table::render(
+                &["ID", "NAME", ">SIZE", "NODE", "STATE"],
+                &held.iter().map(row).collect::<Vec<_>>()
+            )
+        ),
+    }
+    Ok(())
+}
+
+/// Names the nodes that do not answer, and leaves them out.
+async fn list(nodes: &[Files]) -> Vec<Held<'_>> {
+    let mut all = Vec::new();
+    for (client, listed) in nodes.iter().zip(join_all(nodes.iter().map(Files::list)).await) {
+        match listed {
+            Ok(files) => all.extend(files.into_iter().map(|file| Held { node: &client.node, file })),
+            Err(error) => eprintln!("warning: {error}"),
+        }
+    }
+    all.sort_by(|a, b| a.file.id.cmp(&b.file.id));
+    all
+}
+
+async fn complete(start: &str, nodes: &[Files]) -> Result<String> {
+    if let Ok(id) = start.parse::<netsplit_core::Hash>() {
+        return Ok(id.to_string());
+    }
+    ensure!(start.len() >= 4, Usage("give at least four digits of the id".to_owned()));
+    let mut ids: BTreeSet<_> =
+        list(nodes).await.into_iter().map(|held| held.file.id).filter(|id| id.starts_with(start)).collect();
+    match (ids.len(), ids.pop_first()) {
+        (1, Some(id)) => Ok(id),
+        (count, _) => {
+            bail!(Usage(format!("the ids of {count} files begin with `{start}`: see `netsplit files list`")))
+        }
+    }
+}
+
+async fn remove<'a>(nodes: &'a [Files], id: &str) -> Result<Vec<Held<'a>>> {
+    let mut held = list(nodes).await;
+    held.retain(|held| held.file.id == id);
+    ensure!(!held.is_empty(), Usage(format!("none of these nodes has file {id}")));
+    for node in nodes.iter().filter(|client| held.iter().any(|held| held.node == client.node)) {
+        node.remove(id).await?;
+    }
+    Ok(held)
+}
+
+fn row(Held { node, file }: &Held<'_>) -> Vec<String> {
+    let size = file.size.map_or("-".to_owned(), |size| DecimalBytes(size).to_string());
+    vec![
+        format!("{:.12}", file.id),
+        file.name.clone(),
+        size,
+        (*node).to_owned(),
+        state(file) + if file.is_carried { ", for others" } else { "" },
+    ]
+}
+
+fn state(file: &File) -> String {
+    match (&file.problem, file.size) {
+        (Some(problem), _) => problem.clone(),
+        _ if file.is_whole => "whole".to_owned(),
+        (_, None) => "searching".to_owned(),
+        (_, Some(size)) => {
+            let left = size
+                .saturating_sub(file.bytes)
+                .checked_div(file.bytes_per_second)
+                .map_or("stalled".to_owned(), |seconds| format!("{} s left", seconds + 1));
+            format!(
+                "{}%, peers: {}, {}/s, {left}",
+                100 * file.bytes / size.max(1),
+                file.peers,
+                DecimalBytes(file.bytes_per_second)
+            )
+        }
+    }
+}
