@@ -7,6 +7,7 @@
 mod cometbft;
 mod consensus;
 mod cut;
+mod files;
 mod inside;
 mod kubernetes;
 mod lab;
@@ -44,7 +45,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

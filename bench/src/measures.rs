@@ -33,6 +33,7 @@ pub enum Part {
     News,
     Consensus,
     Ledger,
+    Files,
     Links,
     Kubernetes,
 }
@@ -105,6 +106,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Ledger) {
         rows.extend(crate::ledger::rows(lab));
+    }
+    if wanted(Part::Files) {
+        rows.extend(crate::files::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);

@@ -5,6 +5,7 @@ pub mod clocks;
 pub mod consensus;
 pub mod discovery;
 pub mod disks;
+pub mod files;
 pub mod node_faults;
 pub mod page;
 pub mod peers;

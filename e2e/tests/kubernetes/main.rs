@@ -12,6 +12,7 @@ mod edits;
 mod everywhere;
 mod evicted;
 mod experiments;
+mod files;
 mod images;
 mod installed;
 mod ipv6;

@@ -11,6 +11,7 @@ mod disks;
 mod endings;
 #[path = "../everywhere/mod.rs"]
 mod everywhere;
+mod files;
 mod fork;
 mod here;
 mod ipv6;
