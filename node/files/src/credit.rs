@@ -12,7 +12,7 @@ use netsplit_core::PublicKey;
 const FOR_NEWCOMERS: u64 = 1;
 const FOR_EACH_GIVEN: u64 = 4;
 /// All choked peers share the optimistic slot: one piece for so many that others get.
-const OPTIMISTIC_EVERY: u32 = 40;
+const OPTIMISTIC_EVERY: u32 = 64;
 const ASKS_FOR: Duration = Duration::from_secs(1);
 const MAX_ACCOUNTS: usize = 4096;
 

@@ -21,6 +21,9 @@ impl<H: Host> Swarm<H> {
             (Body::Have { name, pieces, wants_reply }, Some(file)) => {
                 if file.name.is_empty() && !name.is_empty() {
                     file.name = plain(&name);
+                    for peer in file.peers.keys().filter(|_| !file.name.is_empty()) {
+                        self.host.send(peer, Message { file: id, body: file.greeting(false) });
+                    }
                     if file.carried_until.is_none() {
                         self.shelf.name(&id, &file.name)?;
                     }
@@ -95,7 +98,10 @@ impl<H: Host> Swarm<H> {
 
     fn requested(&mut self, from: PublicKey, id: Hash, piece: u32) -> Result<(), FileError> {
         let now = self.host.now();
-        if self.granted.iter().filter(|(to, ..)| *to == from).count() < MAX_WINDOW
+        // Scarce bandwidth is better spent on another piece: this one can soon be had from the peer that gets it.
+        let is_queued = self.granted.iter().any(|&(_, of, queued)| (of, queued) == (id, piece));
+        if !is_queued
+            && self.granted.iter().filter(|(to, ..)| *to == from).count() < MAX_WINDOW
             && let Some(file) = self.files.get_mut(&id)
         {
             file.carried_until = file.carried_until.and(Some(now + CARRY_FOR));
