@@ -43,6 +43,10 @@ pub async fn running(dir: &TestnetDir) -> Option<(Client, State)> {
 pub fn loopback(address: String) -> netsplit_chains::Connector {
     std::sync::Arc::new(move || {
         let connecting = tokio::net::TcpStream::connect(address.clone());
-        Box::pin(async { Ok(Box::new(connecting.await?) as _) })
+        Box::pin(async {
+            let stream = connecting.await?;
+            stream.set_nodelay(true)?;
+            Ok(Box::new(stream) as _)
+        })
     })
 }
