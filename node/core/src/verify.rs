@@ -2,14 +2,15 @@
 //! the same signatures, so the validity of a block does not depend on how it was batched; `ed25519-dalek`'s
 //! `verify_batch` does not have this property.
 
+mod batch;
+
 use std::num::NonZeroUsize;
 
-use ed25519_zebra::{VerificationKey, VerificationKeyBytes, batch};
-use rand::SeedableRng;
-use rand::rngs::StdRng;
+use ed25519_zebra::VerificationKey;
 
+use self::batch::batch_valid;
 use crate::sign_bytes;
-use crate::{Domain, PublicKey, Signature, SignedTransaction};
+use crate::{PublicKey, Signature, SignedTransaction};
 
 /// Largest batch: above this the gain for each signature is small, and the cost of one bad signature grows.
 const BATCH: usize = 512;
@@ -98,22 +99,4 @@ fn verify_chunk(checks: &[Check<'_>], valid: &mut Vec<bool>) {
     } else {
         valid.extend(checks.iter().map(|check| verify_one(check.key, check.message, check.signature)));
     }
-}
-
-fn batch_valid(checks: &[Check<'_>]) -> bool {
-    let mut verifier = batch::Verifier::new();
-    // The coefficients that blind the sum come from a hash of all that is checked, so that signatures cannot
-    // be chosen to fit them, and no source of randomness is needed.
-    let mut seed = blake3::Hasher::new();
-    seed.update(Domain::Seed.tag());
-    for check in checks {
-        seed.update(check.key.raw()).update(check.signature.as_bytes());
-        seed.update(&(check.message.len() as u64).to_le_bytes()).update(check.message);
-        verifier.queue((
-            VerificationKeyBytes::from(*check.key.raw()),
-            ed25519_zebra::Signature::from_bytes(check.signature.as_bytes()),
-            &check.message,
-        ));
-    }
-    verifier.verify(StdRng::from_seed(*seed.finalize().as_bytes())).is_ok()
 }

@@ -1,0 +1,110 @@
+//! The batch equation of ZIP-215: `8 (sum(z R) + sum(z k A) - sum(z s) B) = 0`, with a random `z` for each signature.
+//!
+//! It is here, and not a library's, since none takes keys that are decompressed already. Tests hold it to the single
+//! verification of `ed25519-zebra`.
+
+use std::collections::HashMap;
+use std::sync::{LazyLock, PoisonError, RwLock};
+
+use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
+use curve25519_dalek::edwards::CompressedEdwardsY;
+use curve25519_dalek::traits::{IsIdentity as _, VartimeMultiscalarMul as _};
+use curve25519_dalek::{EdwardsPoint, Scalar};
+use sha2::{Digest as _, Sha512};
+
+use super::Check;
+use crate::Domain;
+
+/// 1.6 MB; the cache is emptied when it is full.
+const MAX_KEYS: usize = 7000;
+
+/// Accounts come back. No result depends on what is here.
+static KEYS: LazyLock<RwLock<HashMap<[u8; 32], EdwardsPoint>>> = LazyLock::new(RwLock::default);
+
+fn point_of(key: &[u8; 32]) -> Option<EdwardsPoint> {
+    if let Some(point) = KEYS.read().unwrap_or_else(PoisonError::into_inner).get(key) {
+        return Some(*point);
+    }
+    let (point, mut keys) =
+        (CompressedEdwardsY(*key).decompress()?, KEYS.write().unwrap_or_else(PoisonError::into_inner));
+    if keys.len() >= MAX_KEYS {
+        keys.clear();
+    }
+    keys.insert(*key, point);
+    Some(point)
+}
+
+pub(super) fn batch_valid(checks: &[Check<'_>]) -> bool {
+    sum(checks).is_some_and(|sum| sum.mul_by_cofactor().is_identity())
+}
+
+/// `None` if a key or an `R` is no point, or an `s` is not reduced.
+fn sum(checks: &[Check<'_>]) -> Option<EdwardsPoint> {
+    let (mut scalars, mut points) =
+        (Vec::with_capacity(2 * checks.len() + 1), Vec::with_capacity(2 * checks.len() + 1));
+    let (mut of_base, mut of_keys) = (Scalar::ZERO, HashMap::<_, Scalar>::with_capacity(checks.len()));
+    for (check, z) in checks.iter().zip(blinding(checks)) {
+        let ((r, s), z) =
+            (check.signature.as_bytes().split_first_chunk()?, Scalar::from(u128::from_le_bytes(z)));
+        let k = Sha512::new()
+            .chain_update(r)
+            .chain_update(check.key.raw())
+            .chain_update(check.message)
+            .finalize();
+        of_base -= z * Scalar::from_canonical_bytes(s.try_into().ok()?).into_option()?;
+        *of_keys.entry(check.key.raw()).or_default() += z * Scalar::from_bytes_mod_order_wide(&k.into());
+        scalars.push(z);
+        points.push(CompressedEdwardsY(*r).decompress()?);
+    }
+    for (key, scalar) in of_keys {
+        scalars.push(scalar);
+        points.push(point_of(key)?);
+    }
+    scalars.push(of_base);
+    points.push(ED25519_BASEPOINT_POINT);
+    Some(EdwardsPoint::vartime_multiscalar_mul(scalars, points))
+}
+
+/// From a hash of all that is checked, so that signatures cannot be chosen to fit, and no source of randomness is needed.
+fn blinding(checks: &[Check<'_>]) -> Vec<[u8; 16]> {
+    let mut all = Domain::Seed.tag().to_vec();
+    for check in checks {
+        for part in [
+            check.key.raw(),
+            &check.signature.as_bytes()[..],
+            &(check.message.len() as u64).to_le_bytes(),
+            check.message,
+        ] {
+            all.extend_from_slice(part);
+        }
+    }
+    let mut factors = vec![[0; 16]; checks.len()];
+    blake3::Hasher::new().update(&all).finalize_xof().fill(factors.as_flattened_mut());
+    factors
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{SecretKey, Signature};
+
+    /// They would pass a sum without blinding.
+    #[test]
+    fn two_errors_do_not_cancel() {
+        let secret = SecretKey::from_seed([1; 32]);
+        let (key, right) = (&secret.public(), secret.sign(b"a"));
+        let shifted = |by: Scalar| {
+            let (r, s) = right.as_bytes().split_at(32);
+            let s = Scalar::from_bytes_mod_order(s.try_into().unwrap()) + by;
+            Signature::from_bytes([r, s.as_bytes()].concat().try_into().unwrap())
+        };
+        let is_valid = |by: Scalar| {
+            batch_valid(&[&shifted(by), &shifted(-by)].map(|signature| Check {
+                key,
+                message: b"a",
+                signature,
+            }))
+        };
+        assert!(is_valid(Scalar::ZERO) && !is_valid(Scalar::ONE));
+    }
+}
