@@ -327,7 +327,7 @@ fn with_accounts<S: Store>(context: &Context<S>, items: Vec<Item>, outcomes: &mu
         Ok(account)
     };
     keep(items, outcomes, |item| {
-        item.account = read(&item.transaction.signer).map_err(Refused::Store)?;
+        item.account = read(&item.transaction.signer()).map_err(Refused::Store)?;
         Ok(())
     })
 }

@@ -163,7 +163,7 @@ impl Pool {
     ) -> Result<Vec<Hash>, E> {
         let (waiting, count) = (self.lock().mempool.drain(), undone.len());
         let with_account = |transaction: Arc<SignedTransaction>| {
-            account(&transaction.signer).map(|account| (transaction, account))
+            account(&transaction.signer()).map(|account| (transaction, account))
         };
         let all = undone.into_iter().chain(waiting).map(with_account).collect::<Result<Vec<_>, E>>()?;
         // The new branch has most of those that are refused.

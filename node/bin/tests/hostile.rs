@@ -73,7 +73,8 @@ async fn wrong_transactions_are_refused_one_by_one_with_a_sentence() {
     let poor = network.transfer(9, &to, 0, 1);
     let ahead = network.transfer(3, &to, 1_000_000, 1);
     let mut stranger = good.clone();
-    stranger.body = Bytes::from_static(b"no body at all");
+    stranger =
+        SignedTransaction::new(Bytes::from_static(b"no body at all"), stranger.signer(), stranger.signature);
     let all = [good.clone(), forged, other_chain, poor, ahead, stranger, good];
     let outcomes = node.submit(&all).await;
     let codes: Vec<Option<Refusal>> = outcomes

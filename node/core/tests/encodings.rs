@@ -110,7 +110,7 @@ fn a_claimed_length_reserves_no_memory() {
 fn a_transaction_above_the_limit_is_not_read() {
     let sized = |len: usize| {
         let body = vec![0; len].into();
-        SignedTransaction { body, signer: key(1).public(), signature: Signature::from_bytes([0; 64]) }
+        SignedTransaction::new(body, key(1).public(), Signature::from_bytes([0; 64]))
     };
     let overhead = sized(0).encoded_len();
     let largest = sized(MAX_TRANSACTION_BYTES - overhead);

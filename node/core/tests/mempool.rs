@@ -42,7 +42,7 @@ fn insert(pool: &mut Mempool, sender: u64, nonce: u64) -> Result<Hash, Refusal> 
 fn turns(pool: &Mempool, count: usize) -> Vec<(u64, u64)> {
     let numbers: BTreeMap<PublicKey, u64> = (0..20).map(|number| (key(number).public(), number)).collect();
     let taken = pool.take(count, usize::MAX);
-    taken.iter().map(|t| (numbers[&t.signer], t.decode_body().unwrap().nonce)).collect()
+    taken.iter().map(|t| (numbers[&t.signer()], t.decode_body().unwrap().nonce)).collect()
 }
 
 #[test]
@@ -109,9 +109,13 @@ fn each_refusal_has_its_reason() {
     assert!(text.starts_with("transaction is for chain 0000"), "{text}");
     foreign.chain_id = CHAIN;
     let mut trailing = SignedTransaction::sign(&foreign, &key(1));
-    trailing.body = [&trailing.body[..], &[0]].concat().into();
+    trailing = SignedTransaction::new(
+        [&trailing.body()[..], &[0]].concat().into(),
+        trailing.signer(),
+        trailing.signature,
+    );
     assert_eq!(refused(&pool, trailing.clone(), RICH), "transaction cannot be read");
-    trailing.body = vec![0; 200_000].into();
+    trailing = SignedTransaction::new(vec![0; 200_000].into(), trailing.signer(), trailing.signature);
     assert!(refused(&pool, trailing, RICH).starts_with("transaction has 200101 bytes"));
 }
 
@@ -146,7 +150,8 @@ fn a_signature_counts_as_verified_only_if_it_is_the_same() {
     assert!(pool.contains(&id));
     assert!(pool.holds(&id, &pay(1, 0)));
     assert_eq!(pool.get(&id), Some(&pay(1, 0)));
-    let forged = SignedTransaction { signature: Signature::from_bytes([0; 64]), ..(*pay(1, 0)).clone() };
+    let forged =
+        SignedTransaction::new(pay(1, 0).body().clone(), pay(1, 0).signer(), Signature::from_bytes([0; 64]));
     assert_eq!(forged.id(), id);
     assert!(!pool.holds(&id, &forged));
     assert_eq!(pool.get(&Hash::ZERO), None);
@@ -195,7 +200,7 @@ fn a_transaction_that_waits_too_long_is_dropped() {
 #[test]
 fn a_large_transaction_does_not_hide_small_ones() {
     let mut pool = pool(limits());
-    let large = SignedTransaction { body: pay(1, 0).body.clone(), ..(*pay(1, 0)).clone() };
+    let large = (*pay(1, 0)).clone();
     pool.insert(Arc::new(large), &RICH, 0).unwrap();
     insert(&mut pool, 2, 0).unwrap();
     let size = pay(1, 0).encoded_len();
@@ -217,7 +222,8 @@ fn a_block_costs_the_same_from_a_full_pool() {
     for sender in 0..50_000_u32 {
         let mut bytes = [0; 32];
         bytes[..4].copy_from_slice(&sender.to_le_bytes());
-        let transaction = SignedTransaction { signer: PublicKey::ed25519(bytes), ..(*template).clone() };
+        let transaction =
+            SignedTransaction::new(template.body().clone(), PublicKey::ed25519(bytes), template.signature);
         pool.insert(Arc::new(transaction), &RICH, 0).unwrap();
     }
     let started = Instant::now();
@@ -283,7 +289,7 @@ proptest! {
                     let taken = pool.take(count, usize::MAX);
                     for transaction in &taken {
                         let nonce = transaction.decode_body().unwrap().nonce;
-                        let expected = nonces.entry(addresses[&transaction.signer]).or_default();
+                        let expected = nonces.entry(addresses[&transaction.signer()]).or_default();
                         prop_assert_eq!(nonce, *expected, "a transaction that cannot apply was taken");
                         *expected += 1;
                     }

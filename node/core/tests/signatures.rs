@@ -120,9 +120,18 @@ fn transactions(count: usize, bad: &[usize]) -> Vec<SignedTransaction> {
     for (turn, index) in bad.iter().enumerate() {
         let transaction = &mut transactions[*index];
         match turn % 3 {
-            0 => transaction.signer = key(1000).public(),
+            0 => {
+                *transaction = SignedTransaction::new(
+                    transaction.body().clone(),
+                    key(1000).public(),
+                    transaction.signature,
+                )
+            }
             1 => transaction.signature = Signature::from_bytes([0xff; 64]),
-            _ => transaction.body = transactions_body(),
+            _ => {
+                *transaction =
+                    SignedTransaction::new(transactions_body(), transaction.signer(), transaction.signature)
+            }
         }
     }
     transactions

@@ -203,7 +203,7 @@ fn each_rule_of_the_body_is_checked() {
     assert!(matches!(reason, InvalidBlock::Transaction { index: 3, .. }), "{reason:?}");
     let reason = rejected(|block| {
         let mut odd = (*block.transactions[0]).clone();
-        odd.body = bytes::Bytes::from_static(b"rubbish");
+        odd = SignedTransaction::new(bytes::Bytes::from_static(b"rubbish"), odd.signer(), odd.signature);
         odd.signature = account(0).sign(&netsplit_core::sign_bytes::transaction(&odd.id()));
         block.transactions[0] = Arc::new(odd);
     });

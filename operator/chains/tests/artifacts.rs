@@ -178,12 +178,12 @@ fn the_wallet_signs_for_funded_accounts_of_this_chain() {
             assert_eq!(transfer, wallet.transfer(account, nonce));
             let signed = SignedTransaction::from_bytes(&transfer.bytes).unwrap();
             assert!(signed.verify());
-            assert_eq!(signed.signer.to_string(), address);
+            assert_eq!(signed.signer().to_string(), address);
             assert_eq!(signed.id().as_bytes(), &transfer.id.0);
             let body = signed.decode_body().unwrap();
             assert_eq!((body.nonce, body.chain_id), (nonce, genesis.hash()));
             let Action::Transfer { to, .. } = body.action else { panic!("no transfer") };
-            assert_ne!(to, signed.signer);
+            assert_ne!(to, signed.signer());
         }
     }
 }

@@ -105,7 +105,7 @@ impl Ledger {
             self.submit(signed).await?;
             *sent = Instant::now();
         }
-        let request = GetAccountRequest { address: signed.signer.to_string() };
+        let request = GetAccountRequest { address: signed.signer().to_string() };
         if self.ask(|node| async { NodeClient::new(node).get_account(request).await }).await?.nonce <= nonce {
             return Ok(None);
         }

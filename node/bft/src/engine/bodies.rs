@@ -253,6 +253,10 @@ impl<A: Application, L: LogStorage> Host<A, L> {
             self.gossip.iter().filter(|(id, peer)| fit(id, peer)).map(|(_, peer)| peer.round_trip);
         let Some(farthest) = round_trips.max() else { return false };
         let Ok(block) = Block::from_bytes(block) else { return false };
+        // Before their ids are hashed.
+        if block.transactions.len() * size_of::<u64>() > max_bytes {
+            return false;
+        }
         let outline = Outline::of(block, |id| self.app.has_relayed(id, farthest));
         let fits =
             borsh::object_length(&outline).is_ok_and(|bytes| bytes <= max_bytes.min(self.config.part_bytes));

@@ -68,11 +68,11 @@ impl ListApp {
     pub fn build(&self, proposer: usize, last_commit: Commit, number: u64) -> Block {
         let parent = self.blocks.last().map_or(chain_id(), |(_, commit)| commit.block);
         let filling = |index: usize, len: usize| {
-            Arc::new(SignedTransaction {
-                body: Bytes::from(vec![index as u8; len]),
-                signer: validator_key(0).public(),
-                signature: Signature::from_bytes([0; 64]),
-            })
+            Arc::new(SignedTransaction::new(
+                Bytes::from(vec![index as u8; len]),
+                validator_key(0).public(),
+                Signature::from_bytes([0; 64]),
+            ))
         };
         let full = self.filling / 100_000;
         let transactions: Vec<_> =

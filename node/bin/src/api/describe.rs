@@ -81,10 +81,10 @@ impl<V: StateView> Describer<V> {
         Ok(wire::Transaction {
             id: signed.id().to_string(),
             height,
-            signer: signed.signer.to_string(),
+            signer: signed.signer().to_string(),
             nonce: body.nonce,
             fee: body.fee + done.as_ref().map_or(0, |done| done.fuel.div_ceil(FUEL_A_COIN)),
-            created: created(&signed.signer, body.nonce, &body.action).filter(|_| has_succeeded),
+            created: created(&signed.signer(), body.nonce, &body.action).filter(|_| has_succeeded),
             summary: self.summary(body.action)?,
             receipt: done.map(|done| receipt(done, height)),
         })

@@ -148,11 +148,11 @@ mod tests {
         let now = Instant::now();
         let mut node = Dandelion::new([0; 32], now);
         let [swallowed, seen] = [1, 2].map(|signer| {
-            Arc::new(SignedTransaction {
-                body: bytes::Bytes::new(),
-                signer: peer(signer),
-                signature: Signature::from_bytes([0; 64]),
-            })
+            Arc::new(SignedTransaction::new(
+                bytes::Bytes::new(),
+                peer(signer),
+                Signature::from_bytes([0; 64]),
+            ))
         });
         assert!(node.hold(&swallowed, None, now) && node.hold(&seen, None, now));
         assert!(!node.hold(&seen, Some(peer(3)), now));

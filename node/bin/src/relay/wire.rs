@@ -101,11 +101,11 @@ mod tests {
     use super::*;
 
     fn transaction(length: usize) -> Arc<SignedTransaction> {
-        Arc::new(SignedTransaction {
-            body: Bytes::from(vec![7; length]),
-            signer: SecretKey::from_seed([1; 32]).public(),
-            signature: Signature::from_bytes([2; 64]),
-        })
+        Arc::new(SignedTransaction::new(
+            Bytes::from(vec![7; length]),
+            SecretKey::from_seed([1; 32]).public(),
+            Signature::from_bytes([2; 64]),
+        ))
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! State as layers: a view at the bottom, diffs above it.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::error::Error;
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl StateView for EmptyState {
 /// Changes of some keys, in the order of the keys; `None` removes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diff {
-    changes: BTreeMap<Vec<u8>, Option<Bytes>>,
+    changes: HashMap<Vec<u8>, Option<Bytes>>,
 }
 
 impl Diff {
@@ -60,7 +60,10 @@ impl Diff {
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], Option<&Bytes>)> {
-        self.changes.iter().map(|(key, value)| (key.as_slice(), value.as_ref()))
+        let mut all: Vec<_> =
+            self.changes.iter().map(|(key, value)| (key.as_slice(), value.as_ref())).collect();
+        all.sort_unstable_by_key(|(key, _)| *key);
+        all.into_iter()
     }
 
     pub fn len(&self) -> usize {

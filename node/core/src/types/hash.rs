@@ -2,6 +2,7 @@
 //! another.
 
 use std::fmt;
+use std::io::Write as _;
 use std::str::FromStr;
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -81,6 +82,13 @@ impl Hash {
     /// As [`Hash::of`] over the parts joined. The parts' lengths are not hashed: the caller's encoding must
     /// fix them.
     pub fn of_parts(domain: Domain, parts: &[&[u8]]) -> Self {
+        // Setting up a hasher takes as long as hashing a transfer.
+        let mut short = [0; 256];
+        let mut rest = &mut short[..];
+        if rest.write_all(domain.tag()).is_ok() && parts.iter().all(|part| rest.write_all(part).is_ok()) {
+            let unused = rest.len();
+            return Self(blake3::hash(&short[..short.len() - unused]).into());
+        }
         let mut hasher = blake3::Hasher::new();
         hasher.update(domain.tag());
         for part in parts {

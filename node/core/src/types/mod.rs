@@ -33,7 +33,15 @@ impl DecodeError {
 
 /// The borsh encoding of `value`.
 pub fn encode(value: &impl BorshSerialize) -> Bytes {
-    borsh::to_vec(value).expect("writing to memory fails only for sequences above 4 GiB").into()
+    // Of the exact size: `Bytes` keeps what a vector has to spare.
+    let write = |length| {
+        let mut bytes = Vec::with_capacity(length);
+        value.serialize(&mut bytes).map(|()| bytes)
+    };
+    borsh::object_length(value)
+        .and_then(write)
+        .expect("writing to memory fails only for sequences above 4 GiB")
+        .into()
 }
 
 /// Decodes `bytes`, all of which must belong to the value. Errors call it `what`.

@@ -2,6 +2,7 @@
 //! can change an id.
 
 use std::io;
+use std::sync::OnceLock;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
@@ -18,11 +19,13 @@ use crate::sign_bytes;
 pub const MAX_TRANSACTION_BYTES: usize = 128 * 1024;
 
 /// A transaction as it is sent, stored and counted. Nothing is checked by constructing one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct SignedTransaction {
     /// The borsh encoding of a [`TransactionBody`], as the sender made it.
-    pub body: Bytes,
-    pub signer: PublicKey,
+    body: Bytes,
+    pub(crate) signer: PublicKey,
+    /// Of the two above, which is why they cannot be changed.
+    id: OnceLock<Hash>,
     /// Of [`sign_bytes::transaction`] over the id.
     pub signature: Signature,
 }
@@ -89,18 +92,36 @@ impl TransactionBody {
     }
 }
 
+impl PartialEq for SignedTransaction {
+    fn eq(&self, other: &Self) -> bool {
+        (self.signature, self.signer, &self.body) == (other.signature, other.signer, &other.body)
+    }
+}
+
 impl SignedTransaction {
+    pub fn new(body: Bytes, signer: PublicKey, signature: Signature) -> Self {
+        Self { body, signer, id: OnceLock::new(), signature }
+    }
+
+    pub fn body(&self) -> &Bytes {
+        &self.body
+    }
+
+    pub fn signer(&self) -> PublicKey {
+        self.signer
+    }
+
     pub fn sign(body: &TransactionBody, key: &SecretKey) -> Self {
         let body = encode(body);
         let signer = key.public();
-        let signature = key.sign(&sign_bytes::transaction(&id_of(&body, &signer)));
-        Self { body, signer, signature }
+        let id = id_of(&body, &signer);
+        Self { body, signer, id: id.into(), signature: key.sign(&sign_bytes::transaction(&id)) }
     }
 
     /// Over body and signer. The signature is left out, since from one signature another of the same
     /// message can often be made.
     pub fn id(&self) -> Hash {
-        id_of(&self.body, &self.signer)
+        *self.id.get_or_init(|| id_of(&self.body, &self.signer))
     }
 
     /// Reads the body strictly.
@@ -152,6 +173,7 @@ impl BorshDeserialize for SignedTransaction {
         Ok(Self {
             body: Vec::<u8>::deserialize_reader(reader)?.into(),
             signer: PublicKey::deserialize_reader(reader)?,
+            id: OnceLock::new(),
             signature: Signature::deserialize_reader(reader)?,
         })
     }

@@ -49,7 +49,7 @@ pub fn body() -> impl Strategy<Value = TransactionBody> {
 
 pub fn transaction() -> impl Strategy<Value = SignedTransaction> {
     (vec(any::<u8>(), 0..200), public_key(), signature())
-        .prop_map(|(body, signer, signature)| SignedTransaction { body: body.into(), signer, signature })
+        .prop_map(|(body, signer, signature)| SignedTransaction::new(body.into(), signer, signature))
 }
 
 pub fn commit() -> impl Strategy<Value = Commit> {

@@ -97,7 +97,7 @@ impl<S: Store> Chain<S> {
             if fuel + body.fuel() > MAX_BLOCK_FUEL {
                 break;
             }
-            match execute_transaction(&mut state, &context, &self.vm, &transaction.signer, &body) {
+            match execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body) {
                 Ok(_) => {
                     fuel += body.fuel();
                     room -= size;

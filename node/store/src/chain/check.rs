@@ -264,11 +264,11 @@ impl<S: Store> Chain<S> {
                 transaction.decode_body().map_err(|source| InvalidBlock::Malformed { index, source })?;
             fuel += body.fuel();
             at_most("units of fuel", fuel as usize, MAX_BLOCK_FUEL as usize)?;
-            let receipt = execute_transaction(&mut state, &context, &self.vm, &transaction.signer, &body)
+            let receipt = execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body)
                 .map_err(|error| match error {
-                    ExecuteError::Transaction(source) => InvalidBlock::Transaction { index, source }.into(),
-                    ExecuteError::State(error) => CheckError::Store(error.into()),
-                })?;
+                ExecuteError::Transaction(source) => InvalidBlock::Transaction { index, source }.into(),
+                ExecuteError::State(error) => CheckError::Store(error.into()),
+            })?;
             receipts.extend(receipt.map(|receipt| (index as u32, receipt)));
         }
         let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;

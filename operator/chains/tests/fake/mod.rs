@@ -89,7 +89,7 @@ impl Chain {
             waiting.sort_by_key(|transaction| transaction.nonce);
             let mut transactions = Vec::new();
             for transaction in waiting {
-                let next = inner.nonces.entry(transaction.signer).or_default();
+                let next = inner.nonces.entry(transaction.signer()).or_default();
                 if transaction.nonce == *next {
                     *next += 1;
                     transactions.push(transaction.id);
@@ -173,7 +173,7 @@ impl Inner {
             return refuse(RefusalCode::Duplicate);
         }
         let nonce = transaction.decode_body().unwrap().nonce;
-        if nonce < self.nonces.get(&transaction.signer).copied().unwrap_or_default() {
+        if nonce < self.nonces.get(&transaction.signer()).copied().unwrap_or_default() {
             return refuse(RefusalCode::StaleNonce);
         }
         if self.capacity.is_some_and(|capacity| self.waiting.len() >= capacity) {
@@ -181,7 +181,7 @@ impl Inner {
         }
         // A gap waits until it is filled.
         self.known.insert(id.clone());
-        self.waiting.push(Waiting { signer: transaction.signer, nonce, id: id.clone() });
+        self.waiting.push(Waiting { signer: transaction.signer(), nonce, id: id.clone() });
         Outcome::Accepted(id)
     }
 }
