@@ -15,7 +15,8 @@ use support::{Network, Node, key};
 /// fixture is written again.
 ///
 /// * `format-1`: the node of 4d9412f (store and log of schema 1).
-const FORMATS: [&str; 1] = ["format-1"];
+/// * `format-2`: store of schema 2, log of schema 1; docs/node.md names the commit.
+const FORMATS: [&str; 2] = ["format-1", "format-2"];
 /// Where the stored node listened.
 const STORED_IP: &str = "127.2.0.1";
 const HEIGHT: u64 = 5;

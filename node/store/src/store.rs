@@ -16,7 +16,7 @@ pub enum Column {
     Blocks,
     /// Height to the encoded commit that decided the block.
     Commits,
-    /// Transaction id to height and index in the block.
+    /// Transaction id to height and index in the block; for large blocks see `chain::index`.
     Transactions,
     /// First height of a validator set to the set.
     Validators,
@@ -24,7 +24,7 @@ pub enum Column {
     State,
     /// Nodes of the state tree: version and path to node.
     TreeNodes,
-    /// First version that does not need a node, then the node's key; no value.
+    /// First version that does not need a node, to the keys of those nodes.
     TreeStale,
     /// Height to the receipts of its block; contract and inverted height of its events to nothing.
     Receipts,

@@ -2,12 +2,12 @@
 //! state holds; values are read from the flat state, so the tree stores none.
 
 use borsh::{BorshDeserialize, BorshSerialize};
-use bytes::Bytes;
+
 use jmt::proof::SparseMerkleProof;
 use jmt::storage::{LeafNode, NibblePath, Node, NodeKey, TreeReader};
 use jmt::{JellyfishMerkleTree, KeyHash, OwnedValue, RootHash, SimpleHasher};
 use netsplit_core::ledger::Diff;
-use netsplit_core::{Domain, Hash, Height, encode};
+use netsplit_core::{Domain, Hash, Height, decode, encode};
 
 use crate::error::StoreError;
 use crate::memory::MemoryStore;
@@ -15,19 +15,20 @@ use crate::store::{Batch, Column, Store};
 
 /// BLAKE3 as the tree's hash. The tree separates its own leaves and nodes.
 #[derive(Clone, Debug)]
-struct Blake3(blake3::Hasher);
+struct Blake3(Vec<u8>);
 
 impl SimpleHasher for Blake3 {
     fn new() -> Self {
-        Self(blake3::Hasher::new())
+        // Its inputs are short, and a hasher is 2 KB to move.
+        Self(Vec::with_capacity(128))
     }
 
     fn update(&mut self, data: &[u8]) {
-        self.0.update(data);
+        self.0.extend_from_slice(data);
     }
 
     fn finalize(self) -> [u8; 32] {
-        self.0.finalize().into()
+        blake3::hash(&self.0).into()
     }
 }
 
@@ -43,19 +44,23 @@ pub(crate) fn update(
         |source: anyhow::Error| StoreError::Tree { operation: "updated", version, source: source.into() };
     let reader = Reader(store);
     let tree = JellyfishMerkleTree::<_, Blake3>::new(&reader);
-    let leaves = changes.iter().map(|(key, value)| (key_hash(key), value.map(|value| value.to_vec())));
-    let (root, update) = tree.put_value_set(leaves, version).map_err(fail)?;
+    let leaves = || changes.iter().map(|(key, value)| (key_hash(key), value.map(|value| value.to_vec())));
+    // The batch visits each node once, and not once for each leaf below it; but it removes nothing.
+    let (root, update) = match leaves().map(|(key, value)| Some((key, value?))).collect::<Option<Vec<_>>>() {
+        Some(all) if !all.is_empty() => {
+            tree.batch_put_value_sets(vec![all], None, version).map(|(roots, update)| (roots[0], update))
+        }
+        _ => tree.put_value_set(leaves(), version),
+    }
+    .map_err(fail)?;
     for (key, node) in update.node_batch.nodes() {
-        let node = borsh::to_vec(node).map_err(|error| fail(error.into()))?;
-        batch.put(Column::TreeNodes, node_key(key), node);
+        batch.put(Column::TreeNodes, node_key(key), encode(node));
     }
-    for stale in &update.stale_node_index_batch {
-        mark_stale(batch, version, &node_key(&stale.node_key));
-    }
+    let mut stale: Vec<_> =
+        update.stale_node_index_batch.iter().map(|stale| node_key(&stale.node_key)).collect();
     // A version without changes is a copy of the old root, which the tree then does not report as stale.
-    if version > 0 {
-        mark_stale(batch, version, &root_key(version - 1));
-    }
+    stale.extend(version.checked_sub(1).map(root_key).filter(|root| !stale.contains(root)));
+    batch.put(Column::TreeStale, version.to_be_bytes(), encode(&stale));
     Ok(Hash::from_bytes(root.0))
 }
 
@@ -117,7 +122,7 @@ pub(crate) fn kept_root(store: &impl Store, version: Height) -> Result<Option<Ha
         .map_err(|source| StoreError::Tree { operation: "read", version, source: source.into() })
 }
 
-/// Adds to `batch` the deletion of at most `limit` nodes that no version from `oldest` on needs. Returns how
+/// Adds to `batch` the deletion of about `limit` nodes, at most, that no version from `oldest` on needs. Returns how
 /// many.
 pub(crate) fn prune(
     store: &impl Store,
@@ -126,22 +131,27 @@ pub(crate) fn prune(
     batch: &mut Batch,
 ) -> Result<usize, StoreError> {
     let until = oldest.saturating_add(1).to_be_bytes();
-    let stale = store.scan(Column::TreeStale, &[], &until, limit)?;
-    for (key, _) in &stale {
-        let node = key.get(8..).ok_or_else(|| StoreError::Missing {
-            column: Column::TreeStale,
-            what: "a node's key behind a version".into(),
-        })?;
-        batch.delete(Column::TreeNodes, node);
-        batch.delete(Column::TreeStale, key.to_vec());
+    let (mut from, mut deleted) = (Vec::new(), 0);
+    // A few at a time, since a list may be long.
+    while deleted < limit {
+        let page = store.scan(Column::TreeStale, &from, &until, 4)?;
+        for (key, list) in &page {
+            let nodes: Vec<Vec<u8>> = match key.get(8..) {
+                // Format 1 has an entry for each node.
+                Some(node @ [_, ..]) => vec![node.to_vec()],
+                _ => decode("stale nodes", list)
+                    .map_err(|source| StoreError::Corrupt { column: Column::TreeStale, source })?,
+            };
+            deleted += nodes.len();
+            for node in nodes {
+                batch.delete(Column::TreeNodes, node);
+            }
+            batch.delete(Column::TreeStale, key.to_vec());
+        }
+        let [_, _, _, (last, _)] = &page[..] else { break };
+        from = [last, &[0][..]].concat();
     }
-    Ok(stale.len())
-}
-
-fn mark_stale(batch: &mut Batch, since: Height, node: &[u8]) {
-    let mut key = since.to_be_bytes().to_vec();
-    key.extend_from_slice(node);
-    batch.put(Column::TreeStale, key, Bytes::new());
+    Ok(deleted)
 }
 
 fn key_hash(key: &[u8]) -> KeyHash {
@@ -183,6 +193,7 @@ impl<S: Store> TreeReader for Reader<'_, S> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use bytes::Bytes;
     use proptest::prelude::*;
 
     use super::*;

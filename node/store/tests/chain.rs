@@ -326,12 +326,12 @@ fn a_store_of_another_chain_or_of_a_newer_schema_is_refused() {
     assert!(matches!(error, StoreError::OtherChain { .. }), "{error}");
 
     let mut batch = Batch::default();
-    batch.put(Column::Meta, "schema", 2_u32.to_be_bytes().to_vec());
+    batch.put(Column::Meta, "schema", 3_u32.to_be_bytes().to_vec());
     store.commit(batch).unwrap();
     let error = Chain::open(Arc::clone(&store), &genesis(10)).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "the store has schema version 2, this program knows 1 at most; use a newer program"
+        "the store has schema version 3, this program knows 2 at most; use a newer program"
     );
 }
 

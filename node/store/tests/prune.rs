@@ -94,3 +94,22 @@ fn the_head_always_stays() {
     assert_eq!(chain.first_block(), 4);
     advance(&chain, vec![transfer(0, 4, 1, 1)]);
 }
+
+#[test]
+fn transactions_of_large_blocks_are_found_until_they_are_pruned() {
+    let chain = Chain::open(MemoryStore::new(), &genesis(2)).unwrap();
+    let last_ids: Vec<_> = (0..40)
+        .map(|block| {
+            advance(&chain, (0..64).map(|place| transfer(0, 64 * block + place, 1, 1)).collect()).transactions
+                [63]
+        })
+        .collect();
+    chain.prune(Retention { blocks: 38, states: 1 }).unwrap();
+    assert_eq!(chain.store().len(Column::Transactions), 38);
+    for (height, id) in (1..).zip(last_ids) {
+        assert_eq!(chain.transaction(&id).unwrap(), (height > 2).then_some((height, 63)));
+        let mut alike = *id.as_bytes();
+        alike[31] ^= 1;
+        assert_eq!(chain.transaction(&netsplit_core::Hash::from_bytes(alike)).unwrap(), None);
+    }
+}

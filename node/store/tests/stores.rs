@@ -184,7 +184,16 @@ mod disk {
         for height in 1..=6 {
             assert_eq!(chain.block(height).unwrap(), memory.block(height).unwrap());
         }
-        advance(&chain, vec![transfer(0, 6, 1, 1)]);
+        assert_eq!(chain.transaction(&transfer(0, 2, 1, 1).id()).unwrap(), Some((3, 0)));
+        assert_eq!(chain.store().get(Column::Meta, b"schema").unwrap().unwrap(), [0, 0, 0, 2][..]);
+        assert_eq!(after_pruning(&chain), after_pruning(&memory));
+    }
+
+    /// All that is stored after a large block, when nothing older is kept.
+    fn after_pruning<S: Store>(chain: &Chain<S>) -> Vec<netsplit_store::Pairs> {
+        advance(chain, (6..106).map(|nonce| transfer(0, nonce, 1, 1)).collect());
+        while chain.prune(netsplit_store::Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
+        Column::ALL.map(|column| chain.store().scan(column, &[], &[0xFF; 64], usize::MAX).unwrap()).into()
     }
 
     /// A new schema has no fixture yet: it is made once, and committed.

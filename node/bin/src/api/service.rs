@@ -131,7 +131,10 @@ impl<S: Store + 'static> Node for NodeService<S> {
                 bytes,
             }));
         }
-        let place = context.chain.transaction(&id).map_err(|error| store_error(&error))?;
+        let place = self
+            .blocks
+            .read(move |chain| chain.transaction(&id).map_err(|error| store_error(&error)))
+            .await?;
         let (height, index) = place.ok_or_else(missing)?;
         let bytes = self.blocks.transaction(height, index).await?.ok_or_else(missing)?;
         Ok(Response::new(wire::GetTransactionResponse { id: bytes_of(&id), height, index, bytes }))

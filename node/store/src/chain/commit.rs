@@ -3,8 +3,9 @@
 use std::sync::{Arc, PoisonError};
 
 use netsplit_core::ledger::Diff;
-use netsplit_core::{Commit, Hash, Height, ValidatorSet};
+use netsplit_core::{Commit, Hash, ValidatorSet};
 
+use super::index::put_index;
 use super::record::{self, HeadRecord};
 use super::{Chain, CheckedBlock, HeadInfo};
 use crate::error::StoreError;
@@ -70,11 +71,5 @@ pub(super) fn put_state(batch: &mut Batch, changes: &Diff) {
             Some(value) => batch.put(Column::State, key, value.clone()),
             None => batch.delete(Column::State, key),
         }
-    }
-}
-
-pub(super) fn put_index(batch: &mut Batch, height: Height, ids: &[Hash]) {
-    for (index, id) in (0_u32..).zip(ids) {
-        batch.put(Column::Transactions, id.as_ref(), record::encode_place(height, index));
     }
 }

@@ -7,6 +7,7 @@
 mod build;
 mod check;
 mod commit;
+mod index;
 mod ledger;
 mod prune;
 mod record;
@@ -82,7 +83,11 @@ impl<S: Store> Chain<S> {
     pub fn open(store: S, genesis: &GenesisParts) -> Result<Self, StoreError> {
         let (head, pruned) = match record::read_schema(&store)? {
             None => start(&store, genesis)?,
-            Some(_) => resume(&store, genesis)?,
+            Some(found) => {
+                let resumed = resume(&store, genesis)?;
+                record::upgrade(&store, found)?;
+                resumed
+            }
         };
         let threads = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
         Ok(Self {
@@ -206,12 +211,6 @@ impl<S: Store> Chain<S> {
     /// The lowest height whose block is kept; above the head if there is none.
     pub fn first_block(&self) -> Height {
         self.writer().pruned.first_block
-    }
-
-    /// Height and index in the block of a decided transaction; `None` too when its block was pruned.
-    pub fn transaction(&self, id: &Hash) -> Result<Option<(Height, u32)>, StoreError> {
-        let found = self.store.get(Column::Transactions, id.as_ref())?;
-        found.map(|bytes| record::decode_place(&bytes)).transpose()
     }
 
     /// The account at the head; the default one if it was never paid.

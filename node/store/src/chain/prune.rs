@@ -1,6 +1,6 @@
 //! Deleting old blocks and old versions of the state, a bounded amount at a time.
 
-use netsplit_core::{Block, Height};
+use netsplit_core::Height;
 
 use super::Chain;
 use super::record::{self, PruneRecord};
@@ -55,15 +55,7 @@ impl<S: Store> Chain<S> {
 
     fn delete_block(&self, height: Height, batch: &mut Batch) -> Result<(), StoreError> {
         let key = height.to_be_bytes();
-        let bytes = self
-            .store
-            .get(Column::Blocks, &key)?
-            .ok_or_else(|| StoreError::Missing { column: Column::Blocks, what: format!("block {height}") })?;
-        let block = Block::from_bytes(&bytes)
-            .map_err(|source| StoreError::Corrupt { column: Column::Blocks, source })?;
-        for transaction in &block.transactions {
-            batch.delete(Column::Transactions, transaction.id().as_ref());
-        }
+        self.delete_index(height, batch)?;
         batch.delete(Column::Blocks, key);
         batch.delete(Column::Commits, key);
         self.delete_receipts(height, batch)

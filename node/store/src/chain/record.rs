@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::store::{Batch, Column, Store};
 
 /// The layout that this program writes. A store with a higher one is refused.
-pub const SCHEMA_VERSION: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 2;
 
 const SCHEMA_KEY: &[u8] = b"schema";
 
@@ -77,6 +77,17 @@ pub(super) fn put_schema(batch: &mut Batch) {
     batch.put(Column::Meta, SCHEMA_KEY, SCHEMA_VERSION.to_be_bytes().to_vec());
 }
 
+/// Format 2 only adds kinds of entries, and reads those of format 1 where they are. So only the number changes, which keeps
+/// older programs out.
+pub(super) fn upgrade(store: &impl Store, found: u32) -> Result<(), StoreError> {
+    if found < SCHEMA_VERSION {
+        let mut batch = Batch::default();
+        put_schema(&mut batch);
+        store.commit(batch)?;
+    }
+    Ok(())
+}
+
 /// The schema version of a store; `None` for an empty one. A newer one than this program's is an error.
 pub(super) fn read_schema(store: &impl Store) -> Result<Option<u32>, StoreError> {
     let Some(bytes) = store.get(Column::Meta, SCHEMA_KEY)? else { return Ok(None) };
@@ -98,19 +109,4 @@ pub(super) fn decode_header(block: &[u8]) -> Result<Header, StoreError> {
         column: Column::Blocks,
         source: DecodeError::invalid("header", error.to_string()),
     })
-}
-
-/// Height and index, 12 bytes.
-pub(super) fn encode_place(height: Height, index: u32) -> Vec<u8> {
-    [&height.to_be_bytes()[..], &index.to_be_bytes()].concat()
-}
-
-pub(super) fn decode_place(bytes: &[u8]) -> Result<(Height, u32), StoreError> {
-    let place: Option<(&[u8; 8], &[u8; 4])> =
-        bytes.split_first_chunk().and_then(|(height, rest)| Some((height, rest.try_into().ok()?)));
-    let (height, index) = place.ok_or_else(|| StoreError::Corrupt {
-        column: Column::Transactions,
-        source: DecodeError::invalid("place of a transaction", "it has not 12 bytes"),
-    })?;
-    Ok((Height::from_be_bytes(*height), u32::from_be_bytes(*index)))
 }

@@ -8,7 +8,8 @@ use netsplit_core::{
     Block, BodyMismatch, CertifiedHeader, Commit, CommitError, DecodeError, Hash, Height, decode, encode,
 };
 
-use super::commit::{put_index, put_state};
+use super::commit::put_state;
+use super::index::put_index;
 use super::record::{self, HeadRecord, PruneRecord};
 use super::{Chain, HeadInfo, Pruned, Retention};
 use crate::error::StoreError;
