@@ -16,7 +16,7 @@ use crate::peers;
 use crate::report::{Goal, Row, progress};
 
 /// Transfers a second offered to find the validators' highest rate; above the goal.
-pub const SATURATING: u32 = 12_000;
+pub const SATURATING: u32 = 20_000;
 const STEADY: u32 = 2_000;
 const NAMESPACES: usize = 100;
 const SPLIT: Duration = Duration::from_secs(10);
@@ -150,13 +150,13 @@ fn throughput(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> [Row; 2] {
         &format!("transfers final, 4 validators, 1,000 accounts, {SATURATING}/s offered"),
         "/s",
         Goal::AtLeast,
-        8000.0,
+        12_000.0,
     );
     rate.baseline = baseline.map(|baseline| baseline.per_second);
     rate.beats_baseline = true;
     progress(&rate.measure);
-    // Two cores have 2,000,000 us a second; 8,000 transfers may use 250 each, load included.
-    let cost = Row::new("processor time of a transfer, 4 validators together", "us", Goal::AtMost, 200.0);
+    // Two cores have 2,000,000 us a second; 12,000 transfers may use 166 each, load included.
+    let cost = Row::new("processor time of a transfer, 4 validators together", "us", Goal::AtMost, 130.0);
     let measure = || -> Result<(Vec<f64>, Vec<f64>)> {
         let testnet = lab.up(4, 0)?;
         testnet.load(STEADY, 2)?;
@@ -178,10 +178,10 @@ fn throughput(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> [Row; 2] {
 
 fn latency_and_memory(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> Vec<Row> {
     let name = |what: &str| format!("{what} at {STEADY} transfers/s");
-    let mut p50 = Row::new(&name("submit to final, p50 (baseline: mean)"), "ms", Goal::AtMost, 150.0);
-    let mut p99 = Row::new(&name("submit to final, p99 (baseline: worst)"), "ms", Goal::AtMost, 400.0);
+    let mut p50 = Row::new(&name("submit to final, p50 (baseline: mean)"), "ms", Goal::AtMost, 80.0);
+    let mut p99 = Row::new(&name("submit to final, p99 (baseline: worst)"), "ms", Goal::AtMost, 180.0);
     let mut idle = Row::new("memory (PSS) of the largest node, idle", "MiB", Goal::AtMost, 16.0);
-    let mut after = Row::new("memory (PSS) of the largest node, after that load", "MiB", Goal::AtMost, 64.0);
+    let mut after = Row::new("memory (PSS) of the largest node, after that load", "MiB", Goal::AtMost, 44.6);
     if let Some(baseline) = baseline {
         p50.baseline = Some(baseline.latency_mean);
         p99.baseline = Some(baseline.latency_worst);

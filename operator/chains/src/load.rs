@@ -18,6 +18,7 @@ mod conductor;
 mod gate;
 mod lane;
 mod report;
+mod signer;
 mod tracker;
 mod wallet;
 

@@ -38,6 +38,8 @@ pub fn to_progress(report: &LoadReport, done: bool) -> LoadProgress {
         latency_max_ms: report.latency.max_ms,
         refused_by_reason,
         done,
+        signing_ahead_seconds: report.signing_ahead_seconds,
+        signing_seconds: report.signing_seconds,
         kinds: report
             .kinds
             .iter()

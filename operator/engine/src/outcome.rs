@@ -188,6 +188,15 @@ impl RunOutcome {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))
     }
 
+    pub fn cost_of_load(&self) -> Option<String> {
+        let load = self.load.as_ref()?;
+        Some(format!(
+            "signing the load took {:.2} s of CPU in {:.1} s",
+            load["signingSeconds"].as_f64()?,
+            load["seconds"].as_f64()?
+        ))
+    }
+
     pub const KIND_COLUMNS: [&str; 5] = ["KIND", ">FINAL", ">P50 MS", ">P90 MS", ">P99 MS"];
 
     /// A row for each kind of a mixed load.
@@ -270,6 +279,7 @@ impl RunOutcome {
             let bars: Vec<(f64, u64)> =
                 bars.filter_map(|bar| Some((bar["upToMs"].as_f64()?, bar["count"].as_u64()?))).collect();
             out += &histogram::line(&bars);
+            out.extend(self.cost_of_load().map(|cost| cost + "\n"));
             if !self.kinds().is_empty() {
                 out += &table::render(&Self::KIND_COLUMNS, &self.kinds());
             }

@@ -35,7 +35,7 @@ pub(super) async fn run(
     mut stopped: watch::Receiver<bool>,
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
-    let tracker = Arc::new(Tracker::new(wallet.as_ref()));
+    let tracker = Arc::new(Tracker::new(&wallet));
     let patience = config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT);
     tokio::select! {
         prepared = timeout(patience, prepare(wallet.as_ref(), &clients)) => if prepared.is_err() {
@@ -83,6 +83,12 @@ pub(super) async fn run(
         _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
     }
 
+    tracker
+        .signer
+        .sign_ahead(due(config.rate, config.duration.unwrap_or_default()), |account| {
+            tracker.confirmed(account)
+        })
+        .await;
     let (offered, ran) = pace(&config, &tracker, &gates, &mut stopped, &publish).await;
 
     for gate in &gates {

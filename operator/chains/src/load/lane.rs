@@ -177,15 +177,14 @@ impl Lane {
             return;
         }
         self.signing = pieces.len();
-        let wallet = Arc::clone(&self.wallet);
+        let signer = Arc::clone(&self.tracker.signer);
         let sign = move || {
-            let sign_one = |(slot, epoch, number, nonce)| Signed {
-                slot,
-                epoch,
-                nonce,
-                transfer: wallet.transfer(number, nonce),
-            };
-            pieces.into_iter().map(sign_one).collect()
+            let transfers = signer.sign(pieces.iter().map(|&(_, _, number, nonce)| (number, nonce)));
+            pieces
+                .into_iter()
+                .zip(transfers)
+                .map(|((slot, epoch, _, nonce), transfer)| Signed { slot, epoch, nonce, transfer })
+                .collect()
         };
         self.jobs.push(async move { Done::Signed(tokio::task::spawn_blocking(sign).await.ok()) }.boxed());
     }

@@ -43,6 +43,9 @@ pub struct LoadReport {
     pub seconds: f64,
     /// Whether the chain checks a signature on each transfer.
     pub signatures_checked: bool,
+    /// Processor time that signing has taken before the clock started, and beside the nodes.
+    pub signing_ahead_seconds: f64,
+    pub signing_seconds: f64,
     /// All latencies, so that those of an interval can be computed.
     #[serde(skip)]
     pub latencies: Spread,
@@ -217,6 +220,7 @@ impl Counters {
             seconds: ran.as_secs_f64(),
             signatures_checked,
             latencies,
+            ..LoadReport::default()
         }
     }
 }

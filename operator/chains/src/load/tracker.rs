@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::report::{Counters, LoadReport};
+use super::signer::Signer;
 use super::{SignedTransfer, Wallet};
 use crate::client::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
 
@@ -37,6 +38,7 @@ struct State {
 /// Shared by the lanes, which report what they send, and the follower, which reports blocks. Locked once a
 /// batch and once a block.
 pub(super) struct Tracker {
+    pub signer: Arc<Signer>,
     state: Mutex<State>,
     /// For each account the lowest nonce that is not known to be final.
     confirmed: Vec<AtomicU64>,
@@ -47,8 +49,9 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub fn new(wallet: &dyn Wallet) -> Self {
+    pub fn new(wallet: &Arc<dyn Wallet>) -> Self {
         Self {
+            signer: Signer::new(Arc::clone(wallet)),
             state: Mutex::new(State { flights: HashMap::new(), counters: Counters::new() }),
             confirmed: (0..wallet.accounts()).map(|_| AtomicU64::new(0)).collect(),
             height: AtomicU64::new(0),
@@ -72,7 +75,12 @@ impl Tracker {
     }
 
     pub fn report(&self, offered: u64, ran: Duration) -> LoadReport {
-        self.lock().counters.report(offered, ran, self.signatures_checked)
+        let [signing_ahead_seconds, signing_seconds] = self.signer.seconds();
+        LoadReport {
+            signing_ahead_seconds,
+            signing_seconds,
+            ..self.lock().counters.report(offered, ran, self.signatures_checked)
+        }
     }
 
     /// The lowest nonce of that account that is not known to be final.

@@ -39,6 +39,10 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
         println!("{}", line(&last));
         let bars: Vec<_> = last.latency_histogram.iter().map(|bar| (bar.up_to_ms, bar.count)).collect();
         print!("{}", histogram::line(&bars));
+        println!(
+            "  signing took {:.2} s of CPU ahead, and {:.2} s beside the nodes",
+            last.signing_ahead_seconds, last.signing_seconds
+        );
         for kind in &last.kinds {
             println!(
                 "  {}: {} final, p50 {:.0} ms, p99 {:.0} ms",
@@ -84,6 +88,8 @@ pub fn json(load: &LoadProgress) -> Value {
         },
         "latencyHistogram": load.latency_histogram.iter().map(bar).collect::<Vec<_>>(),
         "signaturesChecked": load.signatures_checked,
+        "signingAheadSeconds": load.signing_ahead_seconds,
+        "signingSeconds": load.signing_seconds,
     });
     for kind in &load.kinds {
         all["kinds"][&kind.name] = json!({ "committed": kind.committed, "latencyMs": { "p50": kind.latency_p50_ms, "p99": kind.latency_p99_ms } });

@@ -39,6 +39,7 @@ pub fn render(outcome: &RunOutcome) -> String {
                     section { h2 { "From submit to final, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
                 }
                 @if let Some(cost) = outcome.cost { p.note { (cost) } }
+                @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
                 @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
                 @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
                 @if !outcome.links.is_empty() {

@@ -1,0 +1,77 @@
+//! Signs for all lanes. A load with a duration is signed before its clock starts, so that it takes less of the
+//! processors from the nodes that it measures.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use nix::time::ClockId;
+
+use super::{SignedTransfer, Wallet};
+
+/// Some 100 MB, and a few seconds.
+const MAX_AHEAD: u64 = 300_000;
+const THREADS: usize = 4;
+
+/// Account and nonce.
+type Place = (usize, u64);
+
+pub(super) struct Signer {
+    wallet: Arc<dyn Wallet>,
+    ahead: Mutex<HashMap<Place, SignedTransfer>>,
+    /// Processor time: before the clock started, and since.
+    micros: [AtomicU64; 2],
+}
+
+impl Signer {
+    pub fn new(wallet: Arc<dyn Wallet>) -> Arc<Self> {
+        Arc::new(Self { wallet, ahead: Mutex::default(), micros: Default::default() })
+    }
+
+    fn ahead(&self) -> MutexGuard<'_, HashMap<Place, SignedTransfer>> {
+        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub async fn sign_ahead(self: &Arc<Self>, count: u64, next_nonce: impl Fn(usize) -> u64) {
+        let each = count.min(MAX_AHEAD) / self.wallet.accounts() as u64;
+        let jobs = stream::iter(0..self.wallet.accounts()).map(|account| {
+            let (signer, first) = (Arc::clone(self), next_nonce(account));
+            tokio::task::spawn_blocking(move || {
+                timed(&signer.micros[0], || {
+                    (first..first + each)
+                        .map(|nonce| ((account, nonce), signer.wallet.transfer(account, nonce)))
+                        .collect::<Vec<_>>()
+                })
+            })
+        });
+        let mut jobs = jobs.buffer_unordered(THREADS);
+        // What is missing is signed in its time.
+        while each > 0
+            && let Some(Ok(signed)) = jobs.next().await
+        {
+            self.ahead().extend(signed);
+        }
+    }
+
+    /// May block.
+    pub fn sign(&self, places: impl Iterator<Item = Place>) -> Vec<SignedTransfer> {
+        let one = |place: Place| {
+            let signed = self.ahead().remove(&place);
+            signed.unwrap_or_else(|| self.wallet.transfer(place.0, place.1))
+        };
+        timed(&self.micros[1], || places.map(one).collect())
+    }
+
+    pub fn seconds(&self) -> [f64; 2] {
+        self.micros.each_ref().map(|micros| micros.load(Ordering::Relaxed) as f64 / 1e6)
+    }
+}
+
+fn timed<T>(micros: &AtomicU64, work: impl FnOnce() -> T) -> T {
+    let used = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
+    let (before, done) = (used(), work());
+    micros.fetch_add(used().saturating_sub(before).as_micros() as u64, Ordering::Relaxed);
+    done
+}
