@@ -50,6 +50,7 @@ pub fn forward(
 }
 
 async fn carry(backend: &dyn Backend, node: &str, port: u16, mut client: TcpStream) -> Result<()> {
+    client.set_nodelay(true)?;
     let mut node = backend.connect(node, port).await?;
     tokio::io::copy_bidirectional(&mut client, &mut node).await?;
     Ok(())
