@@ -125,12 +125,12 @@ fn transactions(count: usize, bad: &[usize]) -> Vec<SignedTransaction> {
                     transaction.body().clone(),
                     key(1000).public(),
                     transaction.signature,
-                )
+                );
             }
             1 => transaction.signature = Signature::from_bytes([0xff; 64]),
             _ => {
                 *transaction =
-                    SignedTransaction::new(transactions_body(), transaction.signer(), transaction.signature)
+                    SignedTransaction::new(transactions_body(), transaction.signer(), transaction.signature);
             }
         }
     }

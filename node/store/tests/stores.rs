@@ -192,7 +192,7 @@ mod disk {
     /// All that is stored after a large block, when nothing older is kept.
     fn after_pruning<S: Store>(chain: &Chain<S>) -> Vec<netsplit_store::Pairs> {
         advance(chain, (6..106).map(|nonce| transfer(0, nonce, 1, 1)).collect());
-        while chain.prune(netsplit_store::Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
+        while chain.prune(Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
         Column::ALL.map(|column| chain.store().scan(column, &[], &[0xFF; 64], usize::MAX).unwrap()).into()
     }
 

@@ -89,7 +89,7 @@ impl Chain {
             waiting.sort_by_key(|transaction| transaction.nonce);
             let mut transactions = Vec::new();
             for transaction in waiting {
-                let next = inner.nonces.entry(transaction.signer()).or_default();
+                let next = inner.nonces.entry(transaction.signer).or_default();
                 if transaction.nonce == *next {
                     *next += 1;
                     transactions.push(transaction.id);
