@@ -64,7 +64,20 @@ fn a_snapshot_has_contracts_and_no_removed_record_and_receipts_go_with_their_blo
 #[test]
 fn the_fuel_of_a_block_is_bounded() {
     let chain = Chain::open(MemoryStore::new(), &genesis(1)).unwrap();
-    let mut block = build(&chain, (0..12).map(burn).collect());
+    assert_eq!(
+        build(&chain, (0..12).map(burn).collect()).transactions.len(),
+        12,
+        "fuel that is not burnt counts"
+    );
+    // Its `init` is `(loop br 0)`.
+    let code = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\
+        \x07\x11\x02\x06memory\x02\0\x04init\0\0\x0a\x09\x01\x07\0\x03\x40\x0c\0\x0b\x0b";
+    let endless = Operation::Contract(ContractAction::Deploy {
+        code: code.to_vec(),
+        arguments: Vec::new(),
+        send: None,
+    });
+    let mut block = build(&chain, (0..12).map(|nonce| signed(nonce, endless.clone())).collect());
     assert_eq!(block.transactions.len(), 10);
     block.transactions.push(burn(10));
     block.header.tx_root = Block::tx_root(&block.transactions);

@@ -204,6 +204,43 @@ fn an_auction_pays_back_and_pays_out() {
     assert_eq!((world.has(who(2), "GOLD"), world.has(auction, COIN)), (7, 0));
 }
 
+fn assemble(memory: &str, fields: &str, init: &str) -> Vec<u8> {
+    let ask = r#"(import "netsplit" "request" (func $ask (param i32 i32) (result i32)))"#;
+    let text = format!(
+        r#"(module {ask} {fields} (memory (export "memory") {memory}) (func $init (export "init") {init}))"#
+    );
+    wast::parser::parse::<wast::Wat<'_>>(&wast::parser::ParseBuffer::new(&text).unwrap())
+        .unwrap()
+        .encode()
+        .unwrap()
+}
+
+#[test]
+fn contracts_call_each_other_eight_deep() {
+    let mut world = World::new();
+    let mut contract = world.deploy(COUNTER, Value::Number(0), None);
+    for depth in 2..=9 {
+        let request = encode(&netsplit_contract::abi::Request::Call(Call {
+            contract,
+            method: "get".to_owned(),
+            arguments: Vec::new(),
+            send: None,
+        }));
+        let data = request.iter().fold(String::new(), |text, byte| format!("{text}\\{byte:02x}"));
+        let fields = format!(r#"(data (i32.const 0) "{data}") (export "get" (func $init))"#);
+        let code = assemble(
+            "1",
+            &fields,
+            &format!("(drop (call $ask (i32.const 0) (i32.const {})))", request.len()),
+        );
+        if depth < 9 {
+            contract = world.deploy(&code, Value::Number(0), None);
+        } else {
+            world.fails(0, deploy(&code, &[], None), "8 deep");
+        }
+    }
+}
+
 #[test]
 fn code_that_breaks_a_limit_is_not_deployed() {
     let mut world = World::new();
@@ -224,14 +261,7 @@ fn code_that_breaks_a_limit_is_not_deployed() {
         ("1", "", "(drop (call $ask (i32.const -1) (i32.const 9)))", "outside"),
         ("1", "", "(drop (call $ask (i32.const 0) (i32.const 9)))", "malformed"),
     ] {
-        let ask = r#"(import "netsplit" "request" (func $ask (param i32 i32) (result i32)))"#;
-        let text = format!(
-            r#"(module {ask} {fields} (memory (export "memory") {memory}) (func $init (export "init") {init}))"#
-        );
-        let code = wast::parser::parse::<wast::Wat<'_>>(&wast::parser::ParseBuffer::new(&text).unwrap())
-            .unwrap()
-            .encode()
-            .unwrap();
+        let code = assemble(memory, fields, init);
         world.fails(0, deploy(&code, &[], None), why);
     }
 }

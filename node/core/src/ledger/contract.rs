@@ -10,8 +10,9 @@ pub type Value = abi::Value<Address>;
 pub type Call = abi::Call<Address>;
 
 pub const CONSTRUCTOR: &str = "init";
-/// Of one transaction, and of the limits of all in a block. A unit is about one instruction.
+/// Of one transaction. A unit is about one instruction.
 pub const MAX_FUEL: u64 = 20_000_000;
+/// A block ends once it has burnt so much. Limits do not count, since they cost nothing.
 pub const MAX_BLOCK_FUEL: u64 = 10 * MAX_FUEL;
 pub const FUEL_A_COIN: u64 = 1_000;
 const FUEL_A_DEPLOYED_BYTE: u64 = 100;

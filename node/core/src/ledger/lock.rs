@@ -18,7 +18,7 @@ pub struct Terms {
     pub expires_ms: u64,
     /// Above 0, a claim is valid until the refund, which comes so many blocks after its notice.
     pub notice_blocks: u32,
-    /// What the sender wants in return, and the id of that chain. No rule reads it.
+    /// What the sender wants in return, and the id of that chain. It is for the other party.
     pub wants: Option<(Amount, Hash)>,
 }
 
@@ -82,6 +82,10 @@ pub(super) fn execute(
             )?;
             Failure::unless(block.time_ms < terms.expires_ms, "the lock has expired")?;
             Failure::unless(terms.amount.units > 0, "a lock needs an amount above 0")?;
+            Failure::unless(
+                terms.wants.as_ref().is_none_or(|(wanted, _)| super::token::is_symbol(&wanted.symbol)),
+                "the lock wants no token",
+            )?;
             take(state, signer, &terms.amount)?;
             Lock { from: *signer, terms: (**terms).clone(), state: LockState::Open }.write(state, &id);
         }

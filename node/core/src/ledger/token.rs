@@ -56,16 +56,17 @@ impl Token {
     }
 
     fn check(&self, symbol: &str) -> Result<(), Failure> {
-        Failure::unless(
-            (1..=12).contains(&symbol.len()) && symbol.bytes().all(|letter| letter.is_ascii_uppercase()),
-            "a symbol is 1 to 12 of the letters A to Z",
-        )?;
+        Failure::unless(is_symbol(symbol), "a symbol is 1 to 12 of the letters A to Z")?;
         Failure::unless(
             self.name.len() <= 64 && !self.name.contains(char::is_control),
             "a token's name is one line of at most 64 bytes",
         )?;
         Failure::unless(self.decimals <= Self::MAX_DECIMALS, "a token has at most 18 decimals")
     }
+}
+
+pub(super) fn is_symbol(symbol: &str) -> bool {
+    (1..=12).contains(&symbol.len()) && symbol.bytes().all(|letter| letter.is_ascii_uppercase())
 }
 
 pub(super) fn execute(

@@ -82,7 +82,7 @@ impl<S: Store> Chain<S> {
         let mut included = Vec::with_capacity(transactions.len());
         let mut fuel = 0;
         for transaction in transactions {
-            if included.len() == self.limits.max_block_transactions {
+            if included.len() == self.limits.max_block_transactions || fuel >= MAX_BLOCK_FUEL {
                 break;
             }
             let size = transaction.encoded_len();
@@ -93,13 +93,9 @@ impl<S: Store> Chain<S> {
                 refused(&transaction, Refused::Malformed);
                 continue;
             };
-            // Not skipped: the next ones of its sender would look out of order.
-            if fuel + body.fuel() > MAX_BLOCK_FUEL {
-                break;
-            }
             match execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body) {
-                Ok(_) => {
-                    fuel += body.fuel();
+                Ok(receipt) => {
+                    fuel += receipt.map_or(0, |receipt| receipt.fuel);
                     room -= size;
                     included.push(transaction);
                 }

@@ -262,13 +262,13 @@ impl<S: Store> Chain<S> {
         for (index, transaction) in block.transactions.iter().enumerate() {
             let body =
                 transaction.decode_body().map_err(|source| InvalidBlock::Malformed { index, source })?;
-            fuel += body.fuel();
-            at_most("units of fuel", fuel as usize, MAX_BLOCK_FUEL as usize)?;
+            at_most("units of fuel before a transaction", fuel as usize, MAX_BLOCK_FUEL as usize - 1)?;
             let receipt = execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body)
                 .map_err(|error| match error {
                 ExecuteError::Transaction(source) => InvalidBlock::Transaction { index, source }.into(),
                 ExecuteError::State(error) => CheckError::Store(error.into()),
             })?;
+            fuel += receipt.as_ref().map_or(0, |receipt| receipt.fuel);
             receipts.extend(receipt.map(|receipt| (index as u32, receipt)));
         }
         let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;
