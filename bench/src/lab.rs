@@ -14,6 +14,8 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 
+/// Transfers a second offered to find the validators' highest rate; above the goal.
+pub const SATURATING: u32 = 20_000;
 /// The longest wait for a block after a heal.
 const HEAL_LIMIT: Duration = Duration::from_mins(1);
 

@@ -2,8 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use crate::lab::{Lab, read};
-use crate::measures::SATURATING;
+use crate::lab::{Lab, SATURATING, read};
 use crate::report::{Goal, Row, progress};
 
 pub fn rows(lab: &Lab) -> [Row; 2] {

@@ -9,14 +9,12 @@ use clap::ValueEnum;
 use crate::cometbft::{self, Baseline};
 use crate::cut;
 use crate::kubernetes;
-use crate::lab::{Lab, Testnet};
+use crate::lab::{Lab, SATURATING, Testnet};
 use crate::links;
 use crate::news;
 use crate::peers;
 use crate::report::{Goal, Row, progress};
 
-/// Transfers a second offered to find the validators' highest rate; above the goal.
-pub const SATURATING: u32 = 20_000;
 const STEADY: u32 = 2_000;
 const NAMESPACES: usize = 100;
 const SPLIT: Duration = Duration::from_secs(10);

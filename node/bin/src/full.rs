@@ -24,9 +24,9 @@ use crate::files::Files;
 use crate::pool::Pool;
 use crate::proofs;
 use crate::relay::Relay;
-use crate::run::Setup;
 use crate::services::Services;
 use crate::settings::engine_config;
+use crate::setup::Setup;
 use crate::wal::Measured;
 
 /// Batches of accepted transactions that may wait for the relay.

@@ -36,8 +36,10 @@ mod run;
 mod scrape;
 mod services;
 mod settings;
+mod setup;
 mod unread;
 mod wal;
 
 pub use clock::{Clock, system_clock};
-pub use run::{Identity, run};
+pub use run::run;
+pub use setup::Identity;

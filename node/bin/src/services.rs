@@ -24,8 +24,8 @@ use crate::discovery::{self, Gossip};
 use crate::forget::Forget;
 use crate::http::{self, HttpContext, Watched};
 use crate::metrics::Metrics;
-use crate::run::Setup;
 use crate::settings::net_config;
+use crate::setup::Setup;
 use crate::{admin, limit};
 
 const READY_EVERY: Duration = Duration::from_millis(250);

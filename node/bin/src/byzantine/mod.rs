@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, warn};
 
 use crate::feed::Feed;
-use crate::run::Setup;
 use crate::services::Services;
+use crate::setup::Setup;
 
 /// Just within what a peer waits for an answer of value sync.
 const DELAY: Duration = Duration::from_millis(900);

@@ -19,7 +19,7 @@ use super::{Consensus, Stimulus};
 use crate::admission::Accepted;
 use crate::application::{ChainApplication, chain_of};
 use crate::inbox::Inbox;
-use crate::run::Setup;
+use crate::setup::Setup;
 
 const SLICE: Duration = Duration::from_millis(10);
 /// A miner that was paused does not make up for more.

@@ -19,8 +19,8 @@ use crate::clock::Clock;
 use crate::feed::{FinalBlock, Own};
 use crate::metrics::Metrics;
 use crate::proofs::wire::{Answer, Question};
-use crate::run::Setup;
 use crate::services::Services;
+use crate::setup::Setup;
 
 /// Between two looks for new peers, and before a peer without news is asked again.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -21,9 +21,9 @@ use crate::http::Watched;
 use crate::proofs::Client;
 use crate::proofs::wire::{Answer, MAX_OPEN, ProofMessage, Question};
 use crate::relay;
-use crate::run::Setup;
 use crate::scrape::Reading;
 use crate::services::Services;
+use crate::setup::Setup;
 
 /// Headers kept for the API, some 250 bytes each.
 const KEPT: usize = 8192;
