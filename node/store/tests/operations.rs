@@ -78,8 +78,8 @@ fn the_fuel_of_a_block_is_bounded() {
         send: None,
     });
     let mut block = build(&chain, (0..12).map(|nonce| signed(nonce, endless.clone())).collect());
-    assert_eq!(block.transactions.len(), 10);
-    block.transactions.push(burn(10));
+    assert_eq!(block.transactions.len(), 5);
+    block.transactions.push(burn(5));
     block.header.tx_root = Block::tx_root(&block.transactions);
     assert!(format!("{:?}", chain.check(&block, u64::MAX, &unknown).unwrap_err()).contains("units of fuel"));
 }

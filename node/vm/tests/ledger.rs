@@ -256,6 +256,7 @@ fn code_that_breaks_a_limit_is_not_deployed() {
         ("1", "(table 2000 funcref)", "", "table"),
         ("1", r#"(import "wasi" "time" (func))"#, "", "wasi::time"),
         ("1", "", "(loop br 0)", "fuel"),
+        ("1", "", "(loop (i32.store (i32.const 0) (i32.load (i32.load (i32.const 4)))) br 0)", "fuel"),
         ("1", "", "call $init", "stack"),
         ("1", "", "(drop (memory.grow (i32.const 32)))", "growth"),
         ("1", "", "(drop (call $ask (i32.const -1) (i32.const 9)))", "outside"),

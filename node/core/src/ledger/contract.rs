@@ -13,7 +13,7 @@ pub const CONSTRUCTOR: &str = "init";
 /// Of one transaction. A unit is about one instruction.
 pub const MAX_FUEL: u64 = 20_000_000;
 /// A block ends once it has burnt so much. Limits do not count, since they cost nothing.
-pub const MAX_BLOCK_FUEL: u64 = 10 * MAX_FUEL;
+pub const MAX_BLOCK_FUEL: u64 = 5 * MAX_FUEL;
 pub const FUEL_A_COIN: u64 = 1_000;
 const FUEL_A_DEPLOYED_BYTE: u64 = 100;
 
