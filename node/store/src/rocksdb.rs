@@ -85,7 +85,8 @@ fn column_options(column: Column, cache: &Cache) -> Options {
     }
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
-    options.set_compression_type(DBCompressionType::Lz4);
+    let is_hashes = matches!(column, Column::TreeNodes | Column::Transactions);
+    options.set_compression_type(if is_hashes { DBCompressionType::None } else { DBCompressionType::Lz4 });
     options.set_write_buffer_size(WRITE_BUFFER);
     options.set_max_write_buffer_number(2);
     options.set_arena_block_size(64 << 10);
