@@ -145,7 +145,9 @@ async fn drive(
             .map(|(view, _)| view)
             .collect();
         aim.take(&honest, &mut state, &mut observed);
-        observed.branches = tree.see(&honest);
+        let chain =
+            session.observer().map(|observer| observer.chain(crate::forks::FINALS)).unwrap_or_default();
+        observed.branches = tree.see(&honest, &chain.blocks);
         meter.see(&views);
         if matches!(state.phase(), Phase::Running | Phase::Recovering) {
             observed.downloaded = trial.get_or_insert_with(|| Trial::start(session, valid)).ending();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use netsplit_chains::{Id, MinedBlock};
-use netsplit_observe::NodeView;
+use netsplit_observe::{ChainBlock, NodeView};
 use netsplit_plan::{TestnetPlan, experiment::Branches};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,10 @@ use crate::identities::Identities;
 /// Beyond so many blocks the oldest no longer count.
 const MAX_BLOCKS: usize = 10_000;
 const MAX_LISTED: usize = 5;
+/// The miner of a block that came and became final between two looks at the nodes.
+const UNSEEN: &str = "(not seen)";
+/// More than become final between two steps of an experiment.
+pub(crate) const FINALS: usize = 256;
 
 /// Keys are stable: add, never rename.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -88,7 +92,8 @@ fn branch(view: &NodeView) -> impl Iterator<Item = (u64, Id)> {
 }
 
 impl Tree {
-    pub fn see(&mut self, honest: &[&NodeView]) -> Branches {
+    /// `finals` are the newest final blocks, the newest first.
+    pub fn see(&mut self, honest: &[&NodeView], finals: &[ChainBlock]) -> Branches {
         let branches: Vec<BTreeSet<_>> = honest.iter().map(|view| branch(view).collect()).collect();
         let tip = branches.iter().filter_map(|branch| branch.last().copied()).max();
         let shared = branches
@@ -101,19 +106,28 @@ impl Tree {
             .flat_map(|view| &view.consensus.unfinal)
             .filter(|block| Some(block.height) > self.floor)
         {
-            self.blocks.entry((block.height, block.id)).or_insert_with(|| block.clone());
+            let held = self.blocks.entry((block.height, block.id)).or_insert_with(|| block.clone());
+            if held.miner == UNSEEN {
+                held.clone_from(block);
+            }
         }
+        self.bridge(finals);
         if tip.is_some() && (tip, known) != (self.tip, self.blocks.len()) {
             self.tip = tip;
             while self.blocks.len() > MAX_BLOCKS {
-                self.blocks.pop_first();
+                self.floor = self.blocks.pop_first().map(|((height, _), _)| height);
             }
             let (won, lost) = self.sorted();
             let stale = lost.iter().map(Vec::len);
+            let gap = won
+                .first()
+                .zip(self.floor)
+                .map_or(0, |(first, floor)| first.height.saturating_sub(floor + 1));
             self.counts = Branches {
                 mined: (won.len() + stale.clone().sum::<usize>()) as u64,
                 stale: stale.clone().sum::<usize>() as u64,
                 deepest: stale.max().unwrap_or(0) as u64,
+                unseen: gap + won.iter().filter(|block| block.miner == UNSEEN).count() as u64,
                 ..Branches::default()
             };
         }
@@ -122,6 +136,23 @@ impl Tree {
             top: finals().chain(tip.map(|(height, _)| height)).max().unwrap_or(0),
             agreed: shared.map(|(height, _)| *height).or(finals().min()).unwrap_or(0),
             ..self.counts
+        }
+    }
+
+    /// Final blocks close the gaps in what was seen, so that the forks below a gap still count.
+    fn bridge(&mut self, finals: &[ChainBlock]) {
+        let Some(floor) = self.floor else { return };
+        for (block, parent) in
+            finals.iter().zip(finals.iter().skip(1)).take_while(|(block, _)| block.height > floor)
+        {
+            let ChainBlock { height, id, transactions, .. } = *block;
+            self.blocks.entry((height, id)).or_insert_with(|| MinedBlock {
+                height,
+                id,
+                parent: parent.id,
+                miner: UNSEEN.to_owned(),
+                transactions,
+            });
         }
     }
 
@@ -153,13 +184,14 @@ impl Tree {
         self.tip?;
         let (won, lost) = self.sorted();
         let name = |block: &MinedBlock| identities.name_of(&block.miner).unwrap_or(&block.miner).clone();
+        let seen = won.iter().filter(|block| block.miner != UNSEEN).count();
         let miners = plan.nodes.iter().filter_map(|node| {
             let count =
                 |branch: &Vec<&MinedBlock>| branch.iter().filter(|block| name(block) == node.name).count();
             Some(Miner {
                 name: node.name.clone(),
                 hash_percent: f64::from(node.hash_rate?) / 1e4,
-                blocks_percent: 100.0 * count(&won) as f64 / won.len().max(1) as f64,
+                blocks_percent: 100.0 * count(&won) as f64 / seen.max(1) as f64,
                 won: count(&won),
                 lost: lost.iter().map(count).sum(),
             })
@@ -213,14 +245,35 @@ mod tests {
     #[test]
     fn the_side_that_was_ahead_may_lose() {
         let mut tree = Tree::default();
-        tree.see(&[&node(&[1])]);
+        tree.see(&[&node(&[1])], &[]);
         assert_eq!(
-            tree.see(&[&node(&[1, 2, 3, 4]), &node(&[1, 2, 13])]),
-            Branches { top: 4, agreed: 2, mined: 4, stale: 1, deepest: 1 }
+            tree.see(&[&node(&[1, 2, 3, 4]), &node(&[1, 2, 13])], &[]),
+            Branches { top: 4, agreed: 2, mined: 4, stale: 1, deepest: 1, unseen: 0 }
         );
         assert_eq!(
-            tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])]),
-            Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2 }
+            tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])], &[]),
+            Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2, unseen: 0 }
+        );
+    }
+
+    #[test]
+    fn a_fork_still_counts_after_blocks_that_were_not_seen() {
+        let mut tree = Tree::default();
+        tree.see(&[&node(&[1])], &[]);
+        tree.see(&[&node(&[1, 2, 3]), &node(&[1, 12, 13])], &[]);
+        let mut later = node(&[1, 2, 3, 4, 5, 6]);
+        std::sync::Arc::make_mut(&mut later.consensus).unfinal.drain(..5);
+        assert_eq!(tree.see(&[&later], &[]).unseen, 4);
+        let finals = [5, 4, 3, 2, 1].map(|height| ChainBlock {
+            height: height.into(),
+            id: Id([height; 32]),
+            transactions: 0,
+            final_at_ms: 0,
+            is_forked: false,
+        });
+        assert_eq!(
+            tree.see(&[&later], &finals),
+            Branches { top: 6, agreed: 6, mined: 7, stale: 2, deepest: 2, unseen: 2 }
         );
     }
 }

@@ -22,7 +22,8 @@ pub(super) fn text(limits: ForkLimits) -> String {
 
 impl Forks {
     pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let Branches { mined, stale, deepest, .. } = view.at_end.then_some(self.seen.unwrap_or_default())?;
+        let Branches { mined, stale, deepest, unseen, .. } =
+            view.at_end.then_some(self.seen.unwrap_or_default())?;
         let detail = format!("{stale} of {mined} blocks have lost, at most {deepest} in a row");
         let millionths = |share: Share| u64::from(share.as_millionths());
         let reason = if mined == 0 {
@@ -35,6 +36,11 @@ impl Forks {
             .is_some_and(|limit| stale * millionths(Share::ALL) > mined * millionths(limit))
         {
             Reason::TooManyStaleBlocks
+        } else if unseen > 0 {
+            let why = format!(
+                "{unseen} of {mined} blocks were final before their rivals could be seen: raise `finalDepth`"
+            );
+            return Some(Ruling::invalid(Reason::BlocksNotCompared, why));
         } else {
             return Some(Ruling::passed(detail, None));
         };

@@ -83,6 +83,9 @@ pub struct Branches {
     pub mined: u64,
     pub stale: u64,
     pub deepest: u64,
+    /// Blocks that were first seen when they were final: their rivals, if any, are not counted.
+    #[serde(default)]
+    pub unseen: u64,
 }
 
 /// How the run's download has ended.
