@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netsplit_core::{Commit, Hash, Height, SignedTransaction, ValidatorSet};
+use netsplit_core::{Commit, Hash, Height, SignedTransaction, ValidatorSet, WholeBlock};
 
 use crate::Fatal;
 
@@ -23,21 +23,20 @@ pub enum Verdict {
 /// All calls are synchronous and happen inside [`Engine::boot`](crate::Engine::boot) and
 /// [`Engine::step`](crate::Engine::step).
 pub trait Application {
-    /// Builds a block for `height` (always one above [`Self::height`]) on the current head; its encoded
-    /// bytes. May return different bytes at each call: the engine calls it at most once for a round it
-    /// proposes in.
-    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<Bytes, Fatal>;
+    /// Builds a block for `height` (always one above [`Self::height`]) on the current head. May return another
+    /// block at each call: the engine calls it at most once for a round it proposes in.
+    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<WholeBlock, Fatal>;
 
     /// Checks a proposed block against the current head, and its time against the clock: whether this
     /// node votes for it. The engine has already matched the block's id and body to its header. A refused
     /// block may be checked again.
-    fn check(&mut self, block: &Bytes) -> Result<Verdict, Fatal>;
+    fn check(&mut self, block: &WholeBlock) -> Result<Verdict, Fatal>;
 
     /// Applies a decided block, also one that [`Self::check`] refused or never saw: its time is valid
     /// whatever the clock shows. A block that breaks another rule is an error. The decision is already
     /// durable in the engine's log, so this need not be: blocks missing at boot (above [`Self::height`]) are
     /// decided again, in order. Returns the validators of the next height.
-    fn decide(&mut self, block: &Bytes, commit: &Commit) -> Result<ValidatorSet, Fatal>;
+    fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal>;
 
     /// A decided block and the commit that decided it; `None` if unknown or pruned. Serves value sync.
     fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, Fatal>;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use borsh::BorshDeserialize;
 use bytes::{Bytes, BytesMut};
-use netsplit_core::{Block, Hash, Header, Height};
+use netsplit_core::{Hash, Header, Height, WholeBlock};
 
 use crate::io::PeerId;
 use crate::message::{BlockPart, limits};
@@ -25,7 +25,7 @@ const MAX_TIMEOUTS: u32 = 5;
 /// A block that matches its id.
 #[derive(Clone, Debug)]
 pub(crate) struct Body {
-    pub bytes: Bytes,
+    pub block: WholeBlock,
     /// The result of the application's check; `None` before the block's height begins.
     pub valid: Option<bool>,
     pub logged: bool,
@@ -131,17 +131,13 @@ pub(crate) fn cut(bytes: &Bytes, size: usize) -> impl Iterator<Item = (u8, u8, B
     })
 }
 
-/// The header of an encoded block.
-pub(crate) fn header(bytes: &[u8]) -> Option<Header> {
-    Header::deserialize(&mut &bytes[..]).ok()
-}
-
-/// Whether these bytes are the block that `id` names: a header of that id and height, and the body that it
-/// commits to.
-pub(crate) fn matches(bytes: &[u8], height: Height, id: &Hash) -> bool {
+/// The block that `id` names, if these bytes are it: a header of that id and height, and the body that it commits to.
+pub(crate) fn decode(bytes: Bytes, height: Height, id: &Hash) -> Option<WholeBlock> {
     // The header first: it is cheap, and most wrong blocks fail there.
-    header(bytes).is_some_and(|header| header.height == height && header.id() == *id)
-        && Block::from_bytes(bytes).is_ok_and(|block| block.check_body().is_ok())
+    Header::deserialize(&mut &bytes[..])
+        .ok()
+        .filter(|header| header.height == height && header.id() == *id)?;
+    WholeBlock::decode(bytes).ok()
 }
 
 #[derive(Debug, Default)]
@@ -156,7 +152,7 @@ pub(crate) struct Bodies {
 pub(crate) enum Arrived {
     Ignored,
     Stored,
-    Complete(Bytes),
+    Complete(WholeBlock),
     /// The peer's parts form another block.
     Wrong,
 }
@@ -260,8 +256,8 @@ impl Bodies {
         }
         fetch.progress = now;
         let Some(bytes) = pieces.join() else { return Arrived::Stored };
-        if matches(&bytes, part.height, &part.id) {
-            return Arrived::Complete(bytes);
+        if let Some(block) = decode(bytes, part.height, &part.id) {
+            return Arrived::Complete(block);
         }
         fetch.parts.remove(&from);
         fetch.refused.insert(from);

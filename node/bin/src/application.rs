@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
-use netsplit_core::{Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet};
+use netsplit_core::{
+    Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet, WholeBlock,
+};
 use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, Retention, Store, StoreError};
 use tracing::warn;
 
@@ -38,15 +40,11 @@ pub(crate) struct ChainApplication<S> {
 
 impl<S: Store> ChainApplication<S> {
     /// The block is checked once for the vote and not again for the decision.
-    fn check_block(&self, bytes: &Bytes, now_ms: u64) -> Result<Result<CheckedBlock, String>, Fatal> {
-        let block = match Block::from_bytes(bytes) {
-            Ok(block) => block,
-            Err(error) => return Ok(Err(error.to_string())),
-        };
+    fn check_block(&self, block: &WholeBlock, now_ms: u64) -> Result<Result<CheckedBlock, String>, Fatal> {
         let height = block.header.height;
         let verified =
             |id: &Hash, transaction: &SignedTransaction| self.pool.is_verified(id, &transaction.signature);
-        match self.chain.check(&block, now_ms, &verified) {
+        match self.chain.check_whole(&self.chain.as_parent(), block, now_ms, &verified) {
             Ok(checked) => Ok(Ok(checked)),
             Err(CheckError::Invalid(invalid)) => Ok(Err(chain_of(&invalid))),
             Err(CheckError::Store(error)) => Err(Fatal::application("check", height, error)),
@@ -67,7 +65,7 @@ impl<S: Store> ChainApplication<S> {
             self.metrics.fuel.inc_by(receipt.fuel);
         }
         let size = checked.bytes().len();
-        let block = checked.block().clone();
+        let block = checked.whole().clone();
         let parent_ms = self.chain.head().time_ms;
         let applied =
             self.metrics.store_commit.observe_closure_duration(|| self.chain.commit(checked, commit))?;
@@ -115,7 +113,7 @@ impl<S: Store> ChainApplication<S> {
 }
 
 impl<S: Store> Application for ChainApplication<S> {
-    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<Bytes, Fatal> {
+    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<WholeBlock, Fatal> {
         let proposer = self.proposer.ok_or_else(|| {
             Fatal::application("propose", height, "this node has no validator key".to_owned())
         })?;
@@ -131,17 +129,20 @@ impl<S: Store> Application for ChainApplication<S> {
             evidence: self.evidence.values().cloned().collect(),
             seal: Seal::Bft,
         };
-        let block = self
+        let (block, checked) = self
             .chain
-            .build_on(&self.chain.as_parent(), draft, &mut |transaction, _| {
+            .propose(draft, &mut |transaction, _| {
                 obsolete.push(transaction.clone());
             })
             .map_err(|error| Fatal::application("propose", height, error))?;
         self.pool.remove(&obsolete);
-        Ok(block.to_bytes())
+        if let Some(checked) = checked {
+            self.keep(checked);
+        }
+        Ok(block)
     }
 
-    fn check(&mut self, block: &Bytes) -> Result<Verdict, Fatal> {
+    fn check(&mut self, block: &WholeBlock) -> Result<Verdict, Fatal> {
         let now_ms = (self.clock)();
         match self.check_block(block, now_ms)? {
             Ok(checked) => {
@@ -162,13 +163,13 @@ impl<S: Store> Application for ChainApplication<S> {
         }
     }
 
-    fn decide(&mut self, bytes: &Bytes, commit: &Commit) -> Result<ValidatorSet, Fatal> {
+    fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         let fatal = |error: StoreError| Fatal::application("decide", commit.height, error);
         let held = self.checked.iter().position(|checked| checked.id() == commit.block);
         let checked = match held {
             Some(position) => self.checked.swap_remove(position),
             // Only a vote depends on the clock; this block is decided.
-            None => self.check_block(bytes, u64::MAX)?.map_err(|reason| {
+            None => self.check_block(block, u64::MAX)?.map_err(|reason| {
                 Fatal::application("decide", commit.height, format!("the decided block is invalid: {reason}"))
             })?,
         };

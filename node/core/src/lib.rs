@@ -21,6 +21,7 @@ pub use types::key::{Address, KeyError, KeyType, PublicKey, SecretKey, Signature
 pub use types::outline::Outline;
 pub use types::transaction::{Action, MAX_TRANSACTION_BYTES, Operation, SignedTransaction, TransactionBody};
 pub use types::validator::{MAX_TOTAL_POWER, MAX_VALIDATORS, Validator, ValidatorSet, ValidatorSetError};
+pub use types::whole::WholeBlock;
 pub use types::{DecodeError, Height, decode, encode};
 pub use verify::verify_batch;
 

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
 use netsplit_core::ledger::{GenesisParts, StakeAction};
 use netsplit_core::{
-    Action, Address, Block, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction,
-    TransactionBody, ValidatorSet,
+    Action, Address, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction, TransactionBody,
+    ValidatorSet, WholeBlock,
 };
 use netsplit_store::{Chain, CheckError, CheckedBlock, Draft, MemoryStore};
 
@@ -105,14 +105,16 @@ impl SimApp {
         Fatal::application(action, self.height(), error)
     }
 
-    fn check_at(&self, block: &Block, now_ms: u64) -> Result<CheckedBlock, CheckError> {
+    fn check_at(&self, block: &WholeBlock, now_ms: u64) -> Result<CheckedBlock, CheckError> {
         let signed = self.shared.signed.borrow();
-        self.chain.check(block, now_ms, &|id, transfer| signed.get(&id.short()) == Some(transfer))
+        self.chain.check_whole(&self.chain.as_parent(), block, now_ms, &|id, transfer| {
+            signed.get(&id.short()) == Some(transfer)
+        })
     }
 }
 
 impl Application for SimApp {
-    fn propose(&mut self, _: Height, last_commit: &Commit) -> Result<Bytes, Fatal> {
+    fn propose(&mut self, _: Height, last_commit: &Commit) -> Result<WholeBlock, Fatal> {
         self.burn("propose")?;
         let transfers = self.transfers()?;
         let proposer = validator(self.node);
@@ -124,16 +126,14 @@ impl Application for SimApp {
             evidence: self.evidence.iter().cloned().collect(),
             seal: Seal::Bft,
         };
-        let block = self.chain.build_on(&self.chain.as_parent(), draft, &mut |_, _| ());
-        block.map(|block| block.to_bytes()).map_err(|error| self.failed("build", error))
+        let (block, checked) =
+            self.chain.propose(draft, &mut |_, _| ()).map_err(|error| self.failed("build", error))?;
+        self.checked = checked;
+        Ok(block)
     }
 
-    fn check(&mut self, block: &Bytes) -> Result<Verdict, Fatal> {
-        let block = match Block::from_bytes(block) {
-            Ok(block) => block,
-            Err(error) => return Ok(Verdict::Invalid { reason: error.to_string() }),
-        };
-        match self.check_at(&block, self.now_ms()) {
+    fn check(&mut self, block: &WholeBlock) -> Result<Verdict, Fatal> {
+        match self.check_at(block, self.now_ms()) {
             Ok(checked) => {
                 let id = checked.id();
                 self.checked = Some(checked);
@@ -144,14 +144,13 @@ impl Application for SimApp {
         }
     }
 
-    fn decide(&mut self, block: &Bytes, commit: &Commit) -> Result<ValidatorSet, Fatal> {
+    fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         self.burn("decide")?;
         let known = self.checked.take().filter(|checked| checked.id() == commit.block);
         let checked = if let Some(checked) = known {
             checked
         } else {
-            let block = Block::from_bytes(block).map_err(|error| self.failed("decode", error))?;
-            self.check_at(&block, u64::MAX).map_err(|error| self.failed("check", error))?
+            self.check_at(block, u64::MAX).map_err(|error| self.failed("check", error))?
         };
         let applied = self.chain.commit(checked, commit).map_err(|error| self.failed("commit", error))?;
         self.burn("decide")?;

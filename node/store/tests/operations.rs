@@ -5,10 +5,10 @@ mod common;
 
 use std::sync::Arc;
 
-use common::{CHAIN, account, advance, build, genesis, unknown};
+use common::{CHAIN, account, advance, build, check, genesis, key, transfer, unknown};
 use netsplit_core::ledger::{Amount, Call, Contract, ContractAction, MAX_FUEL, Token, TokenAction, Value};
-use netsplit_core::{Block, Operation, SignedTransaction, TransactionBody};
-use netsplit_store::{Chain, Column, MemoryStore, Retention};
+use netsplit_core::{Block, Operation, Seal, SignedTransaction, TransactionBody};
+use netsplit_store::{Chain, Column, Draft, MemoryStore, Retention};
 
 fn signed(nonce: u64, operation: Operation) -> Arc<SignedTransaction> {
     Arc::new(SignedTransaction::sign(
@@ -82,4 +82,21 @@ fn the_fuel_of_a_block_is_bounded() {
     block.transactions.push(burn(5));
     block.header.tx_root = Block::tx_root(&block.transactions);
     assert!(format!("{:?}", chain.check(&block, u64::MAX, &unknown).unwrap_err()).contains("units of fuel"));
+}
+
+#[test]
+fn a_proposer_gets_the_changes_and_receipts_that_others_get() {
+    let chain = Chain::open(MemoryStore::new(), &genesis(3)).unwrap();
+    let draft = Draft {
+        proposer: key(0).public(),
+        time_ms: 0,
+        transactions: vec![burn(7), transfer(1, 0, 2, 5), burn(0)],
+        last_commit: chain.last_commit().unwrap(),
+        evidence: Vec::new(),
+        seal: Seal::Bft,
+    };
+    let (block, own) = chain.propose(draft, &mut |_, _| ()).unwrap();
+    let (own, others) = (own.unwrap(), check(&chain, &block));
+    assert_eq!((own.changes(), own.receipts()), (others.changes(), others.receipts()));
+    assert!(own.receipts().keys().eq(&[1]));
 }

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use malachitebft_core_consensus::{Input as CoreInput, LocallyProposedValue, ProposedValue};
 use malachitebft_core_types::{Round, Validity, ValueOrigin};
-use netsplit_core::{Block, Hash, Height, Outline};
+use netsplit_core::{Block, Hash, Height, Outline, WholeBlock};
 
 use super::{Engine, Host};
 use crate::bodies::{self, Arrived, Body};
@@ -32,19 +31,19 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         if !current || host.guard.has_proposed(height, round) {
             return Ok(());
         }
-        let bytes = host.app.propose(height, &host.last_commit)?;
+        let block = host.app.propose(height, &host.last_commit)?;
+        let (id, bytes) = (block.id(), block.bytes());
         if bytes.len() > host.config.max_block_bytes {
             let (len, max) = (bytes.len(), host.config.max_block_bytes);
             return Err(Fatal::Consensus(format!(
                 "the application built a block of {len} bytes, {max} are allowed"
             )));
         }
-        let header = bodies::header(&bytes).filter(|header| header.height == height);
-        let id = header
-            .ok_or_else(|| Fatal::Consensus("the application built no block of this height".into()))?
-            .id();
+        if block.header.height != height {
+            return Err(Fatal::Consensus("the application built no block of this height".into()));
+        }
         host.log.append(&Record::Body { height, id, bytes: bytes.clone() })?;
-        host.bodies.hold(height, id, Body { bytes, valid: Some(true), logged: true });
+        host.bodies.hold(height, id, Body { block, valid: Some(true), logged: true });
         // The core returns the proposal after all that follows from it, even the decision,
         // so it is noted here.
         host.pool.note_proposal(height, round, host.now);
@@ -120,7 +119,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 host.ask_for_body(height, id);
                 Ok(())
             }
-            Arrived::Complete(bytes) => self.take_body(from, height, id, bytes),
+            Arrived::Complete(block) => self.take_body(from, height, id, block),
         }
     }
 
@@ -129,7 +128,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         if host.bodies.takes_outline(height, id, from) {
             if let Some(block) = outline.fill(host.config.max_block_bytes, |id| host.app.waiting(id)) {
-                return self.take_body(from, height, id, block.to_bytes());
+                return self.take_body(from, height, id, block);
             }
             if host.bodies.fetch(height, &id).is_some_and(|fetch| fetch.requested_from.is_none()) {
                 // No parts will be pushed.
@@ -141,7 +140,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     }
 
     /// Takes a block that matches its id, and passes it on.
-    fn take_body(&mut self, from: PeerId, height: Height, id: Hash, bytes: Bytes) -> Result<(), Fatal> {
+    fn take_body(&mut self, from: PeerId, height: Height, id: Hash, block: WholeBlock) -> Result<(), Fatal> {
         let host = &mut self.host;
         host.timers.cancel(Purpose::Body(height, id));
         let have = Message::Have { height, id };
@@ -151,9 +150,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             .proposal_of(height, &id)
             .and_then(|proposal| host.members.set.index_of(&proposal.proposer));
         let listens = |id: &PeerId, peer: &Peer| *id != from && peer.listens(proposer, height);
-        host.push_outline(&bytes, RELAYED_OUTLINE_BYTES, listens);
+        host.push_outline(&block, RELAYED_OUTLINE_BYTES, listens);
         host.gossip.spread_to(have, listens);
-        host.bodies.hold(height, id, Body { bytes, valid: None, logged: false });
+        host.bodies.hold(height, id, Body { block, valid: None, logged: false });
         if height == self.height() { self.check_body(height, id) } else { Ok(()) }
     }
 
@@ -162,11 +161,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         let Some(proposal) = host.pool.proposal_of(height, &id).copied() else { return Ok(()) };
         let Some(body) = host.bodies.get_mut(height, &id) else { return Ok(()) };
-        let bytes = body.bytes.clone();
+        let block = body.block.clone();
         if !std::mem::replace(&mut body.logged, true) {
-            host.log.append(&Record::Body { height, id, bytes: bytes.clone() })?;
+            host.log.append(&Record::Body { height, id, bytes: block.bytes().clone() })?;
         }
-        let valid = match host.app.check(&bytes)? {
+        let valid = match host.app.check(&block)? {
             Verdict::Valid { id: found } if found == id => true,
             Verdict::Valid { id: found } => {
                 return Err(Fatal::Consensus(format!(
@@ -233,9 +232,9 @@ impl<A: Application, L: LogStorage> Host<A, L> {
 
     /// Pushes this node's block to every neighbour.
     pub(super) fn push_body(&mut self, height: Height, id: &Hash) {
-        let Some(body) = self.bodies.get(height, id).map(|body| body.bytes.clone()) else { return };
+        let Some(body) = self.bodies.get(height, id).map(|body| body.block.clone()) else { return };
         let is_outlined = self.push_outline(&body, limits::PART_BYTES, |_, _| true);
-        for (index, total, bytes) in bodies::cut(&body, self.config.part_bytes) {
+        for (index, total, bytes) in bodies::cut(body.bytes(), self.config.part_bytes) {
             let part = Message::BlockPart(BlockPart { height, id: *id, index, total, bytes });
             self.gossip.spread_to(part, |_, peer| !is_outlined || peer.mute.is_none());
         }
@@ -244,7 +243,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     /// To those neighbours that `fit` and read outlines. False if there are none, or if it is too large.
     fn push_outline(
         &mut self,
-        block: &Bytes,
+        block: &Block,
         max_bytes: usize,
         fit: impl Fn(&PeerId, &Peer) -> bool,
     ) -> bool {
@@ -252,12 +251,11 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         let round_trips =
             self.gossip.iter().filter(|(id, peer)| fit(id, peer)).map(|(_, peer)| peer.round_trip);
         let Some(farthest) = round_trips.max() else { return false };
-        let Ok(block) = Block::from_bytes(block) else { return false };
-        // Before their ids are hashed.
+        // Before the mempool is asked about each.
         if block.transactions.len() * size_of::<u64>() > max_bytes {
             return false;
         }
-        let outline = Outline::of(block, |id| self.app.has_relayed(id, farthest));
+        let outline = Outline::of(block.clone(), |id| self.app.has_relayed(id, farthest));
         let fits =
             borsh::object_length(&outline).is_ok_and(|bytes| bytes <= max_bytes.min(self.config.part_bytes));
         if fits {
@@ -305,7 +303,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         id: Hash,
         parts: u128,
     ) -> Result<(), Fatal> {
-        let mut body = self.bodies.get(height, &id).map(|body| body.bytes.clone());
+        let mut body = self.bodies.get(height, &id).map(|body| body.block.bytes().clone());
         let Some(peer) = self.gossip.get_mut(&from) else { return Ok(()) };
         // This node may have decided it while the request was on its way.
         if id == self.last_commit.block

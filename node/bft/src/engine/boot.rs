@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use malachitebft_core_consensus::{Input as CoreInput, ProposedValue};
 use malachitebft_core_types::{Round, Timeout, TimeoutKind, Validity, ValueOrigin};
-use netsplit_core::{Commit, Hash, Height};
+use netsplit_core::{Commit, Hash, Height, WholeBlock};
 
 use super::effects::record_hash;
 use super::{Engine, new_core};
@@ -16,6 +16,10 @@ use crate::message::limits;
 use crate::timers::Purpose;
 use crate::wal::record::{LoggedInput, Record, Step};
 use crate::{Application, Fatal, LogStorage};
+
+fn logged_block(bytes: bytes::Bytes, height: Height) -> Result<WholeBlock, Fatal> {
+    WholeBlock::decode(bytes).map_err(|error| Fatal::Inconsistent(format!("at height {height}, its {error}")))
+}
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
     /// The order is: decisions; guard and pools from the log; the height's start; its inputs, each as if it
@@ -43,7 +47,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             match record {
                 Record::Input(_, input) => inputs.push(self.restore(height, input)),
                 Record::Body { id, bytes, .. } => {
-                    self.host.bodies.hold(height, id, Body { bytes, valid: None, logged: true });
+                    self.host.bodies.hold(
+                        height,
+                        id,
+                        Body { block: logged_block(bytes, height)?, valid: None, logged: true },
+                    );
                 }
                 Record::Decided(_) => {}
             }
@@ -158,7 +166,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let block = block.ok_or_else(|| {
             Fatal::Inconsistent(format!("the block of height {} is missing", commit.height))
         })?;
-        host.apply(&block, commit.clone())?;
+        host.apply(&logged_block(block, commit.height)?, commit.clone())?;
         if let Some(next) = host.next_members.take() {
             host.members = next;
         }

@@ -3,9 +3,7 @@
 
 use malachitebft_core_consensus::Input as CoreInput;
 use malachitebft_core_votekeeper::EvidenceMap;
-use netsplit_core::{Commit, Evidence, Height, SignedVote as EvidenceVote};
-
-use bytes::Bytes;
+use netsplit_core::{Commit, Evidence, Height, SignedVote as EvidenceVote, WholeBlock};
 
 use super::{Engine, Host};
 use crate::bodies::{self, Body};
@@ -23,7 +21,7 @@ pub(super) const SYNCED_PER_STEP: u32 = 4;
 
 impl<A: Application, L: LogStorage> Host<A, L> {
     /// Makes a decision durable, then applies it. No message may reveal the new height before.
-    pub(super) fn decide(&mut self, block: &Bytes, commit: Commit) -> Result<(), Fatal> {
+    pub(super) fn decide(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         if self.app.height() + 1 != commit.height {
             return Err(Fatal::Consensus(format!(
                 "decided height {}, but the application is at {}",
@@ -38,9 +36,9 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     }
 
     /// Hands a durable decision to the application.
-    pub(super) fn apply(&mut self, block: &Bytes, commit: Commit) -> Result<(), Fatal> {
+    pub(super) fn apply(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         let next = self.app.decide(block, &commit)?;
-        let time_ms = bodies::header(block).map_or(0, |header| header.time_ms);
+        let time_ms = block.header.time_ms;
         self.outputs.push(Output::Decided { height: commit.height, id: commit.block, time_ms });
         self.previous_proposal = self.pool.proposed_at(commit.height);
         self.last_members = Some(self.members.clone());
@@ -50,7 +48,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     }
 
     /// Decides without the core, and lets the next height begin.
-    fn end_height(&mut self, block: &Bytes, commit: Commit) -> Result<(), Fatal> {
+    fn end_height(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         let next = commit.height + 1;
         self.decide(block, commit)?;
         self.decided_at = None;
@@ -59,15 +57,15 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         Ok(())
     }
 
-    fn log_body(&mut self, height: Height, id: netsplit_core::Hash, bytes: &Bytes) -> Result<(), Fatal> {
+    fn log_body(&mut self, height: Height, id: netsplit_core::Hash, block: &WholeBlock) -> Result<(), Fatal> {
         match self.bodies.get_mut(height, &id) {
             Some(body) if body.logged => return Ok(()),
             Some(body) => body.logged = true,
             None => {
-                self.bodies.hold(height, id, Body { bytes: bytes.clone(), valid: Some(true), logged: true });
+                self.bodies.hold(height, id, Body { block: block.clone(), valid: Some(true), logged: true });
             }
         }
-        self.log.append(&Record::Body { height, id, bytes: bytes.clone() })
+        self.log.append(&Record::Body { height, id, bytes: block.bytes().clone() })
     }
 
     /// Outputs evidence of double votes.
@@ -148,18 +146,19 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let height = self.height();
         let Some(Ready { bytes, commit, peer }) = self.host.sync.take(height) else { return Ok(()) };
         let host = &mut self.host;
-        let whole = commit.height == height && bodies::matches(&bytes, height, &commit.block);
-        let proven =
-            whole && (host.config.mutations.no_certificate_check || host.checker().commit(&commit).is_ok());
-        if !proven {
+        let proven = bodies::decode(bytes, height, &commit.block).filter(|_| {
+            commit.height == height
+                && (host.config.mutations.no_certificate_check || host.checker().commit(&commit).is_ok())
+        });
+        let Some(block) = proven else {
             host.sync.blame(peer, host.now);
             host.blame(peer, Misbehaviour::WrongSyncAnswer);
             self.request_blocks();
             return Ok(());
-        }
+        };
         host.gossip.commend(&peer);
         // Not checked like a proposal: its time may be ahead of this node's clock.
-        host.end_height(&bytes, commit)
+        host.end_height(&block, commit)
     }
 
     /// Decides this height with a block that this node has refused, once the others have decided it: the
@@ -170,10 +169,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         let decided =
             host.bodies.at(height).filter(|(_, body)| body.valid == Some(false)).find_map(|(id, body)| {
-                Some((body.bytes.clone(), host.pool.commit_of(height, id, &host.members.set)?))
+                Some((body.block.clone(), host.pool.commit_of(height, id, &host.members.set)?))
             });
-        let Some((bytes, commit)) = decided else { return Ok(false) };
-        host.end_height(&bytes, commit)?;
+        let Some((block, commit)) = decided else { return Ok(false) };
+        host.end_height(&block, commit)?;
         Ok(true)
     }
 

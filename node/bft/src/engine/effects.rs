@@ -80,7 +80,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
             }
             Effect::Decide(certificate, _, r) => {
                 let commit = convert::commit_from_core(&certificate);
-                let body = self.bodies.get(commit.height, &commit.block).map(|body| body.bytes.clone());
+                let body = self.bodies.get(commit.height, &commit.block).map(|body| body.block.clone());
                 let block =
                     body.ok_or_else(|| Fatal::Consensus("decided a block that is not held".into()))?;
                 self.decide(&block, commit)?;

@@ -12,7 +12,7 @@ use netsplit_bft::{
 };
 use netsplit_core::{
     Block, Commit, Hash, Header, Height, PROTOCOL_VERSION, Seal, SecretKey, Signature, SignedTransaction,
-    Validator, ValidatorSet,
+    Validator, ValidatorSet, WholeBlock,
 };
 
 pub fn chain_id() -> Hash {
@@ -97,15 +97,15 @@ impl ListApp {
 }
 
 impl Application for ListApp {
-    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<Bytes, Fatal> {
+    fn propose(&mut self, height: Height, last_commit: &Commit) -> Result<WholeBlock, Fatal> {
         assert_eq!(height, self.height() + 1);
         assert_eq!(last_commit.height, self.height());
         self.proposals += 1;
-        Ok(self.build(self.proposer, last_commit.clone(), self.proposals).to_bytes())
+        Ok(WholeBlock::new(self.build(self.proposer, last_commit.clone(), self.proposals))
+            .expect("its roots are right"))
     }
 
-    fn check(&mut self, block: &Bytes) -> Result<Verdict, Fatal> {
-        let block = Block::from_bytes(block).map_err(|e| Fatal::application("decode", 0, e))?;
+    fn check(&mut self, block: &WholeBlock) -> Result<Verdict, Fatal> {
         if self.refuses {
             return Ok(Verdict::Invalid { reason: "comes too early".into() });
         }
@@ -116,12 +116,12 @@ impl Application for ListApp {
         Ok(Verdict::Valid { id: block.id() })
     }
 
-    fn decide(&mut self, block: &Bytes, commit: &Commit) -> Result<ValidatorSet, Fatal> {
+    fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         assert_eq!(commit.height, self.height() + 1);
-        let id = Block::from_bytes(block).map_err(|e| Fatal::application("decode", 0, e))?.id();
+        let id = block.id();
         assert_eq!(id, commit.block);
         commit.verify(&chain_id(), commit.height, &id, &self.validators).expect("a decision has a proof");
-        self.blocks.push((block.clone(), commit.clone()));
+        self.blocks.push((block.bytes().clone(), commit.clone()));
         Ok(self.validators.clone())
     }
 

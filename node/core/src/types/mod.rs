@@ -8,6 +8,7 @@ pub mod key;
 pub mod outline;
 pub mod transaction;
 pub mod validator;
+pub mod whole;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use crate::{Block, Hash, Header, SignedTransaction};
+use crate::{Block, Hash, Header, SignedTransaction, WholeBlock};
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Outline {
@@ -35,7 +35,7 @@ impl Outline {
         &self,
         max_bytes: usize,
         find: impl Fn(u64) -> Option<Arc<SignedTransaction>>,
-    ) -> Option<Block> {
+    ) -> Option<WholeBlock> {
         let mut block = self.partial.clone();
         let mut whole = std::mem::take(&mut block.transactions).into_iter();
         // A small outline can name one large transaction many times.
@@ -45,6 +45,6 @@ impl Outline {
             room = room.checked_sub(transaction.encoded_len())?;
             block.transactions.push(transaction);
         }
-        block.check_body().is_ok().then_some(block)
+        WholeBlock::new(block).ok()
     }
 }

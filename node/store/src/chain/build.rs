@@ -6,10 +6,12 @@ use netsplit_core::ledger::{
     BlockContext, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, Staking, TransactionError,
     execute_transaction,
 };
-use netsplit_core::{Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, encode};
+use netsplit_core::{
+    Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, WholeBlock, encode,
+};
 
-use super::check::MAX_EVIDENCE;
-use super::{Chain, Parent};
+use super::check::{Executed, MAX_EVIDENCE};
+use super::{Chain, CheckError, CheckedBlock, Parent, Receipts};
 use crate::error::StoreError;
 use crate::store::Store;
 
@@ -49,6 +51,31 @@ impl<S: Store> Chain<S> {
         draft: Draft,
         refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
     ) -> Result<Block, StoreError> {
+        Ok(self.fill(parent, draft, refused)?.0)
+    }
+
+    /// As [`Chain::build_on`] the head and then [`Chain::check`], but each transaction is executed once. A block
+    /// that fails the check is still returned: it costs its proposer a round, which is no reason to stop.
+    pub fn propose(
+        &self,
+        draft: Draft,
+        refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
+    ) -> Result<(WholeBlock, Option<CheckedBlock>), StoreError> {
+        let parent = self.as_parent();
+        let (block, executed) = self.fill(&parent, draft, refused)?;
+        let block = WholeBlock::new(block).expect("the roots were made from this body");
+        match self.check_with(&parent, &block, u64::MAX, || Ok(executed)) {
+            Err(CheckError::Store(error)) => Err(error),
+            checked => Ok((block, checked.ok())),
+        }
+    }
+
+    fn fill(
+        &self,
+        parent: &Parent,
+        draft: Draft,
+        refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
+    ) -> Result<(Block, Executed), StoreError> {
         let Draft { proposer, time_ms, transactions, last_commit, mut evidence, seal } = draft;
         let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
         let staking = Staking::read(&state)?;
@@ -80,7 +107,7 @@ impl<S: Store> Chain<S> {
             .max_block_bytes
             .saturating_sub(size_of::<u32>() + encode(&(&header, &last_commit, &evidence)).len());
         let mut included = Vec::with_capacity(transactions.len());
-        let mut fuel = 0;
+        let (mut receipts, mut fuel) = (Receipts::new(), 0);
         for transaction in transactions {
             if included.len() == self.limits.max_block_transactions || fuel >= MAX_BLOCK_FUEL {
                 break;
@@ -95,7 +122,8 @@ impl<S: Store> Chain<S> {
             };
             match execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body) {
                 Ok(receipt) => {
-                    fuel += receipt.map_or(0, |receipt| receipt.fuel);
+                    fuel += receipt.as_ref().map_or(0, |receipt| receipt.fuel);
+                    receipts.extend(receipt.map(|receipt| (included.len() as u32, receipt)));
                     room -= size;
                     included.push(transaction);
                 }
@@ -105,10 +133,11 @@ impl<S: Store> Chain<S> {
         }
         header.tx_root = Block::tx_root(&included);
         let mut block = Block { header, transactions: included, last_commit, evidence };
-        if let Some(elected) = self.rules.end_block(&mut state, &block).map_err(StoreError::Reward)? {
+        let elected = self.rules.end_block(&mut state, &block).map_err(StoreError::Reward)?;
+        if let Some(elected) = &elected {
             block.header.next_validators_hash = elected.hash();
         }
-        Ok(block)
+        Ok((block, Executed { changes: state.into_diff(), receipts, elected }))
     }
 
     pub(super) fn context(&self, header: &Header) -> BlockContext {

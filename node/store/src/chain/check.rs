@@ -10,7 +10,7 @@ use netsplit_core::ledger::{
 use netsplit_core::verify::verify_batch_threaded;
 use netsplit_core::{
     Block, BodyMismatch, Commit, CommitError, DecodeError, EvidenceError, Hash, Height, Seal,
-    SignedTransaction, ValidatorSet,
+    SignedTransaction, ValidatorSet, WholeBlock,
 };
 
 use super::{Chain, HeadInfo, Parent, Receipts};
@@ -23,8 +23,7 @@ pub(super) const MAX_EVIDENCE: usize = 64;
 /// A block that may follow the head it was checked against, with what it does to the state.
 #[derive(Clone, Debug)]
 pub struct CheckedBlock {
-    pub(super) block: Block,
-    pub(super) bytes: Bytes,
+    pub(super) block: WholeBlock,
     pub(super) id: Hash,
     /// Ids of the transactions, in their order.
     pub(super) ids: Vec<Hash>,
@@ -40,7 +39,11 @@ impl CheckedBlock {
     }
 
     pub fn bytes(&self) -> &Bytes {
-        &self.bytes
+        self.block.bytes()
+    }
+
+    pub fn whole(&self) -> &WholeBlock {
+        &self.block
     }
 
     pub fn changes(&self) -> &Arc<Diff> {
@@ -59,6 +62,13 @@ impl CheckedBlock {
     pub fn transaction_ids(&self) -> &[Hash] {
         &self.ids
     }
+}
+
+/// What the transactions and the end of a block have done.
+pub(super) struct Executed {
+    pub changes: Diff,
+    pub receipts: Receipts,
+    pub elected: Option<ValidatorSet>,
 }
 
 /// The first rule that a block breaks.
@@ -134,21 +144,46 @@ impl<S: Store> Chain<S> {
         now_ms: u64,
         already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
     ) -> Result<CheckedBlock, CheckError> {
-        let head = parent.head;
-        self.check_header(block, &head, now_ms)?;
-        let bytes = self.check_size(block)?;
-        block.check_body().map_err(InvalidBlock::Body)?;
-        self.check_proofs(block, &head)?;
-        let ids: Vec<Hash> = block.transactions.iter().map(|transaction| transaction.id()).collect();
-        self.check_signatures(block, &ids, already_verified)?;
-        let (changes, receipts, elected) = self.execute(parent, block)?;
+        self.check_whole(
+            parent,
+            &WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?,
+            now_ms,
+            already_verified,
+        )
+    }
+
+    /// As [`Chain::check_on`], without hashing and encoding the block again.
+    pub fn check_whole(
+        &self,
+        parent: &Parent,
+        block: &WholeBlock,
+        now_ms: u64,
+        already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
+    ) -> Result<CheckedBlock, CheckError> {
+        self.check_with(parent, block, now_ms, || {
+            self.check_signatures(block, already_verified)?;
+            self.execute(parent, block)
+        })
+    }
+
+    /// All rules but those of the transactions, which are left to `execute`.
+    pub(super) fn check_with(
+        &self,
+        parent: &Parent,
+        block: &WholeBlock,
+        now_ms: u64,
+        execute: impl FnOnce() -> Result<Executed, CheckError>,
+    ) -> Result<CheckedBlock, CheckError> {
+        self.check_header(block, &parent.head, now_ms)?;
+        self.check_size(block)?;
+        self.check_proofs(block, &parent.head)?;
+        let Executed { changes, receipts, elected } = execute()?;
         let next = elected.as_ref().map_or(block.header.validators_hash, ValidatorSet::hash);
         expect("next validators hash", &next, &block.header.next_validators_hash)?;
         Ok(CheckedBlock {
             id: block.id(),
             block: block.clone(),
-            bytes,
-            ids,
+            ids: block.transactions.iter().map(|transaction| transaction.id()).collect(),
             changes: Arc::new(changes),
             receipts,
             elected,
@@ -189,12 +224,10 @@ impl<S: Store> Chain<S> {
         Ok(())
     }
 
-    fn check_size(&self, block: &Block) -> Result<Bytes, InvalidBlock> {
+    fn check_size(&self, block: &WholeBlock) -> Result<(), InvalidBlock> {
         at_most("transactions", block.transactions.len(), self.limits.max_block_transactions)?;
         at_most("pieces of evidence", block.evidence.len(), MAX_EVIDENCE)?;
-        let bytes = block.to_bytes();
-        at_most("bytes", bytes.len(), self.limits.max_block_bytes)?;
-        Ok(bytes)
+        at_most("bytes", block.bytes().len(), self.limits.max_block_bytes)
     }
 
     fn check_proofs(&self, block: &Block, head: &HeadInfo) -> Result<(), CheckError> {
@@ -233,16 +266,15 @@ impl<S: Store> Chain<S> {
     fn check_signatures(
         &self,
         block: &Block,
-        ids: &[Hash],
+
         already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
     ) -> Result<(), InvalidBlock> {
         let (indexes, unknown): (Vec<usize>, Vec<&SignedTransaction>) = block
             .transactions
             .iter()
-            .zip(ids)
             .enumerate()
-            .filter(|(_, (transaction, id))| !already_verified(id, transaction))
-            .map(|(index, (transaction, _))| (index, &**transaction))
+            .filter(|(_, transaction)| !already_verified(&transaction.id(), transaction))
+            .map(|(index, transaction)| (index, &**transaction))
             .unzip();
         let valid = verify_batch_threaded(&unknown, self.threads);
         match valid.iter().position(|valid| !valid) {
@@ -251,11 +283,7 @@ impl<S: Store> Chain<S> {
         }
     }
 
-    fn execute(
-        &self,
-        parent: &Parent,
-        block: &Block,
-    ) -> Result<(Diff, Receipts, Option<ValidatorSet>), CheckError> {
+    fn execute(&self, parent: &Parent, block: &Block) -> Result<Executed, CheckError> {
         let context = self.context(&block.header);
         let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
         let (mut receipts, mut fuel) = (Receipts::new(), 0);
@@ -272,7 +300,7 @@ impl<S: Store> Chain<S> {
             receipts.extend(receipt.map(|receipt| (index as u32, receipt)));
         }
         let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;
-        Ok((state.into_diff(), receipts, elected))
+        Ok(Executed { changes: state.into_diff(), receipts, elected })
     }
 }
 

@@ -55,7 +55,7 @@ impl<S: Store> Chain<S> {
         }
         put_index(&mut batch, height, &checked.ids);
         super::ledger::put_receipts(&mut batch, height, &checked.receipts);
-        batch.put(Column::Blocks, height.to_be_bytes(), checked.bytes);
+        batch.put(Column::Blocks, height.to_be_bytes(), checked.block.bytes().clone());
         batch.put(Column::Commits, height.to_be_bytes(), commit.to_bytes());
         let head = HeadInfo { height, id: checked.id, time_ms: header.time_ms, state_root };
         record::put(&mut batch, &HeadRecord::from(head));

@@ -33,7 +33,7 @@ impl<S: Store> Chain<S> {
 
     pub fn keep_unfinal(&self, checked: &CheckedBlock) -> Result<(), StoreError> {
         let mut batch = Batch::default();
-        batch.put(Column::Meta, key(checked), checked.bytes.clone());
+        batch.put(Column::Meta, key(checked), checked.bytes().clone());
         self.store.commit(batch)
     }
 

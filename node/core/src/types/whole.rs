@@ -1,0 +1,41 @@
+//! A block is decoded, hashed and encoded once in a node: where it is first whole.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::{Block, BodyMismatch, DecodeError};
+
+/// A block whose body is the one that its header commits to, with its encoding. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WholeBlock {
+    block: Arc<Block>,
+    bytes: Bytes,
+}
+
+impl WholeBlock {
+    pub fn new(block: Block) -> Result<Self, BodyMismatch> {
+        block.check_body()?;
+        Ok(Self { bytes: block.to_bytes(), block: Arc::new(block) })
+    }
+
+    /// Keeps `bytes`: decoding is strict, so a block has no other encoding.
+    pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
+        let block = Block::from_bytes(&bytes)?;
+        block.check_body().map_err(|mismatch| DecodeError::invalid("block", mismatch.to_string()))?;
+        Ok(Self { block: Arc::new(block), bytes })
+    }
+
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+}
+
+impl Deref for WholeBlock {
+    type Target = Block;
+
+    fn deref(&self) -> &Block {
+        &self.block
+    }
+}
