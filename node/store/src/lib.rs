@@ -12,6 +12,8 @@ mod chain;
 mod error;
 mod memory;
 #[cfg(feature = "rocksdb")]
+mod recent;
+#[cfg(feature = "rocksdb")]
 mod rocksdb;
 mod store;
 mod tree;

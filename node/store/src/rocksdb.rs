@@ -1,9 +1,10 @@
 //! The store on disk.
 //!
 //! Every setting here keeps a node small: many run on one machine. Memory is bounded by the write buffers (8
-//! MiB for all columns together) and one cache (8 MiB, index and filter blocks included).
+//! MiB for all columns together), one cache (4 MiB, index and filter blocks included) and [`Recent`].
 
 use std::path::Path;
+use std::sync::{PoisonError, RwLock};
 
 use ::rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Env, IteratorMode,
@@ -12,10 +13,11 @@ use ::rocksdb::{
 use bytes::Bytes;
 
 use crate::error::StoreError;
+use crate::recent::Recent;
 use crate::store::{Batch, Column, Pairs, Store};
 
 const MIB: usize = 1 << 20;
-const CACHE: usize = 8 * MIB;
+const CACHE: usize = 4 * MIB;
 /// Of one column; the log of writes is dropped when the columns written into it are flushed.
 const WRITE_BUFFER: usize = 2 * MIB;
 const WRITE_BUFFERS_TOTAL: usize = 8 * MIB;
@@ -28,11 +30,13 @@ const MANY_DELETIONS: (usize, usize, f64) = (256, 128, 0.5);
 /// A RocksDB database, one column family a column. One process at a time can have it open.
 pub struct RocksStore {
     db: DB,
+    /// Locked for the whole of a write, during which readers ask the database: none sees a value go back.
+    recent: RwLock<Recent>,
 }
 
 impl std::fmt::Debug for RocksStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RocksStore").field("path", &self.db.path()).finish()
+        f.debug_struct("RocksStore").field("path", &self.db.path()).finish_non_exhaustive()
     }
 }
 
@@ -47,7 +51,7 @@ impl RocksStore {
         let families = Column::ALL
             .map(|column| ColumnFamilyDescriptor::new(column.name(), column_options(column, &cache)));
         let db = DB::open_cf_descriptors(&database_options(&env), folder, families).map_err(fail)?;
-        Ok(Self { db })
+        Ok(Self { db, recent: RwLock::new(Recent::new()) })
     }
 
     fn family(&self, column: Column) -> &ColumnFamily {
@@ -90,8 +94,11 @@ fn column_options(column: Column, cache: &Cache) -> Options {
     options.set_write_buffer_size(WRITE_BUFFER);
     options.set_max_write_buffer_number(2);
     options.set_arena_block_size(64 << 10);
-    let (among, deletions, share) = MANY_DELETIONS;
-    options.add_compact_on_deletion_collector_factory(among, deletions, share);
+    // Half of each file of the tree is deletions, so each flush would rewrite all of it.
+    if column != Column::TreeNodes {
+        let (among, deletions, share) = MANY_DELETIONS;
+        options.add_compact_on_deletion_collector_factory(among, deletions, share);
+    }
     options.set_target_file_size_base(4 * MIB as u64);
     options.set_max_bytes_for_level_base(16 * MIB as u64);
     options
@@ -99,6 +106,9 @@ fn column_options(column: Column, cache: &Cache) -> Options {
 
 impl Store for RocksStore {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if let Some(value) = self.recent.try_read().ok().and_then(|recent| recent.get(column, key)) {
+            return Ok(Some(value));
+        }
         let value = self.db.get_cf(self.family(column), key);
         Ok(value.map_err(|error| StoreError::backend("read", error))?.map(Bytes::from))
     }
@@ -122,15 +132,18 @@ impl Store for RocksStore {
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
         let mut writes = WriteBatch::default();
-        for (column, key, value) in batch.into_operations() {
+        for (column, key, value) in batch.operations() {
             match value {
-                Some(value) => writes.put_cf(self.family(column), key, value),
-                None => writes.delete_cf(self.family(column), key),
+                Some(value) => writes.put_cf(self.family(*column), key, value),
+                None => writes.delete_cf(self.family(*column), key),
             }
         }
+        let mut recent = self.recent.write().unwrap_or_else(PoisonError::into_inner);
         self.db
             .write_opt(writes, &WriteOptions::default())
-            .map_err(|error| StoreError::backend("commit a batch", error))
+            .map_err(|error| StoreError::backend("commit a batch", error))?;
+        recent.apply(batch);
+        Ok(())
     }
 
     fn sync(&self) -> Result<(), StoreError> {

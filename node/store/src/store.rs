@@ -91,6 +91,10 @@ impl Batch {
     }
 
     /// In the order they were added; `None` is a deletion.
+    pub fn operations(&self) -> &[(Column, Vec<u8>, Option<Bytes>)] {
+        &self.operations
+    }
+
     pub fn into_operations(self) -> impl Iterator<Item = (Column, Vec<u8>, Option<Bytes>)> {
         self.operations.into_iter()
     }

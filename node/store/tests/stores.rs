@@ -34,6 +34,18 @@ fn contract(store: &impl Store) {
     assert_eq!(keys(b"b", b"b", 9), [""; 0]);
     assert_eq!(keys(b"c", b"a", 9), [""; 0]);
 
+    // Small values of the state are also kept in memory.
+    for value in [Some(vec![1; 5000]), Some(vec![2]), None] {
+        let mut batch = Batch::default();
+        match value.clone() {
+            Some(value) => batch.put(Column::State, "a", value),
+            None => batch.delete(Column::State, "a"),
+        }
+        store.commit(batch).unwrap();
+        assert_eq!(get(Column::State, b"a"), value.map(Bytes::from));
+        assert_eq!(get(Column::TreeNodes, b"a"), None);
+    }
+
     // In one batch the later operation wins.
     let mut batch = Batch::default();
     batch.delete(Column::Blocks, "a");
