@@ -4,10 +4,11 @@
 //! All of it happens on a few threads of their own, in batches of whatever waits: verifying 500 signatures
 //! together costs a third of verifying them one by one.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
+use ahash::HashMap;
 use netsplit_bft::PeerId;
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::Refusal;
@@ -317,7 +318,7 @@ fn admit<S: Store>(context: &Context<S>, requests: Vec<Request>) {
 type Outcomes = [Vec<Option<Result<Hash, Refused>>>];
 
 fn with_accounts<S: Store>(context: &Context<S>, items: Vec<Item>, outcomes: &mut Outcomes) -> Vec<Item> {
-    let mut accounts: HashMap<Address, Account> = HashMap::new();
+    let mut accounts: HashMap<Address, Account> = HashMap::default();
     let mut read = |address: &Address| -> Result<Account, StoreError> {
         if let Some(account) = accounts.get(address) {
             return Ok(*account);

@@ -2,10 +2,10 @@
 //!
 //! Every transaction in the pool has a verified signature, so a block that holds it is not verified again.
 
-use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ahash::{HashMap, HashSet};
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
 use netsplit_core::{Address, Hash, Height, Signature, SignedTransaction};
@@ -35,7 +35,7 @@ impl Pool {
     pub(crate) fn new(chain_id: Hash, limits: MempoolLimits) -> Self {
         Self(Mutex::new(Inner {
             mempool: Mempool::new(chain_id, limits),
-            by_short_id: HashMap::new(),
+            by_short_id: HashMap::default(),
             settled: Generations::new(REMEMBERED),
             height: 0,
         }))
@@ -188,7 +188,7 @@ pub(crate) struct Generations {
 
 impl Generations {
     pub(crate) fn new(size: usize) -> Self {
-        Self { size, new: HashSet::new(), old: HashSet::new() }
+        Self { size, new: HashSet::default(), old: HashSet::default() }
     }
 
     /// True when it was not there.

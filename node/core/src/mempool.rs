@@ -10,9 +10,10 @@
 //! The pool does not verify signatures: callers check [`Mempool::precheck`], verify in
 //! batches, and then insert.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use ahash::HashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::ledger::Account;
@@ -122,8 +123,8 @@ impl Mempool {
         Self {
             chain_id,
             limits,
-            senders: HashMap::new(),
-            ids: HashMap::new(),
+            senders: HashMap::default(),
+            ids: HashMap::default(),
             bytes: 0,
             line: BTreeMap::new(),
             next_ticket: 0,

@@ -1,7 +1,8 @@
 //! Transactions requested from peers, and the next peers to request them from.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeMap;
 
+use ahash::HashMap;
 use netsplit_bft::PeerId;
 use netsplit_core::Hash;
 use tokio::time::Instant;
@@ -18,7 +19,31 @@ const ADMISSION_DEADLINES: u8 = 6;
 pub(crate) struct Requests {
     open: HashMap<Hash, Request>,
     /// Those of answered requests are skipped when they are due.
-    deadlines: BTreeSet<(Instant, Hash)>,
+    deadlines: Deadlines,
+}
+
+/// The ids of one announcement share a deadline, and so an entry.
+#[derive(Debug, Default)]
+struct Deadlines {
+    ids: BTreeMap<Instant, Vec<Hash>>,
+    len: usize,
+}
+
+impl Deadlines {
+    fn insert(&mut self, at: Instant, id: Hash) {
+        self.ids.entry(at).or_default().push(id);
+        self.len += 1;
+    }
+
+    fn take_due(&mut self, now: Instant) -> Vec<(Instant, Hash)> {
+        let due: Vec<_> = self
+            .ids
+            .extract_if(..=now, |_, _| true)
+            .flat_map(|(at, ids)| ids.into_iter().map(move |id| (at, id)))
+            .collect();
+        self.len -= due.len();
+        due
+    }
 }
 
 #[derive(Debug)]
@@ -40,11 +65,11 @@ impl Requests {
             }
             return false;
         }
-        if self.open.len() >= MAX_OPEN || self.deadlines.len() >= 2 * MAX_OPEN {
+        if self.open.len() >= MAX_OPEN || self.deadlines.len >= 2 * MAX_OPEN {
             return false;
         }
         self.open.insert(id, Request { deadline, peer, others: Vec::new(), admission: None });
-        self.deadlines.insert((deadline, id));
+        self.deadlines.insert(deadline, id);
         true
     }
 
@@ -63,7 +88,7 @@ impl Requests {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.deadlines.ids.first_key_value().map(|(deadline, _)| *deadline)
     }
 
     /// The overdue requests, each now with the next peer, until the `deadline` for it; those
@@ -74,10 +99,7 @@ impl Requests {
         deadline: impl Fn(&PeerId) -> Instant,
     ) -> Vec<(Hash, PeerId)> {
         let mut again = Vec::new();
-        while let Some((due, id)) = self.deadlines.first().copied()
-            && due <= now
-        {
-            self.deadlines.pop_first();
+        for (due, id) in self.deadlines.take_due(now) {
             let Some(request) = self.open.get_mut(&id) else { continue };
             if request.deadline != due {
                 continue;
@@ -85,7 +107,7 @@ impl Requests {
             if let Some(left) = request.admission.as_mut().filter(|left| **left > 0) {
                 *left -= 1;
                 request.deadline = deadline(&request.peer);
-                self.deadlines.insert((request.deadline, id));
+                self.deadlines.insert(request.deadline, id);
                 continue;
             }
             if request.others.is_empty() {
@@ -96,7 +118,7 @@ impl Requests {
             request.deadline = deadline(&request.peer);
             request.admission = None;
             again.push((id, request.peer));
-            self.deadlines.insert((request.deadline, id));
+            self.deadlines.insert(request.deadline, id);
         }
         again
     }
@@ -179,8 +201,8 @@ mod tests {
             requests.announced(id(number), peer, start);
             requests.admitted(&id(number));
         }
-        assert!(requests.deadlines.len() <= 2 * MAX_OPEN);
+        assert!(requests.deadlines.len <= 2 * MAX_OPEN);
         requests.overdue(start, |_| start);
-        assert!(requests.deadlines.is_empty());
+        assert_eq!((requests.deadlines.len, requests.next_deadline()), (0, None));
     }
 }

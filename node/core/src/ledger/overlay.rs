@@ -1,9 +1,9 @@
 //! State as layers: a view at the bottom, diffs above it.
 
-use std::collections::HashMap;
 use std::error::Error;
 use std::sync::Arc;
 
+use ahash::HashMap;
 use bytes::Bytes;
 
 /// The state could not be read. The source has the cause; the node cannot go on.

@@ -3,9 +3,9 @@
 //! It is here, and not a library's, since none takes keys that are decompressed already. Tests hold it to the single
 //! verification of `ed25519-zebra`.
 
-use std::collections::HashMap;
 use std::sync::{LazyLock, PoisonError, RwLock};
 
+use ahash::{HashMap, HashMapExt as _};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use curve25519_dalek::traits::{IsIdentity as _, VartimeMultiscalarMul as _};
