@@ -21,7 +21,7 @@ use crate::pool::Pool;
 use crate::priority;
 
 /// Transactions that one thread takes at a time, if so many wait. A single request may bring more.
-const BATCH: usize = 512;
+const BATCH: usize = 2048;
 /// Transactions, and their bytes, that may wait for a thread.
 const MAX_WAITING: usize = 16_384;
 const MAX_WAITING_BYTES: usize = 16 << 20;

@@ -13,7 +13,7 @@ use crate::sign_bytes;
 use crate::{PublicKey, Signature, SignedTransaction};
 
 /// Largest batch: above this the gain for each signature is small, and the cost of one bad signature grows.
-const BATCH: usize = 512;
+const BATCH: usize = 2048;
 /// A failed batch is checked again in parts of this size before single signatures are. With it, signatures
 /// that are all bad cost less than three times what single checks would, and one bad signature in a batch
 /// costs 32 single checks.
@@ -70,7 +70,7 @@ pub fn verify_batch_threaded(items: &[&SignedTransaction], threads: NonZeroUsize
     })
 }
 
-/// Whether every one of `checks` is valid: one batch for each 512, without looking for the bad one.
+/// Whether every one of `checks` is valid: in batches, without looking for the bad one.
 pub fn all_valid(checks: &[Check<'_>]) -> bool {
     checks.chunks(BATCH).all(|batch| {
         if batch.len() < LEAST {

@@ -151,7 +151,7 @@ fn a_batch_finds_exactly_the_bad_ones() {
         (4, vec![3]),
         (33, vec![32]),
         (600, vec![]),
-        (600, vec![0, 31, 32, 511, 512, 599]),
+        (2100, vec![0, 31, 32, 2047, 2048, 2099]),
         (64, (0..64).collect()),
     ] {
         let transactions = transactions(count, &bad);
