@@ -237,8 +237,13 @@ impl Lane {
             let Some(signed) = self.signed.pop_front() else { break };
             let account = &self.accounts[signed.slot];
             // Skips voided signatures: the account has started over, or the chain has this nonce already.
-            if signed.epoch == account.epoch && signed.nonce >= self.tracker.confirmed(account.number) {
+            if signed.nonce < self.tracker.confirmed(account.number) {
+                continue;
+            }
+            if signed.epoch == account.epoch {
                 batch.push(signed);
+            } else if signed.nonce >= account.next {
+                self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
             }
         }
         if batch.is_empty() {
@@ -331,6 +336,9 @@ impl Lane {
 
     fn refused(&mut self, signed: &Signed, refusal: &Refusal) {
         let account = &mut self.accounts[signed.slot];
+        if refusal.kind == RefusalKind::Full {
+            self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
+        }
         // The account has started over already.
         if account.epoch != signed.epoch {
             return;

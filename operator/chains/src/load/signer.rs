@@ -64,6 +64,14 @@ impl Signer {
         timed(&self.micros[1], || places.map(one).collect())
     }
 
+    /// Keeps a transfer that will be sent again, so that a full mempool does not make the load sign all the time.
+    pub fn keep(&self, place: Place, transfer: &SignedTransfer) {
+        let mut ahead = self.ahead();
+        if ahead.len() < MAX_AHEAD as usize {
+            ahead.insert(place, transfer.clone());
+        }
+    }
+
     pub fn seconds(&self) -> [f64; 2] {
         self.micros.each_ref().map(|micros| micros.load(Ordering::Relaxed) as f64 / 1e6)
     }
