@@ -136,7 +136,14 @@ fn beside(path: &Path) -> Result<tempfile::NamedTempFile, Usage> {
     let made = tempfile::Builder::new()
         .permissions(Permissions::from_mode(0o666))
         .tempfile_in(path.parent().unwrap_or(path));
-    made.map_err(|error| Usage(format!("cannot write {}: {}", path.display(), error.kind())))
+    made.map_err(|error| {
+        Usage(match error.kind() {
+            std::io::ErrorKind::NotFound => {
+                format!("cannot write {}: its folder does not exist", path.display())
+            }
+            kind => format!("cannot write {}: {kind}", path.display()),
+        })
+    })
 }
 
 /// The file appears whole and verified, or not at all.
