@@ -34,7 +34,7 @@ pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place
         all.find(|one| one["node"] == node).cloned().unwrap_or(Value::Null)
     };
     assert_eq!(candidate("traitor-0")["standing"], "slashed");
-    assert_eq!(lab.run(&["stake", "bond", "traitor-0", "5"]).code, Some(exit::USAGE));
+    assert_eq!(lab.run(&["stake", "bond", "traitor-0", "500"]).code, Some(exit::USAGE));
 
     lab.ok(&["stake", "--delegator", "bond", "hopeful-0", "1100000"]);
     until("hopeful-0 has the seat of spare-0", place.limit(), || {

@@ -165,6 +165,16 @@ fn a_batch_finds_exactly_the_bad_ones() {
     }
 }
 
+/// The sum of their `s` stays right, so only the random factors tell.
+#[test]
+fn two_signatures_whose_errors_cancel_are_both_refused() {
+    let mut transactions = transactions(4, &[]);
+    let [mut first, mut second] = [0, 1].map(|index| *transactions[index].signature.as_bytes());
+    first[32..].swap_with_slice(&mut second[32..]);
+    [transactions[0].signature, transactions[1].signature] = [first, second].map(Signature::from_bytes);
+    assert_eq!(verify_batch(&transactions.iter().collect::<Vec<_>>()), [false, false, true, true]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

@@ -3,6 +3,7 @@
 mod clocks;
 mod disks;
 mod endings;
+mod forks;
 mod links;
 mod node_faults;
 mod preview;

@@ -1,8 +1,8 @@
 //! A chain, its links and a caller of the state machine, all on a simulated clock.
 
 use netsplit_plan::experiment::{
-    Action, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved, Observed,
-    Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
+    Action, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved,
+    Observed, Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, ProcessFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
@@ -57,6 +57,7 @@ pub struct World {
     /// The caller does not step at these times.
     pub asleep: When,
     pub loses_blocks: u64,
+    pub branches: Branches,
     /// That of node 2.
     pub conduct: ConductObserved,
     /// A load of ten transfers a block, each of which takes so long to become final.
@@ -150,6 +151,7 @@ impl Default for World {
             emulation_faults: Box::new(|_| Some(vec!["3 packets were lost long ago".to_owned()])),
             asleep: Box::new(|_| false),
             loses_blocks: 0,
+            branches: Branches::default(),
             conduct: ConductObserved::Honest,
             load_latency_ms: None,
             reports_earlier_fault: false,
@@ -167,13 +169,17 @@ impl Default for World {
 }
 
 pub fn experiment(fields: &str) -> ValidExperiment {
+    experiment_with(("bft", "validator"), fields)
+}
+
+pub fn experiment_with((consensus, role): (&str, &str), fields: &str) -> ValidExperiment {
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {{name: quickstart}}
 spec:
-  consensus: {{bft: {{blockTime: 500ms}}}}
-  nodes: [{{name: validator, role: validator, count: 4}}, {{name: full, role: full, count: 2}}]
+  consensus: {{{consensus}: {{blockTime: 500ms}}}}
+  nodes: [{{name: validator, role: {role}, count: 4}}, {{name: full, role: full, count: 2}}]
   load: {{transfersPerSecond: 20}}
 ---
 apiVersion: netsplit.dev/v1alpha1
@@ -407,6 +413,7 @@ impl World {
             emulation_faults,
             load,
             host: (self.host)(now),
+            branches: self.branches,
             abort,
             spoiled,
             ..Observed::default()
