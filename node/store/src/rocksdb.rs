@@ -94,11 +94,8 @@ fn column_options(column: Column, cache: &Cache) -> Options {
     options.set_write_buffer_size(WRITE_BUFFER);
     options.set_max_write_buffer_number(2);
     options.set_arena_block_size(64 << 10);
-    // Half of each file of the tree is deletions, so each flush would rewrite all of it.
-    if column != Column::TreeNodes {
-        let (among, deletions, share) = MANY_DELETIONS;
-        options.add_compact_on_deletion_collector_factory(among, deletions, share);
-    }
+    let (among, deletions, share) = MANY_DELETIONS;
+    options.add_compact_on_deletion_collector_factory(among, deletions, share);
     options.set_target_file_size_base(4 * MIB as u64);
     options.set_max_bytes_for_level_base(16 * MIB as u64);
     options

@@ -94,6 +94,16 @@ mod disk {
     /// leave them all the same.
     #[test]
     fn a_store_that_is_opened_again_and_again_does_not_grow() {
+        does_not_grow(Column::Blocks);
+    }
+
+    /// Compacting the tree by size alone is cheaper, and lets it grow sixfold here.
+    #[test]
+    fn a_store_that_is_opened_again_and_again_keeps_its_tree_small() {
+        does_not_grow(Column::TreeNodes);
+    }
+
+    fn does_not_grow(column: Column) {
         const KEPT: u64 = 1_000;
         const PAIRS: u64 = 60;
         const LENGTH: usize = 300;
@@ -118,9 +128,9 @@ mod disk {
             let mut batch = Batch::default();
             for place in 0..PAIRS {
                 let key = |height: u64| [height.to_be_bytes(), place.to_be_bytes()].concat();
-                batch.put(Column::Blocks, key(height), value());
+                batch.put(column, key(height), value());
                 if height > KEPT {
-                    batch.delete(Column::Blocks, key(height - KEPT));
+                    batch.delete(column, key(height - KEPT));
                 }
             }
             store.commit(batch).unwrap();
