@@ -44,7 +44,7 @@ impl<S: Store> ChainApplication<S> {
         let height = block.header.height;
         let verified =
             |id: &Hash, transaction: &SignedTransaction| self.pool.is_verified(id, &transaction.signature);
-        match self.chain.check_whole(&self.chain.as_parent(), block, now_ms, &verified) {
+        match self.chain.check_on(&self.chain.as_parent(), block, now_ms, &verified) {
             Ok(checked) => Ok(Ok(checked)),
             Err(CheckError::Invalid(invalid)) => Ok(Err(chain_of(&invalid))),
             Err(CheckError::Store(error)) => Err(Fatal::application("check", height, error)),

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use netsplit_core::ledger::WorkRules;
-use netsplit_core::{Address, Block, Commit, Hash, Header, PublicKey, SignedTransaction};
+use netsplit_core::{Address, Block, Commit, Hash, Header, PublicKey, SignedTransaction, WholeBlock};
 use netsplit_store::{Chain, CheckError, CheckedBlock, InvalidBlock, Store, StoreError};
 
 pub use mine::Strategy;
@@ -141,7 +141,8 @@ impl<S: Store, H: Host> Engine<S, H> {
         let is_verified = |id: &Hash, transaction: &SignedTransaction| {
             self.host.waiting(id.short()).as_deref() == Some(transaction)
         };
-        match self.chain.check_on(&parent, block, now_ms, &is_verified) {
+        let block = WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?;
+        match self.chain.check_on(&parent, &block, now_ms, &is_verified) {
             // This node's clock may be the wrong one.
             Err(CheckError::Invalid(InvalidBlock::TimeAhead { .. })) => Ok(None),
             checked => checked.map(Some),

@@ -107,7 +107,7 @@ impl SimApp {
 
     fn check_at(&self, block: &WholeBlock, now_ms: u64) -> Result<CheckedBlock, CheckError> {
         let signed = self.shared.signed.borrow();
-        self.chain.check_whole(&self.chain.as_parent(), block, now_ms, &|id, transfer| {
+        self.chain.check_on(&self.chain.as_parent(), block, now_ms, &|id, transfer| {
             signed.get(&id.short()) == Some(transfer)
         })
     }

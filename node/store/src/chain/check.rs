@@ -133,27 +133,12 @@ impl<S: Store> Chain<S> {
         now_ms: u64,
         already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
     ) -> Result<CheckedBlock, CheckError> {
-        self.check_on(&self.as_parent(), block, now_ms, already_verified)
+        let block = WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?;
+        self.check_on(&self.as_parent(), &block, now_ms, already_verified)
     }
 
     /// As [`Chain::check`]. The work of a mined block is the caller's to check.
     pub fn check_on(
-        &self,
-        parent: &Parent,
-        block: &Block,
-        now_ms: u64,
-        already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
-    ) -> Result<CheckedBlock, CheckError> {
-        self.check_whole(
-            parent,
-            &WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?,
-            now_ms,
-            already_verified,
-        )
-    }
-
-    /// As [`Chain::check_on`], without hashing and encoding the block again.
-    pub fn check_whole(
         &self,
         parent: &Parent,
         block: &WholeBlock,
@@ -266,7 +251,6 @@ impl<S: Store> Chain<S> {
     fn check_signatures(
         &self,
         block: &Block,
-
         already_verified: &dyn Fn(&Hash, &SignedTransaction) -> bool,
     ) -> Result<(), InvalidBlock> {
         let (indexes, unknown): (Vec<usize>, Vec<&SignedTransaction>) = block
