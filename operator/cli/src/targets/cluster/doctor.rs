@@ -1,5 +1,7 @@
 //! Whether a namespace of a cluster can run testnets, and this user with it.
 
+mod definitions;
+
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
@@ -39,7 +41,16 @@ pub async fn examine(cluster: &Cluster) -> Vec<Check> {
     if version.status == CheckStatus::Fail {
         return vec![version];
     }
-    vec![version, kinds(cluster).await, operator(cluster).await, rights(cluster).await]
+    let kinds = kinds(cluster).await;
+    // Without the kinds there is no schema to wait for.
+    let is_installed = kinds.status == CheckStatus::Ok;
+    let mut checks = vec![version, kinds];
+    if is_installed {
+        checks.push(definitions::examine(&cluster.client).await);
+    }
+    checks.push(operator(cluster).await);
+    checks.push(rights(cluster).await);
+    checks
 }
 
 fn check(name: &str, status: CheckStatus, detail: String, fix: String) -> Check {
