@@ -1,14 +1,23 @@
-//! Runs that end early: they still give a verdict and a report, and leave nothing behind.
+//! Commands that end early: they leave nothing behind, and a run still gives a verdict and a report.
 
 use std::{
     fs::{self, File},
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown},
+    io::{ErrorKind, Read as _},
+    os::{
+        fd::AsFd as _,
+        unix::fs::{MetadataExt as _, PermissionsExt as _, chown},
+    },
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
 use netsplit_e2e::{Experiment, Lab, Testnet, exit, kill, until, until_some};
-use nix::{sys::signal::Signal, unistd::geteuid};
+use nix::{
+    fcntl::{FcntlArg, OFlag, fcntl},
+    poll::{PollFd, PollFlags, PollTimeout, poll},
+    sys::signal::Signal,
+    unistd::{geteuid, pipe2},
+};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(15);
@@ -57,6 +66,71 @@ fn a_run_that_is_ended_by_sigterm_in_a_container_has_a_report() {
     assert!(times.len() > 5 && times.is_sorted(), "{times:?}");
     assert!(lab.report("junit.xml").contains("ended by SIGTERM"));
     assert!(lab.report("node-logs/validator-3.log").lines().count() > 3);
+    lab.assert_nothing_left();
+}
+
+/// The command prints into a pipe that holds one write. So it has said that the testnet is up, and cannot yet
+/// show its state, when the signal comes.
+#[test]
+fn ctrl_c_between_two_phases_of_up_takes_the_testnet_down() {
+    let lab = Lab::new();
+    let file = lab.write("between.yaml", &Testnet::new("between").yaml());
+    let (reader, writer) = pipe2(OFlag::O_DIRECT | OFlag::O_CLOEXEC).unwrap();
+    fcntl(&writer, FcntlArg::F_SETPIPE_SZ(1)).unwrap();
+    fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).unwrap();
+    let mut up = lab.netsplit(&["up", "-f", &file]).stdin(Stdio::null()).stdout(writer).spawn().unwrap();
+    until("the first line", 2 * LIMIT, || {
+        poll(&mut [PollFd::new(reader.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO).unwrap() > 0
+    });
+    kill(up.id().cast_signed(), Signal::SIGINT);
+    until("the command has the signal", LIMIT, || {
+        let status = fs::read_to_string(format!("/proc/{}/status", up.id())).unwrap();
+        status.contains("ShdPnd:\t0000000000000000")
+    });
+    let mut reader = File::from(reader);
+    let mut printed = String::new();
+    let status = until_some("the end of the command", LIMIT, || {
+        // A shorter buffer would lose the rest of a write.
+        let mut write = [0; 4096];
+        match reader.read(&mut write) {
+            Ok(read) => printed.push_str(&String::from_utf8_lossy(&write[..read])),
+            Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
+        }
+        up.try_wait().unwrap()
+    });
+    assert!(printed.starts_with("between is up"), "{printed}");
+    assert_eq!(status.code(), Some(exit::PASSED), "{printed}");
+    lab.assert_nothing_left();
+}
+
+/// `up` ends in order only for Ctrl-C, though its listener has a handler for SIGTERM, too.
+#[test]
+fn a_signal_that_a_command_does_not_read_kills_it() {
+    let lab = Lab::new();
+    let file = lab.write("unread.yaml", &Testnet::new("unread").yaml());
+    let mut up = lab.start(&["up", "-f", &file]);
+    up.wait_for("is up", 2 * LIMIT);
+    up.signal(Signal::SIGTERM);
+    assert_eq!(up.wait(GRACE).code, None);
+    lab.wait_until_empty(LIMIT);
+}
+
+/// The test holds the lock that a command holds while it starts a testnet; a run waits a minute for that.
+#[test]
+fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
+    let lab = Lab::new();
+    let file =
+        lab.write("waits.yaml", &Experiment::halves("waits").expect_all().with(&Testnet::new("waits")));
+    let directory = File::open(lab.state()).unwrap();
+    directory.lock().unwrap();
+    let mut run = lab.start(&["run", &file, "--report", "report"]);
+    run.wait_for("starting waits", LIMIT);
+    run.signal(Signal::SIGINT);
+    let ended = run.wait(GRACE);
+    assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
+    let verdict = &report(&lab)["verdict"];
+    assert_eq!(verdict["phase"], "Aborted", "{verdict:#}");
+    assert_eq!(verdict["reasons"][0], "ended by Ctrl-C before the testnet was up");
     lab.assert_nothing_left();
 }
 

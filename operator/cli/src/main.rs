@@ -67,27 +67,29 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
             runtime()?.block_on(pod_agent::run(args))?;
         }
         Command::Init(args) => {
-            pipe::end_when_closed();
+            begin_command()?;
             commands::init::run(&args)?;
         }
         // Needs no target: it starts nothing.
         Command::Run(args) if args.dry_run => {
-            pipe::end_when_closed();
+            begin_command()?;
             commands::dry_run::run(&args)?;
         }
         command => {
-            pipe::end_when_closed();
+            begin_command()?;
             return runtime()?.block_on(dispatch_async(&cli.place, command));
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// Lets a closed pipe and a signal end a user's command.
+fn begin_command() -> Result<()> {
+    pipe::end_when_closed();
+    shutdown::listen_as_first_process()
+}
+
 async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
-    // These two end what they have started before they exit.
-    if !matches!(command, Command::Run(_) | Command::Up(_)) {
-        shutdown::end_as_first_process()?;
-    }
     let target: Box<dyn Target> = match (place.on, &place.namespace) {
         (Place::Machine, Some(_)) => {
             return Err(Usage("--namespace is for --on kubernetes".to_owned()).into());

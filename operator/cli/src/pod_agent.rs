@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use netsplit_backend::kubernetes::{AGENT_PORT, SHIM_PROGRAM, SHIM_SOCKET, agent};
 use netsplit_links::{Family, PeerPorts, shape::ShapeOptions};
-use tokio::signal::unix::{SignalKind, signal};
+
+use crate::shutdown::{Interrupt, Signal};
 
 /// Rendered into the pod by [`netsplit_backend::kubernetes::render`].
 #[derive(Clone, Debug, Args)]
@@ -50,6 +51,7 @@ pub struct PodAgentArgs {
 
 /// Runs until the container is told to end. Cuts stay in the kernel until their leases expire.
 pub async fn run(args: PodAgentArgs) -> Result<()> {
+    let interrupt = Interrupt::catch(&[Signal::Terminate])?;
     let PodAgentArgs {
         tables,
         ca,
@@ -93,10 +95,9 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         // The kubelet probes the pod's first address, whichever family the testnet uses.
         startup: SocketAddr::new(Family::anywhere(addresses.into_iter().map(Family::of)), AGENT_PORT),
     };
-    let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     tokio::select! {
         ended = agent::run(options) => ended.context("the link agent failed"),
-        _ = terminate.recv() => Ok(()),
+        _ = interrupt.asked() => Ok(()),
     }
 }
 

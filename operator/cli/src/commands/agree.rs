@@ -7,6 +7,7 @@ use netsplit_spec::Testnet;
 use crate::{
     cli::RunArgs,
     documents,
+    shutdown::Interrupt,
     targets::{Found, RequestedExperiment, Target},
 };
 
@@ -23,14 +24,16 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
 }
 
 /// The running testnet of an experiment, if a user has started it. The given files are applied to it first,
-/// since the verdict is about them.
+/// since the verdict is about them. A signal waits for such a change, which may restart the testnet.
 pub async fn for_run(
     target: &dyn Target,
     args: &RunArgs,
     requested: &RequestedExperiment,
+    interrupt: &Interrupt,
 ) -> Result<Option<Found>> {
     let name = requested.experiment.testnet.as_str();
-    let found = target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run);
+    let found = interrupt.unless_asked(target.get(name)).await??;
+    let found = found.filter(|found| found.is_alive() && !found.belongs_to_run);
     let Some(found) = found else { return Ok(None) };
     if let Some(file) = &args.file {
         let path = file.display().to_string();

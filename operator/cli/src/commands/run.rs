@@ -20,7 +20,7 @@ use crate::{
         self,
         logs::{self, Log},
     },
-    shutdown::Interrupt,
+    shutdown::{Interrupt, Interrupted, Signal},
     targets::{Handle, Launched, RequestedExperiment, Target, Updates},
 };
 
@@ -46,11 +46,18 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
         args,
         asked: &asked,
         name: asked.experiment.testnet.clone(),
-        interrupt: Interrupt::catch()?,
+        interrupt: Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?,
         story: Story::of(&asked.experiment),
         is_up: false,
     };
-    if let Some(found) = agree::for_run(target, args, &asked).await? {
+    let running = match agree::for_run(target, args, &asked, &run.interrupt).await {
+        Err(error) if error.is::<Interrupted>() => {
+            run.prepare()?;
+            return run.conclude(Ended::before_launch(error), &[]).await;
+        }
+        running => running?,
+    };
+    if let Some(found) = running {
         run.prepare()?;
         say(&format!("running {} on {}, which is already up", asked.experiment.name, found.name()));
         let ended = run.follow(&*found.handle).await;
@@ -63,10 +70,10 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     run.prepare()?;
     let nodes = netsplit_spec::node_names(&testnet);
     say(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
-    let mut launched = match target.launch(&testnet, !args.keep).await {
+    let mut launched = match target.launch(&testnet, !args.keep, &run.interrupt).await {
         Ok(launched) => launched,
         // A testnet of that name may belong to another user: its logs are not read.
-        Err(error) => return run.conclude(Err(error), &[]).await,
+        Err(error) => return run.conclude(Ended::before_launch(error), &[]).await,
     };
     run.name.clone_from(&launched.name);
     let ended = run.start_and_follow(&mut launched, &testnet).await;
@@ -100,6 +107,17 @@ enum Ended {
     Early(String),
 }
 
+impl Ended {
+    fn before_up(signal: Signal) -> Self {
+        Self::Early(format!("ended by {} before the testnet was up", signal.name()))
+    }
+
+    /// A signal aborts the run; any other error stays one.
+    fn before_launch(error: anyhow::Error) -> Result<Self> {
+        error.downcast().map(|Interrupted(signal)| Self::before_up(signal))
+    }
+}
+
 impl Run<'_> {
     fn prepare(&self) -> Result<(), Usage> {
         self.args.report.as_deref().map_or(Ok(()), report::prepare)
@@ -112,9 +130,7 @@ impl Run<'_> {
                 let lasted = launched.since.elapsed().as_secs_f64();
                 say(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
             }
-            signal = self.interrupt.asked() => {
-                return Ok(Ended::Early(format!("ended by {signal} before the testnet was up")));
-            }
+            signal = self.interrupt.asked() => return Ok(Ended::before_up(signal)),
         }
         self.follow(&*launched.handle).await
     }
@@ -122,7 +138,11 @@ impl Run<'_> {
     /// Runs the experiment and prints its timeline as it happens.
     async fn follow(&mut self, handle: &dyn Handle) -> Result<Ended> {
         self.is_up = true;
-        say(&page::for_run(handle).await);
+        match self.interrupt.unless_asked(page::for_run(handle)).await {
+            Ok(address) => say(&address),
+            Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
+        }
+        // A signal waits for this: an experiment that was made without our knowing could not be aborted.
         let mut events = handle.run(self.asked).await?;
         let Self { story, args, interrupt, .. } = self;
         let judged = tokio::select! {
@@ -131,7 +151,7 @@ impl Run<'_> {
         };
         let ended = match judged {
             Ok(judged) => judged.map(Ended::Judged),
-            Err(signal) => Ok(self.end_early(handle, &mut events, signal).await),
+            Err(signal) => Ok(self.end_early(handle, &mut events, signal.name()).await),
         };
         drop(events);
         if matches!(&ended, Err(error) if !problem::is_usage(error)) {
@@ -169,6 +189,7 @@ impl Run<'_> {
     /// Prints the verdict and writes the report, with the logs of these nodes if the run did not pass. A
     /// usage error is returned to the caller.
     async fn conclude(&self, ended: Result<Ended>, nodes: &[String]) -> Result<ExitCode> {
+        self.interrupt.ends_anyway();
         let state = self.look().await;
         let mut outcome = match ended {
             Ok(Ended::Judged(outcome)) => *outcome,

@@ -11,6 +11,7 @@ use netsplit_spec::Testnet;
 use super::up;
 use crate::{
     cli::StartArgs,
+    shutdown::Interrupt,
     targets::{Launched, Target},
     units,
 };
@@ -25,8 +26,8 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
             several => bail!("several testnets are stopped: say which; {}", several.join(", ")),
         },
     };
-    let launched = target.resume(&name).await?;
-    up::bring_up(target, launched, args.timeout, true).await
+    let launch = async |interrupt: &Interrupt| target.resume(&name, interrupt).await;
+    up::bring_up(target, launch, args.timeout, true).await
 }
 
 /// How long a new testnet may take until its first final block.

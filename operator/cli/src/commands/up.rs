@@ -13,6 +13,7 @@ use crate::{
     documents,
     observe::Observe,
     problem::Usage,
+    shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target},
     units,
 };
@@ -43,9 +44,11 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         }
         target.take_down(name, false).await?;
     }
-    let launched = target.up(&testnet, !args.detach, args.fresh, args.observe).await?;
+    let launch = async |interrupt: &Interrupt| {
+        target.up(&testnet, !args.detach, args.fresh, args.observe, interrupt).await
+    };
     let timeout = args.timeout.unwrap_or_else(|| start::patience(target, &testnet));
-    bring_up(target, launched, Some(timeout), args.detach).await
+    bring_up(target, launch, Some(timeout), args.detach).await
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.
@@ -57,22 +60,32 @@ async fn change(found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the first final block; then leaves the testnet alone if it is `detached`, else shows it until
-/// Ctrl-C.
+/// Launches a testnet and waits for its first final block; then leaves it alone if it is `detached`, else
+/// shows it until Ctrl-C.
 pub async fn bring_up(
     target: &dyn Target,
-    mut launched: Launched,
+    launch: impl AsyncFnOnce(&Interrupt) -> Result<Launched>,
     timeout: Option<units::Duration>,
     detached: bool,
 ) -> Result<()> {
+    let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
+    let mut launched = match launch(&interrupt).await {
+        Ok(launched) => launched,
+        Err(error) => match error.downcast_ref() {
+            // Nothing was started, so there is nothing to end or to tell.
+            Some(Interrupted(signal)) => signal.end_process(),
+            None => return Err(error),
+        },
+    };
     let timeout = timeout.map_or(target.patience(), |given| given.0);
     let state = tokio::select! {
         state = start::first_final(&mut launched, timeout) => state,
-        _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
+        signal = interrupt.asked() => Err(Interrupted(signal).into()),
     };
     let state = match state {
         Ok(state) => state,
         Err(error) => {
+            interrupt.ends_anyway();
             let advice = target.give_up(&launched).await?;
             return Err(error.context(advice));
         }
@@ -83,13 +96,18 @@ pub async fn bring_up(
     };
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
-    println!("{}", page::for_up(&*launched.handle).await);
+    // After Ctrl-C the command ends without the addresses.
+    if let Ok(addresses) = interrupt.unless_asked(page::for_up(&*launched.handle)).await {
+        println!("{addresses}");
+    }
     if detached {
+        interrupt.ends_anyway();
         print!("{}", status::text(&state));
         println!("\nnext: {}", next(&state.name));
         return Ok(());
     }
-    let watched = watch(&mut launched, state).await;
+    let watched = watch(&mut launched, state, &interrupt).await;
+    interrupt.ends_anyway();
     eprintln!("{} {}", if launched.resumes { "stopping" } else { "taking down" }, launched.name);
     launched.handle.end().await?;
     watched
@@ -105,7 +123,7 @@ fn next(testnet: &str) -> String {
 }
 
 /// Shows the state until Ctrl-C.
-async fn watch(launched: &mut Launched, first: State) -> Result<()> {
+async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> Result<()> {
     let live = std::io::stdout().is_terminal();
     let hint = if launched.resumes { "Ctrl-C stops it, and keeps its data" } else { "Ctrl-C takes it down" };
     let mut lines = draw(&first, hint, 0, live);
@@ -126,7 +144,7 @@ async fn watch(launched: &mut Launched, first: State) -> Result<()> {
                     lines = draw(&state, hint, lines, live);
                 }
             }
-            _ = tokio::signal::ctrl_c() => return Ok(()),
+            _ = interrupt.asked() => return Ok(()),
         }
     }
 }

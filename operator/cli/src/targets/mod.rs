@@ -22,7 +22,7 @@ use netsplit_proto::control::{
 use netsplit_spec::{Experiment, Testnet};
 use serde::Serialize;
 
-use crate::{observe::Observe, problem::Usage};
+use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
 
 pub use self::{cluster::Kubernetes, local::Local};
 
@@ -55,16 +55,27 @@ pub trait Target {
 
     /// Starts a testnet for one run; under another name, which is printed, if its own is in use. With `own`
     /// it ends when the returned states are dropped, if the target supports that.
-    async fn launch(&self, testnet: &Testnet, own: bool) -> Result<Launched>;
+    ///
+    /// A signal fails it with [`Interrupted`](crate::shutdown::Interrupted) only while nothing is started. A
+    /// later one is left to the caller, who gets the testnet and can end it. The same holds for
+    /// [`Self::up`] and [`Self::resume`].
+    async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched>;
 
     /// Starts a testnet for its user. A stopped one resumes with its data, unless `fresh`.
-    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched>;
+    async fn up(
+        &self,
+        testnet: &Testnet,
+        own: bool,
+        fresh: bool,
+        observe: Observe,
+        interrupt: &Interrupt,
+    ) -> Result<Launched>;
 
     /// Refuses options that cannot work here, before anything is started or removed.
     fn check_observe(&self, observe: Observe) -> Result<()>;
 
     /// Resumes a stopped testnet.
-    async fn resume(&self, name: &str) -> Result<Launched>;
+    async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched>;
 
     /// Cleans up after a testnet that did not start; returns where to look for the reason.
     async fn give_up(&self, launched: &Launched) -> Result<String>;

@@ -20,7 +20,11 @@ use tokio::{io::AsyncReadExt as _, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Held, state};
-use crate::{commands::start, problem::Usage};
+use crate::{
+    commands::start,
+    problem::Usage,
+    shutdown::{Interrupt, Signal},
+};
 
 const POLL: Duration = Duration::from_millis(200);
 
@@ -148,12 +152,12 @@ fn beside(path: &Path) -> Result<tempfile::NamedTempFile, Usage> {
 
 /// The file appears whole and verified, or not at all.
 async fn save(node: &Files, id: &str, path: &Path, progress: &mut Progress) -> Result<()> {
-    let (mut copy, mut hasher, mut chunks) =
-        (beside(path)?, blake3::Hasher::new(), pin!(node.read(id).await?));
-    let mut interrupted = pin!(tokio::signal::ctrl_c());
-    while let Some(chunk) =
-        tokio::select! { chunk = chunks.try_next() => chunk?, _ = &mut interrupted => bail!("interrupted") }
-    {
+    // Caught first, so that Ctrl-C leaves no partial copy.
+    let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
+    let mut copy = beside(path)?;
+    let mut hasher = blake3::Hasher::new();
+    let mut chunks = pin!(interrupt.unless_asked(node.read(id)).await??);
+    while let Some(chunk) = interrupt.unless_asked(chunks.try_next()).await?? {
         copy.write_all(&chunk)?;
         progress.tell(format!("{} copied from {}", DecimalBytes(hasher.update(&chunk).count()), node.node));
     }

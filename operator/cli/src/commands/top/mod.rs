@@ -19,7 +19,6 @@ use ratatui::{
     crossterm::event::{self, Event},
 };
 use tokio::{
-    signal::unix::{SignalKind, signal},
     sync::mpsc,
     time::{Instant, sleep, timeout},
 };
@@ -27,6 +26,7 @@ use tokio::{
 use self::view::View;
 use crate::{
     cli::TopArgs,
+    shutdown::{Interrupt, Signal},
     targets::{self, Handle, Page, Target},
 };
 
@@ -44,8 +44,11 @@ pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
     if args.json || !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         return print_once(&page, view, args.json).await;
     }
+    // Caught first, so that no signal leaves the terminal raw.
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut terminal = ratatui::try_init().context("cannot set up the terminal")?;
-    let ended = show(&mut terminal, &*handle, page, view).await;
+    let ended = show(&mut terminal, &*handle, page, view, &interrupt).await;
+    interrupt.ends_anyway();
     ratatui::try_restore().context("cannot restore the terminal: `reset` does")?;
     ended
 }
@@ -77,8 +80,13 @@ async fn print_once(page: &Page, mut view: View, json: bool) -> Result<()> {
     Ok(())
 }
 
-async fn show(terminal: &mut DefaultTerminal, handle: &dyn Handle, page: Page, mut view: View) -> Result<()> {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+async fn show(
+    terminal: &mut DefaultTerminal,
+    handle: &dyn Handle,
+    page: Page,
+    mut view: View,
+    interrupt: &Interrupt,
+) -> Result<()> {
     let (keys, mut typed) = mpsc::channel(PENDING_KEYS);
     // It ends with the process.
     std::thread::spawn(move || while keys.blocking_send(event::read()).is_ok() {});
@@ -98,8 +106,7 @@ async fn show(terminal: &mut DefaultTerminal, handle: &dyn Handle, page: Page, m
                     return Ok(());
                 }
             }
-            _ = terminate.recv() => return Ok(()),
-            _ = interrupt.recv() => return Ok(()),
+            _ = interrupt.asked() => return Ok(()),
         }
     }
 }

@@ -27,7 +27,13 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
 use super::{node_faults::node_faults, operator};
-use crate::{nearest, pipe::Output, problem::Usage, targets::Logs};
+use crate::{
+    nearest,
+    pipe::Output,
+    problem::Usage,
+    shutdown::{Interrupt, Signal},
+    targets::Logs,
+};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait until a deleted object is gone: pods have their grace period.
@@ -245,11 +251,12 @@ impl Cluster {
             }
             Err(error) => return Err(self.explain(error, "cannot read the log")),
         };
+        let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
         let mut lines = log.lines();
         loop {
             let line = tokio::select! {
                 line = lines.try_next() => line.context("the log broke off")?,
-                _ = tokio::signal::ctrl_c() => return Ok(()),
+                _ = interrupt.asked() => return Ok(()),
             };
             let Some(line) = line else { return Ok(()) };
             let mut out = Output::lock();

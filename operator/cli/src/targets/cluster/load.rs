@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use futures::StreamExt as _;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
@@ -22,7 +22,12 @@ use super::{
     api::{Cluster, forwarded, pod_name},
     operator,
 };
-use crate::{problem::Usage, progress::to_progress, targets::Updates};
+use crate::{
+    problem::Usage,
+    progress::to_progress,
+    shutdown::{Interrupt, Interrupted, Signal},
+    targets::Updates,
+};
 
 /// Reports that may wait for a slow reader.
 const PENDING: usize = 64;
@@ -62,14 +67,16 @@ pub async fn begin(
         mark.release().await?;
         return Err(error);
     }
+    let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
     let lasts = Duration::from_millis(request.for_ms);
     let (out, updates) = mpsc::channel(PENDING);
     tokio::spawn(async move {
         let ended = tokio::select! {
             ended = send(&slot, rate, lasts, &out) => ended,
             lost = mark.keep() => Err(lost),
-            _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+            signal = interrupt.asked() => Err(Interrupted(signal).into()),
         };
+        interrupt.ends_anyway();
         if let Err(error) = ended.and(mark.release().await) {
             out.send(Err(error)).await.ok();
         }

@@ -34,7 +34,7 @@ use netsplit_spec::{Testnet, crd};
 
 use self::{api::Cluster, operator::FirstReconcile};
 use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates};
-use crate::{observe::Observe, problem::Usage};
+use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
 
 /// How often the state is read of a testnet that starts, and of one that runs.
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -107,17 +107,17 @@ impl Target for Kubernetes {
         Ok(Vec::new())
     }
 
-    async fn launch(&self, testnet: &Testnet, _own: bool) -> Result<Launched> {
+    async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
         let since = Instant::now();
         let name = testnet.name.clone();
-        let there = self.get(&name).await?;
+        let there = interrupt.unless_asked(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             let here = format!("netsplit --on kubernetes --namespace {}", self.0.namespace);
             bail!("testnet `{name}` runs already: `{here} status -t {name}`, `{here} down -t {name}`");
         }
-        operator::ensure(&self.0).await?;
+        interrupt.unless_asked(operator::ensure(&self.0)).await??;
         if there.is_some() {
-            self.take_down(&name, false).await?;
+            interrupt.unless_asked(self.take_down(&name, false)).await??;
         }
         let object = crd::Testnet::of(testnet)
             .map_err(|error| Usage(format!("testnet `{name}` cannot be an object of Kubernetes: {error}")))?;
@@ -132,9 +132,16 @@ impl Target for Kubernetes {
         })
     }
 
-    async fn up(&self, testnet: &Testnet, own: bool, _fresh: bool, _: Observe) -> Result<Launched> {
+    async fn up(
+        &self,
+        testnet: &Testnet,
+        own: bool,
+        _fresh: bool,
+        _: Observe,
+        interrupt: &Interrupt,
+    ) -> Result<Launched> {
         // No data of an earlier testnet is kept here.
-        self.launch(testnet, own).await
+        self.launch(testnet, own, interrupt).await
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -145,7 +152,7 @@ impl Target for Kubernetes {
         if observe.is_given() { Err(Usage(why).into()) } else { Ok(()) }
     }
 
-    async fn resume(&self, name: &str) -> Result<Launched> {
+    async fn resume(&self, name: &str, _: &Interrupt) -> Result<Launched> {
         Err(self.cannot_stop(name))
     }
 

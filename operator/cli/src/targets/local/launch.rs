@@ -41,9 +41,9 @@ const LEFT_DEADLINE: Duration = Duration::from_secs(30);
 pub const RUN: &str = "run";
 const UP: &str = "up";
 
-/// Starts a testnet for one run, under another name if its own is in use. With `own` the testnet ends when
-/// the returned stream does.
-pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Launched> {
+/// Prepares a testnet for one run, under another name if its own is in use. With `own` the testnet ends when
+/// the stream of its states does.
+pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
     let lock = lock::lock_directory(&paths::make_root()?).await?;
@@ -52,16 +52,19 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Launched> {
         eprintln!("{why}: this run starts its own testnet `{}`", dir.name);
     }
     down::remove(&dir)?;
-    begin(
+    Ok(Start {
         dir,
-        testnet,
-        Start { since, lock, resumes: false, ends_with: own.then_some(RUN), observe: Observe::default() },
-    )
-    .await
+        testnet: testnet.clone(),
+        since,
+        lock,
+        resumes: false,
+        ends_with: own.then_some(RUN),
+        observe: Observe::default(),
+    })
 }
 
-/// Starts a testnet for its user. Kept data is resumed, unless `fresh`.
-pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched> {
+/// Prepares a testnet for its user. Kept data is resumed, unless `fresh`.
+pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
     let dir = TestnetDir::of(&testnet.name)?;
@@ -73,11 +76,11 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
     } else {
         down::remove(&dir)?;
     }
-    begin(dir, testnet, Start { since, lock, resumes, ends_with: own.then_some(UP), observe }).await
+    Ok(Start { dir, testnet: testnet.clone(), since, lock, resumes, ends_with: own.then_some(UP), observe })
 }
 
-/// Resumes a stopped testnet as it was.
-pub async fn resume(name: &str) -> Result<Launched> {
+/// Prepares a stopped testnet to resume as it was.
+pub async fn resume(name: &str) -> Result<Start> {
     let since = Instant::now();
     let dir = TestnetDir::of(name)?;
     let (lock, contents) = unused_directory(&dir).await?;
@@ -91,7 +94,7 @@ pub async fn resume(name: &str) -> Result<Launched> {
     let observe = Observe::read(&dir)?;
     observe.check_program()?;
     observe.check_ports(node_names(&testnet).len())?;
-    begin(dir, &testnet, Start { since, lock, resumes: true, ends_with: None, observe }).await
+    Ok(Start { dir, testnet, since, lock, resumes: true, ends_with: None, observe })
 }
 
 /// Waits until nothing runs in a directory; returns its lock and its contents.
@@ -148,7 +151,10 @@ fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Resu
     Ok(())
 }
 
-struct Start {
+/// A testnet that may start: the waits for other commands are over, and nothing runs yet.
+pub struct Start {
+    dir: TestnetDir,
+    testnet: Testnet,
     since: Instant,
     /// Held until the supervisor has its own lock.
     lock: DirectoryLock,
@@ -159,37 +165,41 @@ struct Start {
     observe: Observe,
 }
 
-async fn begin(dir: TestnetDir, testnet: &Testnet, start: Start) -> Result<Launched> {
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&dir.root)
-        .map_err(|error| paths::not_ours(&dir.root, error))?;
-    // Data that was there before outlives the command in any case.
-    let passing = start.ends_with.filter(|_| !start.resumes);
-    let passing = passing.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
-    let spec = serde_json::to_vec_pretty(testnet).context("cannot write the testnet as JSON")?;
-    std::fs::write(dir.spec_file(), spec)
-        .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
-    start.observe.write(&dir)?;
-    for socket in [dir.control_socket(), dir.exec_socket()] {
-        match std::fs::remove_file(&socket) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(error).with_context(|| format!("cannot remove {}", socket.display()));
+impl Start {
+    /// Starts the supervisor. Await it to its end: dropped halfway, it leaves a supervisor without an owner.
+    pub async fn begin(self) -> Result<Launched> {
+        let dir = self.dir;
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&dir.root)
+            .map_err(|error| paths::not_ours(&dir.root, error))?;
+        // Data that was there before outlives the command in any case.
+        let passing = self.ends_with.filter(|_| !self.resumes);
+        let passing = passing.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
+        let spec = serde_json::to_vec_pretty(&self.testnet).context("cannot write the testnet as JSON")?;
+        std::fs::write(dir.spec_file(), spec)
+            .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
+        self.observe.write(&dir)?;
+        for socket in [dir.control_socket(), dir.exec_socket()] {
+            match std::fs::remove_file(&socket) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(error).with_context(|| format!("cannot remove {}", socket.display()));
+                }
+                _ => {}
             }
-            _ => {}
         }
+        let mut supervisor = spawn(&dir)?;
+        let mut client = connect(&dir, &mut supervisor).await?;
+        drop(self.lock);
+        // Dropping this stream is what ends a testnet that is owned.
+        let own = self.ends_with.is_some();
+        let states = updates(client.watch_testnet(WatchTestnetRequest { own }).await)?;
+        let name = dir.name.clone();
+        let started = Some(Started { pid: supervisor.id(), _passing: passing });
+        let handle = Box::new(Supervised { dir, client, started });
+        Ok(Launched { name, handle, states, since: self.since, resumes: self.resumes })
     }
-    let mut supervisor = spawn(&dir)?;
-    let mut client = connect(&dir, &mut supervisor).await?;
-    drop(start.lock);
-    // Dropping this stream is what ends a testnet that is owned.
-    let own = start.ends_with.is_some();
-    let states = updates(client.watch_testnet(WatchTestnetRequest { own }).await)?;
-    let name = dir.name.clone();
-    let started = Some(Started { pid: supervisor.id(), _passing: passing });
-    let handle = Box::new(Supervised { dir, client, started });
-    Ok(Launched { name, handle, states, since: start.since, resumes: start.resumes })
 }
 
 /// All checks that are possible before anything is started or removed.

@@ -9,7 +9,14 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::{nearest, paths::TestnetDir, pipe::Output, problem::Usage, targets::Logs};
+use crate::{
+    nearest,
+    paths::TestnetDir,
+    pipe::Output,
+    problem::Usage,
+    shutdown::{Interrupt, Signal},
+    targets::Logs,
+};
 
 /// How often a followed log is looked at; the file is on this machine, so a look costs a system call.
 const POLL: Duration = Duration::from_millis(200);
@@ -38,13 +45,14 @@ pub async fn print(dir: &TestnetDir, wanted: &Logs) -> Result<()> {
     if !wanted.follow {
         return Ok(());
     }
+    let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
     loop {
         tokio::select! {
             () = tokio::time::sleep(POLL) => {
                 rewind_if_cut(&mut file)?;
                 copy(&mut file, &mut out)?;
             }
-            _ = tokio::signal::ctrl_c() => return Ok(()),
+            _ = interrupt.asked() => return Ok(()),
         }
     }
 }

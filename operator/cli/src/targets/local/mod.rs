@@ -35,7 +35,9 @@ use crate::{
     observe::Observe,
     paths::{self, TestnetDir},
     problem::{self, Usage},
-    programs, tail,
+    programs,
+    shutdown::Interrupt,
+    tail,
 };
 
 /// Longest wait for the first blocks of a testnet that another command is starting.
@@ -93,20 +95,27 @@ impl Target for Local {
         Ok(stopped)
     }
 
-    async fn launch(&self, testnet: &Testnet, own: bool) -> Result<Launched> {
-        launch::for_run(testnet, own).await
+    async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
+        interrupt.unless_asked(launch::for_run(testnet, own)).await??.begin().await
     }
 
-    async fn up(&self, testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Launched> {
-        launch::up(testnet, own, fresh, observe).await
+    async fn up(
+        &self,
+        testnet: &Testnet,
+        own: bool,
+        fresh: bool,
+        observe: Observe,
+        interrupt: &Interrupt,
+    ) -> Result<Launched> {
+        interrupt.unless_asked(launch::up(testnet, own, fresh, observe)).await??.begin().await
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
         observe.check_program()
     }
 
-    async fn resume(&self, name: &str) -> Result<Launched> {
-        launch::resume(name).await
+    async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {
+        interrupt.unless_asked(launch::resume(name)).await??.begin().await
     }
 
     async fn give_up(&self, launched: &Launched) -> Result<String> {
@@ -189,7 +198,7 @@ impl Supervised {
         );
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        launch::up(wanted, false, false, self.observed()?).await?;
+        launch::up(wanted, false, false, self.observed()?).await?.begin().await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
         Self { dir: self.dir.clone(), client, started: None }.wait_for_start().await
     }
