@@ -29,7 +29,7 @@ setup: ## install what the build needs (Debian packages; needs root, else prints
 	@scripts/setup.sh
 	@scripts/rocksdb.sh >/dev/null
 
-setup-cluster: ## install what the Kubernetes test cluster needs (Debian packages, Go), and build its programs once
+setup-cluster: ## install what the Kubernetes test cluster needs (Debian packages; its programs from conda-forge, or built by Go)
 	@scripts/setup.sh cluster
 	@e2e/cluster/cluster.sh programs >/dev/null
 
@@ -56,7 +56,7 @@ install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/
 demo: build ## launch a testnet, split it, heal it, print the verdict, write a report
 	@scripts/demo.sh $(BIN) $(TARGET)/demo-report
 
-demo-kubernetes: build setup-cluster ## the same on a real Kubernetes, by helm and kubectl (root)
+demo-kubernetes: build setup-cluster ## the same on a real Kubernetes, by helm and kubectl (root; NETSPLIT_CLUSTER_VERSION=1.29: another version)
 	@scripts/demo-kubernetes.sh $(BIN)
 
 images: build ## make the container images as OCI archives (no registry, no Docker), beside the binaries
@@ -65,7 +65,7 @@ images: build ## make the container images as OCI archives (no registry, no Dock
 cluster-up: setup-cluster images ## bring up a real Kubernetes here, with the images (root; ready in seconds)
 	@e2e/cluster/cluster.sh up $(IMAGES)/netsplit.tar $(IMAGES)/netsplit-node.tar
 
-cluster-down: ## take it down; nothing remains
+cluster-down: ## take it down; nothing remains of it or of its data
 	@e2e/cluster/cluster.sh down
 
 check: fmt-check lint walls deny typos chart ## all gates that run no test
@@ -117,10 +117,16 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases, SEED=2)
+soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
+ifneq ($(SOAK_ONLY),kubernetes)
 	$(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
+endif
+ifeq ($(filter-out kubernetes,$(SOAK_ONLY)),)
+	scripts/setup.sh cluster
+	scripts/soak-kubernetes.sh $(BIN)
+endif
 
 clean: ## remove what was built
 	$(CARGO) clean

@@ -44,6 +44,8 @@ trap tidy EXIT
 
 k() { say kubectl --namespace "$namespace" "$@"; }
 
+say kubectl version
+say helm version --short
 kubectl create namespace "$namespace" >/dev/null
 say helm --namespace "$namespace" install netsplit "$root/charts/netsplit" "${images[@]}" --wait --timeout 2m
 cd "$root"

@@ -21,22 +21,19 @@ for_build() {
 # mvn fetches the published RocksDB; without it RocksDB is compiled (scripts/rocksdb.sh).
 for_rocksdb() { [ "$(id -u)" != 0 ] || [ -n "${NETSPLIT_COMPILE_ROCKSDB-}" ] || need mvn maven; }
 
-# Kubernetes itself is built from its Go modules (e2e/cluster/programs.sh).
+# Kubernetes itself comes from conda-forge or from its Go modules (e2e/cluster/programs.sh).
 for_cluster() {
     need containerd containerd
     need runc runc
     need etcd etcd-server
     need ip iproute2
     need nft nftables
+    need iptables iptables
     need openssl openssl
     need curl curl
     need ps procps
     need cc gcc
     [ -x /usr/lib/cni/ptp ] || [ -x /opt/cni/bin/ptp ] || missing+=(containernetworking-plugins)
-    if ! command -v go >/dev/null; then
-        echo "the test cluster is built with Go 1.26 or newer, which is not installed (https://go.dev/dl)" >&2
-        exit 1
-    fi
 }
 
 # scripts/cometbft.sh checks for Go, which the first run needs too.

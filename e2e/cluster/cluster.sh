@@ -8,11 +8,12 @@
 #   cluster.sh tag IMAGE NAME        give an image that it knows another name
 #   cluster.sh hold [IMAGE.tar...]   as up; takes it down when standard input ends (not one that was up before)
 #   cluster.sh start|stop PART       start one part of it, or end it as a crash does: apiserver, kubelet, ...
-#   cluster.sh programs              build Kubernetes, CoreDNS and helm into the cache; prints their folder
+#   cluster.sh programs              install or build Kubernetes, CoreDNS and helm in the cache; prints their folder
 #
 # All of it lives in namespaces of its own (processes, mounts, network), so killing one process ends it.
 # State, logs and the kubeconfig lie on a tmpfs at /run/netsplit-cluster-0. NETSPLIT_CLUSTER_SLOT=1..15 gives
-# clusters beside it, NETSPLIT_CLUSTER_IPV6=1 one of both families.
+# clusters beside it, NETSPLIT_CLUSTER_IPV6=1 one of both families, NETSPLIT_CLUSTER_VERSION=1.29 another version
+# (versions.txt), NETSPLIT_CLUSTER_HELM=3|4 another Helm.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/lib.sh"
@@ -26,7 +27,7 @@ die() { say "$*"; exit 1; }
 lacking() {
     local program cni file
     [ "$(id -u)" = 0 ] || echo "root: namespaces, mounts and control groups of a real kubelet need it"
-    for program in containerd runc etcd ctr ip nft openssl curl unshare nsenter flock; do
+    for program in containerd runc etcd ctr ip nft iptables openssl curl unshare nsenter flock; do
         command -v "$program" >/dev/null || echo "the program $program"
     done
     for cni in /usr/lib/cni /opt/cni/bin ''; do [ -x "$cni/ptp" ] && break; done
@@ -135,6 +136,10 @@ await_ready() {
 up() {
     local programs archive
     if is_up; then
+        # Else a run would report a version that it did not try.
+        if [ -n "${NETSPLIT_CLUSTER_VERSION-}${NETSPLIT_CLUSTER_HELM-}" ] && [ "$("$here/programs.sh")" != "$(recorded folder-of-programs)" ]; then
+            die "a cluster of another version is up: 'make cluster-down' deletes it with all its data, NETSPLIT_CLUSTER_SLOT=1 gives one beside it"
+        fi
         say "the cluster is up already"
         import "$@"
         return

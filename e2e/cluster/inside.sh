@@ -111,8 +111,11 @@ run_kubelet() {
 }
 
 run_proxy() {
+    # Before 1.31 the mode nftables is experimental, and writes rules that Debian 12's nft refuses.
+    local mode=nftables
+    case $(kube-proxy --version) in *v1.29.* | *v1.30.*) mode=iptables ;; esac
     # Limits of connection tracking belong to the machine.
-    exec kube-proxy --kubeconfig="$KUBECONFIG" --hostname-override="$NODE" --proxy-mode=nftables --cluster-cidr="$PODS$(and6 "$PODS6")" \
+    exec kube-proxy --kubeconfig="$KUBECONFIG" --hostname-override="$NODE" --proxy-mode="$mode" --cluster-cidr="$PODS$(and6 "$PODS6")" \
         --bind-address="$NODE_ADDRESS" --metrics-bind-address=127.0.0.1:10249 --healthz-bind-address=127.0.0.1:10256 \
         --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
 }
@@ -195,9 +198,9 @@ bring_up() {
     until_ok 120 "API server" curl -fsS --max-time 2 --cacert "$STATE/pki/ca.crt" --cert "$STATE/pki/admin.crt" \
         --key "$STATE/pki/admin.key" "$API/readyz"
     for part in controllers scheduler kubelet proxy dns; do start "$part"; done
-    until_ok 60 "node" kubectl wait --for=create "node/$NODE" --timeout=10s
+    until_ok 60 "node" kubectl get "node/$NODE"
     until_ok 60 "node Ready" kubectl wait --for=condition=Ready "node/$NODE" --timeout=10s
-    until_ok 60 "service account" kubectl --namespace default wait --for=create serviceaccount/default --timeout=10s
+    until_ok 60 "service account" kubectl --namespace default get serviceaccount/default
     until_ok 10 "common objects" common_objects
 }
 
