@@ -194,3 +194,76 @@ fn a_document_survives_conversion_to_an_object() {
         }
     }
 }
+
+/// A limit of the schema: where it is, and the least value beyond it.
+struct Beyond {
+    /// `/nodes/0/count`.
+    pointer: String,
+    limit: i64,
+    value: serde_json::Value,
+}
+
+fn limits(schema: &serde_json::Value, pointer: &str, found: &mut Vec<Beyond>) {
+    let mut add = |limit: i64, value| found.push(Beyond { pointer: pointer.to_owned(), limit, value });
+    if let Some(most) = schema["maxItems"].as_i64() {
+        add(most, (0..=most).map(|_| "a").collect());
+    }
+    let of_its_type = (schema["format"] == "int32").then_some(f64::from(i32::MAX));
+    if let Some(most) = schema["maximum"].as_f64().or(of_its_type) {
+        add(most as i64, (most as i64 + 1).into());
+    }
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        limits(field, &format!("{pointer}/{name}"), found);
+    }
+    if schema["items"].is_object() {
+        limits(&schema["items"], &format!("{pointer}/0"), found);
+    }
+}
+
+/// Sets a value, and makes what leads to it.
+fn set(mut at: &mut serde_json::Value, pointer: &str, value: serde_json::Value) {
+    for step in pointer.split('/').skip(1) {
+        if step == "0" && at.is_null() {
+            *at = serde_json::json!([null]);
+        }
+        at = if step == "0" { &mut at[0] } else { &mut at[step] };
+    }
+    *at = value;
+}
+
+/// So a cluster refuses no list or number that one machine accepts.
+#[test]
+fn the_reader_has_every_limit_of_the_schema() {
+    let testnet =
+        "{consensus: {}, nodes: [{name: a, role: validator}], discovery: {}, load: {mix: {trades: 1}}}";
+    let experiment = "{testnet: t, faults: [{at: 0, for: 1s}], expect: [{}]}";
+    let mut count = 0;
+    for ((_, definition), base) in crd::definitions().into_iter().zip([testnet, experiment]) {
+        let schema = serde_json::to_value(definition.spec.versions[0].schema.clone()).unwrap();
+        let mut found = Vec::new();
+        limits(&schema["openAPIV3Schema"]["properties"]["spec"], "", &mut found);
+        for Beyond { pointer, limit, value } in found {
+            let mut spec = object(base);
+            if pointer.ends_with("/repeat") {
+                set(&mut spec, "/faults/0/every", "2s".into());
+                set(&mut spec, "/faults/0/kill/0", "a".into());
+            }
+            set(&mut spec, &pointer, value);
+            let kind = &definition.spec.names.kind;
+            let text = format!(
+                "{{apiVersion: netsplit.dev/v1alpha1, kind: {kind}, metadata: {{name: t}}, spec: {spec}}}"
+            );
+            let problems = parse(&text, "t.yaml").unwrap_err();
+            let path = format!("spec{}", pointer.replace("/0", "[0]").replace('/', "."));
+            let is_it = |problem: &netsplit_spec::Problem| {
+                problem.path == path && problem.message.contains(&limit.to_string())
+            };
+            assert!(
+                problems.iter().any(is_it),
+                "one machine has no limit of {limit} for {path}:\n{problems}"
+            );
+            count += 1;
+        }
+    }
+    assert!(count > 30, "only {count} limits were found");
+}

@@ -45,7 +45,7 @@ fn every_problem_is_reported_at_once_with_its_line_and_path() {
     );
     let expected = [
         "a.yaml:5: Testnet/t: spec.consensus.bft: unknown field `blockTme`, did you mean `blockTime`?",
-        "a.yaml:6: Testnet/t: spec.nodes: 100005 nodes in total: at most 1000 are allowed",
+        "a.yaml:6: Testnet/t: spec.nodes: at most 1000 nodes in total are allowed, not 100005",
         "a.yaml:7: Testnet/t: spec.nodes[0].name: `Validator` contains `V`: only a-z, 0-9 and `-` are allowed",
         "a.yaml:8: Testnet/t: spec.nodes[1].role: unknown role `ful`, did you mean `full`?",
         "a.yaml:8: Testnet/t: spec.nodes[1].count: expected a whole number, 0 or more, found `many`",
@@ -210,7 +210,7 @@ fn each_kind_of_mistake_in_a_testnet() {
                 "{ok}  nodes: [{{name: v, role: validator, count: 128}}, {{name: w, role: validator}}]\n"
             )),
             "a.yaml:6: Testnet/t: spec.nodes: ",
-            "129 validators in total: at most 128 are allowed",
+            "at most 128 validators in total are allowed, not 129",
         ),
         (
             testnet(&format!("{ok}  nodes: [{{role: validator}}]\n")),

@@ -162,7 +162,7 @@ fn nodes(report: &mut Report, testnet: &Testnet) {
     }
     let total: u64 = testnet.nodes.iter().map(|group| u64::from(group.count)).sum();
     if total > MAX_NODES {
-        report.problem("spec.nodes", format!("{total} nodes in total: at most {MAX_NODES} are allowed"));
+        report.problem("spec.nodes", format!("at most {MAX_NODES} nodes in total are allowed, not {total}"));
     }
     let role = if testnet.consensus.is_pow() { Role::Miner } else { Role::Validator };
     let word = role.as_str();
@@ -181,7 +181,7 @@ fn nodes(report: &mut Report, testnet: &Testnet) {
     if testnet.chain == Chain::Netsplit && role == Role::Validator && total > MAX_VALIDATORS {
         report.problem(
             "spec.nodes",
-            format!("{total} validators in total: at most {MAX_VALIDATORS} are allowed"),
+            format!("at most {MAX_VALIDATORS} validators in total are allowed, not {total}"),
         );
     }
 }

@@ -7,7 +7,12 @@ use serde::{Deserialize, Serialize};
 use super::schema::{self, Rule, TextOrNumber};
 use super::status::Condition;
 use super::testnet::LinksSpec;
+use crate::check::MAX_NAME;
+use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS};
 use crate::problem::Problems;
+
+/// A fault's name with the number of its last occurrence.
+const MAX_OCCURRENCE: usize = MAX_NAME + "/100".len();
 
 pub(super) const RULES: &[Rule] = &[
     ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
@@ -23,7 +28,7 @@ pub(super) const RULES: &[Rule] = &[
          && (!has(self.spec.settle) || self.spec.settle == oldSelf.spec.settle) \
          && has(self.spec.abort) == has(oldSelf.spec.abort) \
          && (!has(self.spec.abort) || self.spec.abort == oldSelf.spec.abort))",
-        "an experiment that has started cannot be changed: make another one, or delete it and apply it again",
+        "an experiment that has started cannot be changed: make another one, or delete it with its verdict and apply it again",
     ),
 ];
 
@@ -57,13 +62,13 @@ pub struct ExperimentSpec {
     /// The name of the Testnet, in the same namespace.
     #[schemars(length(min = 1, max = 40))]
     pub testnet: String,
-    /// What is broken, and when; at most 50 faults.
+    /// What is broken, and when; at most 100 faults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 50))]
+    #[schemars(length(max = MAX_FAULTS))]
     pub faults: Vec<FaultSpec>,
-    /// What must be observed, else the run fails; at most 50 expectations.
+    /// What must be observed, else the run fails; at most 100 expectations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 50))]
+    #[schemars(length(max = MAX_EXPECTATIONS))]
     pub expect: Vec<ExpectSpec>,
     /// How long the chain is observed before the first fault, up to 1h; 5s by default, or until
     /// the first fault if it starts sooner.
@@ -315,7 +320,7 @@ pub struct ForksSpec {
     /// The most blocks of one losing branch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
-    pub deepest: Option<i32>,
+    pub deepest: Option<i64>,
     /// Their largest share of all mined blocks, such as 10%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::share")]
@@ -375,7 +380,7 @@ pub struct WithinSpec {
     pub within: TextOrNumber,
     /// The fault's name; by default the last fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 40))]
+    #[schemars(length(max = MAX_OCCURRENCE))]
     pub after: Option<String>,
 }
 

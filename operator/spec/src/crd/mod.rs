@@ -12,6 +12,7 @@ mod schema;
 mod status;
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod testnet;
+mod testnet_status;
 
 pub use experiment::{
     AbortSpec, CutSpec, ExpectSpec, ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus,
@@ -26,9 +27,10 @@ pub use status::{
     Condition, ConditionStatus, Progress, set_condition, set_progress, set_progress_of_verdict,
 };
 pub use testnet::{
-    BaseLinksSpec, BftSpec, ConsensusSpec, LinkStatus, LinksSpec, LinksStatus, LoadSpec, MatrixRowSpec,
-    NodeGroupSpec, RetentionSpec, Testnet, TestnetSpec, TestnetStatus, TimeoutsSpec,
+    BaseLinksSpec, BftSpec, ConsensusSpec, LinksSpec, LoadSpec, MatrixRowSpec, NodeGroupSpec, RetentionSpec,
+    Testnet, TestnetSpec, TimeoutsSpec,
 };
+pub use testnet_status::{AcceptedSpec, LinkStatus, LinksStatus, TestnetStatus};
 
 /// The API group of both kinds.
 pub const GROUP: &str = "netsplit.dev";

@@ -6,6 +6,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use crate::check::experiment::{MAX_SELECTORS, MAX_SIDES};
 use crate::units::MAX_TEXT;
 
 /// A value as the user wrote it; the reader of this crate parses it.
@@ -15,6 +16,11 @@ pub enum TextOrNumber {
     Number(i64),
     Text(String),
 }
+
+/// Rules for a value with a unit. API servers before 1.34 refuse `type(self) != int`: they know no size of a
+/// type, and so estimate no bound for the cost of comparing two.
+const TEXT: &str = "!(type(self) in [int])";
+const TEXT_OR_ZERO: &str = "!(type(self) in [int]) || self == 0";
 
 /// Spaces, the no-break ones included.
 const SPACE: &str = r"[\s\p{Z}]*";
@@ -44,7 +50,7 @@ pub(super) fn duration(_: &mut SchemaGenerator) -> Schema {
         "maxLength": MAX_TEXT,
         "pattern": pattern(&format!("0|{}", time())),
         "x-kubernetes-validations": [{
-            "rule": "type(self) != int || self == 0",
+            "rule": TEXT_OR_ZERO,
             "message": "a duration needs a unit: write for example 500ms, 20s or 1m30s",
         }],
     })
@@ -99,7 +105,7 @@ pub(super) fn share(_: &mut SchemaGenerator) -> Schema {
         "maxLength": MAX_TEXT,
         "pattern": pattern(&format!("0|{NUMBER}{SPACE}(%|percent|pct)")),
         "x-kubernetes-validations": [{
-            "rule": "type(self) != int || self == 0",
+            "rule": TEXT_OR_ZERO,
             "message": "a share needs its sign: write for example 2%",
         }],
     })
@@ -113,7 +119,7 @@ pub(super) fn bits(_: &mut SchemaGenerator) -> Schema {
         "maxLength": MAX_TEXT,
         "pattern": pattern(&format!("{NUMBER}{SPACE}([kmg]?bits?{a_second}?|[kmg]b{a_second})")),
         "x-kubernetes-validations": [{
-            "rule": "type(self) != int",
+            "rule": TEXT,
             "message": "a rate needs a unit: write for example 10mbit",
         }],
     })
@@ -143,10 +149,6 @@ pub(super) fn sides(generator: &mut SchemaGenerator) -> Schema {
         "items": selectors(generator),
     })
 }
-
-/// Fewer than in a file: the API server limits the cost of validation rules in the worst case.
-const MAX_SIDES: usize = 100;
-const MAX_SELECTORS: usize = 100;
 
 /// A rule for the whole object: the expression that must hold, and the message if it does not.
 pub(super) type Rule = (&'static str, &'static str);

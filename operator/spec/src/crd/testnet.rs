@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
-use super::status::Condition;
+use super::testnet_status::TestnetStatus;
 use crate::attack::Attack;
 use crate::discovery::DiscoveryMethod;
 use crate::problem::Problems;
+use crate::read::matrix::MAX_ROWS;
 use crate::testnet::{Chain, IpFamily, Role};
 
 pub(super) const RULES: &[Rule] = &[
@@ -43,6 +44,9 @@ pub(super) const RULES: &[Rule] = &[
     printcolumn(name = "Problem", type_ = "string", json_path = ".status.problem", priority = "1")
 )]
 #[serde(rename_all = "camelCase")]
+// API servers before 1.34 know no size of a list that `map` or `filter` has made, and refuse a rule whose cost
+// depends on one. So one `map` filters, too; its results are compared inside lists of one item; and the sums
+// of nodes and of validators are left to the reader.
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "!has(self.links) || !has(self.faults) || self.faults",
@@ -53,28 +57,19 @@ pub(super) const RULES: &[Rule] = &[
         "message": "spec.nodes: no group with `role: validator` has a node: no node would make blocks",
     },
     {
-        "rule": "self.nodes.map(g, has(g.count) ? g.count : 1).sum() <= 1000",
-        "message": "spec.nodes: at most 1000 nodes in total are allowed",
-    },
-    {
-        "rule": "self.nodes.filter(g, g.role == 'validator').map(g, has(g.count) ? g.count : 1).sum() <= 128",
-        "message": "spec.nodes: at most 128 validators in total are allowed",
-    },
-    {
         "rule": "self.consensus == oldSelf.consensus && has(self.seed) == has(oldSelf.seed) \
                  && (!has(self.seed) || self.seed == oldSelf.seed)",
         "message": "`consensus` and `seed` cannot be changed, since the chain's genesis depends on them: make another testnet",
     },
     {
-        "rule": "self.nodes.filter(g, g.role == 'validator').map(g, g.name) \
-                 == oldSelf.nodes.filter(g, g.role == 'validator').map(g, g.name) \
-                 && self.nodes.filter(g, g.role == 'validator').map(g, has(g.count) ? g.count : 1) \
-                 == oldSelf.nodes.filter(g, g.role == 'validator').map(g, has(g.count) ? g.count : 1)",
+        "rule": "[self.nodes.map(g, g.role == 'validator', g.name)] == [oldSelf.nodes.map(g, g.role == 'validator', g.name)] \
+                 && [self.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)] \
+                 == [oldSelf.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)]",
         "message": "validators cannot be changed, since the chain's genesis names them: make another testnet",
     },
     {
-        "rule": "self.nodes.filter(g, g.role == 'validator').map(g, has(g.stake) ? g.stake : 0) \
-                 == oldSelf.nodes.filter(g, g.role == 'validator').map(g, has(g.stake) ? g.stake : 0)",
+        "rule": "[self.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)] \
+                 == [oldSelf.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)]",
         "message": "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
     },
     {
@@ -199,7 +194,7 @@ pub struct PowSpec {
     /// The reward halves after so many blocks; 1000 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
-    pub halving_blocks: Option<i32>,
+    pub halving_blocks: Option<i64>,
 }
 
 /// Byzantine fault tolerant consensus.
@@ -312,7 +307,7 @@ pub struct BaseLinksSpec {
     pub regions: Option<String>,
     /// In place of a pack: your own figures, a row for each direction between two regions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 1024))]
+    #[schemars(length(max = MAX_ROWS))]
     pub matrix: Option<Vec<MatrixRowSpec>>,
     #[serde(flatten)]
     pub links: LinksSpec,
@@ -391,15 +386,15 @@ pub struct MixSpec {
     /// Of coins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
-    pub transfers: Option<i32>,
+    pub transfers: Option<i64>,
     /// Of a contract that counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
-    pub calls: Option<i32>,
+    pub calls: Option<i64>,
     /// Partial fills of offers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
-    pub trades: Option<i32>,
+    pub trades: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -425,84 +420,6 @@ pub struct RetentionSpec {
     /// How many blocks.
     #[schemars(range(min = 100))]
     pub blocks: i64,
-}
-
-/// The observed state of a testnet.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TestnetStatus {
-    /// Pending, Starting, Running, Degraded or Invalid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub phase: Option<String>,
-    /// The generation of the newest observed spec. The condition `Ready` names the generation that runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub observed_generation: Option<i64>,
-    /// Nodes that the spec configures.
-    #[serde(default)]
-    pub nodes: i32,
-    /// Nodes that run and whose blocks are observed.
-    #[serde(default)]
-    pub ready: i32,
-    /// The highest final block of any node at the last report. While nothing else changes, it is updated
-    /// every few minutes.
-    #[serde(default)]
-    pub final_height: i64,
-    /// The experiment that runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub experiment: Option<String>,
-    /// What is wrong, as one sentence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// Links that are shaped or cut; absent while there are none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub links: Option<LinksStatus>,
-    /// Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay.
-    #[serde(default)]
-    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
-    pub conditions: Vec<Condition>,
-}
-
-/// Links as configured and as measured: counts, and the worst ones.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct LinksStatus {
-    /// Directed links of the testnet.
-    pub total: i64,
-    /// Links that are shaped or measured, and not cut.
-    pub measured: i64,
-    /// Measured links that are as configured.
-    pub as_asked: i64,
-    /// Links that faults cut.
-    #[serde(default)]
-    pub cut: i64,
-    /// At most ten: first links that are not as configured, then those that faults cut or change.
-    #[schemars(length(max = 10))]
-    pub worst: Vec<LinkStatus>,
-}
-
-/// One directed link.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct LinkStatus {
-    /// The node that sends.
-    pub from: String,
-    /// The node that receives.
-    pub to: String,
-    /// The configured quality, with the changes of active faults.
-    pub asked: LinksSpec,
-    /// Whether a fault cuts it, so that it carries no packets.
-    #[serde(default)]
-    pub cut: bool,
-    /// One way, without jitter, in microseconds; absent until enough probes have arrived.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub latency_us: Option<i64>,
-    /// Recent probes that must have arrived by now, unless they were lost.
-    pub sent: i64,
-    /// How many of these arrived.
-    pub received: i64,
-    /// How the measurement differs from `asked`, or why there is none yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
 }
 
 impl LinksSpec {
