@@ -24,6 +24,7 @@ use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
 };
+use serde_json::{Value, json};
 
 use super::{
     OperatorArgs,
@@ -158,7 +159,7 @@ where
             let meta = &unreadable.metadata;
             let (namespace, name) = (meta.namespace.as_deref(), meta.name.as_deref());
             let kind = ApiResource::erase::<K>(&());
-            let api: Api<Object<serde_json::Value, S>> =
+            let api: Api<Object<Value, S>> =
                 Api::namespaced_with(client.clone(), namespace.unwrap_or_default(), &kind);
             api.get_opt(name.unwrap_or_default()).await?.and_then(|object| object.status)
         }
@@ -173,6 +174,16 @@ pub enum Written {
     Yes,
     /// The object is gone, or is another one of the same name.
     Gone,
+    /// Another writer has changed a field that was [expected](Expected) to be as it was.
+    Changed,
+}
+
+/// A field that the stored object must have for a write to happen.
+pub struct Expected {
+    /// A JSON pointer.
+    pub path: &'static str,
+    /// Null for a field that must be absent.
+    pub value: Value,
 }
 
 /// Replaces an object's status.
@@ -183,26 +194,53 @@ pub async fn write_status<K>(
     status: &impl Serialize,
 ) -> kube::Result<Written>
 where
-    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + fmt::Debug,
+    K: Resource<DynamicType = ()> + Clone,
+{
+    write_status_if(api, name, uid, None, status).await
+}
+
+/// Replaces an object's status if the stored object is as expected, in one step.
+pub async fn write_status_if<K>(
+    api: &Api<K>,
+    name: &str,
+    uid: &str,
+    expected: Option<Expected>,
+    status: &impl Serialize,
+) -> kube::Result<Written>
+where
+    K: Resource<DynamicType = ()> + Clone,
 {
     // A merge patch would change any object of this name: for a status, the API server ignores the UID in it.
-    let patch = serde_json::json!([
-        { "op": "test", "path": "/metadata/uid", "value": uid },
-        { "op": "add", "path": "/status", "value": status },
-    ]);
-    let request = http::Request::patch(format!("{}/{name}/status", api.resource_url()))
+    let mut patch = vec![json!({ "op": "test", "path": "/metadata/uid", "value": uid })];
+    patch.extend(
+        expected.iter().map(|field| json!({ "op": "test", "path": field.path, "value": field.value })),
+    );
+    patch.push(json!({ "op": "add", "path": "/status", "value": status }));
+    let url = format!("{}/{name}", api.resource_url());
+    let request = http::Request::patch(format!("{url}/status"))
         .header(http::header::CONTENT_TYPE, "application/json-patch+json")
         .body(serde_json::to_vec(&patch).map_err(kube::Error::SerdeError)?)
         .map_err(kube::Error::HttpError)?;
-    match api.clone().into_client().request::<IgnoredAny>(request).await {
-        Ok(_) => Ok(Written::Yes),
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Written::Gone),
-        // A test that fails and a status that is not valid have the same code.
-        Err(kube::Error::Api(status)) if status.code == 422 => match api.get_metadata_opt(name).await? {
-            Some(found) if found.metadata.uid.as_deref() == Some(uid) => Err(kube::Error::Api(status)),
-            _ => Ok(Written::Gone),
-        },
-        Err(error) => Err(error),
+    let client = api.clone().into_client();
+    let refusal = match client.request::<IgnoredAny>(request).await {
+        Ok(_) => return Ok(Written::Yes),
+        Err(kube::Error::Api(status)) if status.code == 404 => return Ok(Written::Gone),
+        Err(kube::Error::Api(status)) if status.code == 422 => status,
+        Err(error) => return Err(error),
+    };
+    // A test that fails and a status that is not valid have the same code.
+    let request = http::Request::get(url).body(Vec::new()).map_err(kube::Error::HttpError)?;
+    let stored: Value = match client.request(request).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => return Ok(Written::Gone),
+        stored => stored?,
+    };
+    let field = |path| stored.pointer(path).unwrap_or(&Value::Null);
+    if field("/metadata/uid") != uid {
+        Ok(Written::Gone)
+    } else if expected.is_some_and(|expected| *field(expected.path) != expected.value) {
+        Ok(Written::Changed)
+    } else {
+        Err(kube::Error::Api(refusal))
     }
 }
 
@@ -261,7 +299,7 @@ mod tests {
     /// Otherwise the same refusal would be written again and again.
     #[tokio::test]
     async fn the_status_of_an_object_that_cannot_be_read_is_known() {
-        let object = |spec: serde_json::Value| {
+        let object = |spec: Value| {
             serde_json::json!({
                 "apiVersion": "netsplit.dev/v1alpha1", "kind": "Experiment", "spec": spec,
                 "metadata": { "name": "e", "namespace": "n" }, "status": { "phase": "Invalid" },

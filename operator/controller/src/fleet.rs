@@ -17,7 +17,7 @@ use netsplit_spec::crd::{Experiment, Testnet};
 use tokio::{sync::watch, time::MissedTickBehavior};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use super::{metrics::Metrics, testnet::Facts};
+use super::{experiment::is_over, metrics::Metrics, testnet::Facts};
 
 /// How soon the end of an object is noticed.
 const SWEEP_EVERY: Duration = Duration::from_millis(50);
@@ -169,7 +169,7 @@ impl Fleet {
         *self.inner() = Inner::default();
     }
 
-    /// Ends what belongs to objects that are gone or going, for as long as this operator leads.
+    /// Ends what belongs to objects that are gone, going or over, for as long as this operator leads.
     pub async fn sweep(&self, metrics: &Metrics) {
         let mut tick = tokio::time::interval(SWEEP_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -182,7 +182,7 @@ impl Fleet {
                 inner.runs.retain(|uid, run| {
                     let object = experiments.get(&run.object).filter(|object| is(&**object, uid));
                     // At once: the run itself would notice only when it next saves its state.
-                    if object.is_none() {
+                    if object.as_ref().is_none_or(|object| object.0.as_ref().is_ok_and(is_over)) {
                         run.cancel.cancel();
                     }
                     !run.task.is_finished() || run.awaits_its_verdict(object.as_deref())

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
-    journal::{Journal, WriteError},
+    journal::{Finished, Journal, WriteError},
     validate::Ready,
     witness::Witness,
 };
@@ -138,8 +138,13 @@ async fn conclude(
     cancel: &CancellationToken,
 ) {
     let phase = end.verdict.phase;
+    if journal.finish(&end, cancel).await == Finished::Before {
+        let note = "its status now says that it had finished: the run that had just begun was ended, and its faults \
+                    were healed";
+        context.tell(reference, EventType::Normal, "FinishedBefore", note.to_owned()).await;
+        return;
+    }
     context.metrics.verdicts.with_label_values(&[phase.as_str()]).inc();
-    journal.finish(&end, cancel).await;
     let type_ = if phase == Phase::Passed { EventType::Normal } else { EventType::Warning };
     let note =
         if end.verdict.reasons.is_empty() { phase.to_string() } else { end.verdict.reasons.join("\n") };

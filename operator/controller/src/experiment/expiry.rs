@@ -46,13 +46,19 @@ async fn delete(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<
     }
 }
 
-/// Updates `observedGeneration`, for clients that wait for it. Only the time to live can change after the
-/// start, so the verdict also holds for the changed object.
+/// Updates `observedGeneration` of the status and of its conditions, for clients that wait for them. Only the
+/// time to live can change after the start, so the verdict also holds for the changed object.
 async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<()> {
     let generation = experiment.metadata.generation;
-    let old = experiment.status.as_ref().filter(|status| status.observed_generation != generation);
-    let Some(old) = old else { return Ok(()) };
-    let status = ExperimentStatus { observed_generation: generation, ..old.clone() };
+    let Some(old) = &experiment.status else { return Ok(()) };
+    // A restored status that was merged into that of a run has the run's state.
+    let mut status = ExperimentStatus { observed_generation: generation, state: None, ..old.clone() };
+    for condition in &mut status.conditions {
+        condition.observed_generation = generation;
+    }
+    if status == *old {
+        return Ok(());
+    }
     let uid = experiment.uid().unwrap_or_default();
     write_status(api, &experiment.name_any(), &uid, &status).await.map(drop)
 }

@@ -17,9 +17,9 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{drive::End, witness::Witness};
+use super::{drive::End, over::write_unless_over, witness::Witness};
 use crate::{
-    context::{Written, condition, write_status},
+    context::{Written, condition},
     slim::shorten,
     time,
 };
@@ -78,7 +78,8 @@ impl Journal {
     async fn write(&self, mut status: ExperimentStatus) -> Result<(), WriteError> {
         status.observed_generation = self.generation;
         set_progress_of_verdict(&mut status.conditions);
-        let written = timeout(WRITE_TIMEOUT, write_status(&self.api, &self.name, &self.uid, &status)).await;
+        let written =
+            timeout(WRITE_TIMEOUT, write_unless_over(&self.api, &self.name, &self.uid, &status)).await;
         let mut kept = self.kept();
         kept.next = Instant::now() + KEEP_EVERY;
         match written {
@@ -87,6 +88,7 @@ impl Journal {
                 Ok(())
             }
             Ok(Ok(Written::Gone)) => Err(WriteError::Gone),
+            Ok(Ok(Written::Changed)) => Err(WriteError::Over),
             Ok(Err(kube::Error::Api(status))) if is_too_large(&status) => Err(WriteError::TooLarge),
             Ok(Err(error)) => Err(WriteError::Failed(error.to_string())),
             Err(_) => Err(WriteError::Failed("no answer in time".to_owned())),
@@ -107,16 +109,18 @@ impl Journal {
     }
 
     /// Writes the verdict, and retries until that succeeds or the object is gone.
-    pub async fn finish(&self, end: &End, cancel: &CancellationToken) {
+    pub async fn finish(&self, end: &End, cancel: &CancellationToken) -> Finished {
         // An interrupted run did not wait until its links were seen open, and this status is the last one.
         let deadline = Instant::now() + SEEN_OPEN_WITHIN;
         while self.faults().iter().any(|fault| fault.state == "healing") && Instant::now() < deadline {
             sleep(LOOK_EVERY).await;
         }
         let mut status = self.ended(end);
+        let mut may_be_written = false;
         loop {
             match self.write(status.clone()).await {
-                Ok(()) | Err(WriteError::Gone) => return,
+                Err(WriteError::Over) if !may_be_written => return Finished::Before,
+                Ok(()) | Err(WriteError::Gone | WriteError::Over) => return Finished::Now,
                 // A retry would fail, too. Phase, reasons and expectations are in fields of their own.
                 Err(WriteError::TooLarge)
                     if status.outcome.take().or_else(|| status.summary.take()).is_some() =>
@@ -129,9 +133,11 @@ impl Journal {
                 }
                 Err(error) => tracing::warn!(experiment = self.name, %error, "cannot write the verdict"),
             }
+            // A write without an answer may have been stored.
+            may_be_written = true;
             tokio::select! {
                 () = sleep(PAUSE) => {}
-                () = cancel.cancelled() => return,
+                () = cancel.cancelled() => return Finished::Now,
             }
         }
     }
@@ -173,6 +179,14 @@ impl Journal {
         let faults = seen.borrow();
         faults.iter().filter(|fault| fault.owner == self.name).map(fault_status).collect()
     }
+}
+
+/// When an experiment got its verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finished {
+    Now,
+    /// The object has the verdict of an earlier run, and keeps it.
+    Before,
 }
 
 /// The journal of a run.
@@ -227,8 +241,8 @@ impl netsplit_engine::experiment::Journal for Writer {
         status.state = Some(self.text(state).context("cannot write the experiment's state as JSON")?);
         match journal.write(status).await {
             Ok(()) => Ok(true),
-            // The object was deleted: the run ends, and heals its faults.
-            Err(WriteError::Gone) => Err(WriteError::Gone.into()),
+            // The run ends, and heals its faults.
+            Err(error @ (WriteError::Gone | WriteError::Over)) => Err(error.into()),
             Err(error) => {
                 tracing::warn!(experiment = journal.name, %error, acts, "cannot write the state");
                 Ok(false)
@@ -253,6 +267,8 @@ fn is_too_large(status: &Status) -> bool {
 pub enum WriteError {
     #[error("the Experiment object is gone")]
     Gone,
+    #[error("the Experiment has finished before")]
+    Over,
     #[error("the status is too large for an object")]
     TooLarge,
     #[error("{0}")]
@@ -283,17 +299,39 @@ fn fault_status(fault: &Fault) -> FaultStatus {
     }
 }
 
-/// `split proven`, for a column. The state `open` is shown as `healed`: `split open` reads as if the fault
-/// were not over.
+/// `split proven`, for a column; faults that are not over come first. The state `open` is shown as `healed`:
+/// `split open` reads as if the fault were not over.
 fn summary(faults: &[FaultStatus]) -> Option<String> {
     const SHOWN: usize = 3;
     let one = |fault: &FaultStatus| {
         let state = if fault.state == "open" { "healed" } else { fault.state.as_str() };
         format!("{} {state}", fault.id)
     };
-    let mut texts: Vec<String> = faults.iter().take(SHOWN).map(one).collect();
+    let mut faults: Vec<&FaultStatus> = faults.iter().collect();
+    faults.sort_by_key(|fault| fault.state == "open");
+    let mut texts: Vec<String> = faults.iter().copied().take(SHOWN).map(one).collect();
     if faults.len() > SHOWN {
         texts.push(format!("and {} more", faults.len() - SHOWN));
     }
     (!texts.is_empty()).then(|| texts.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_column_shows_a_fault_in_force_before_healed_ones() {
+        let fault = |(n, state): (usize, &str)| FaultStatus {
+            id: format!("nap/{}", n + 1),
+            state: state.to_owned(),
+            links: 0,
+            dropped: 0,
+            evidence: String::new(),
+            applied_at: None,
+            healed_at: None,
+        };
+        let faults: Vec<_> = ["open", "open", "open", "proven"].into_iter().enumerate().map(fault).collect();
+        assert_eq!(summary(&faults).unwrap(), "nap/4 proven, nap/1 healed, nap/2 healed, and 1 more");
+    }
 }

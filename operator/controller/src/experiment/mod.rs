@@ -2,11 +2,13 @@
 //!
 //! [`validate`] checks the object against its testnet; [`drive`] runs it in the testnet's session;
 //! [`journal`] writes its state and its observations to the status, before the run acts; [`witness`] checks
-//! that the nodes stay in their pods; [`expiry`] deletes finished objects after their time.
+//! that the nodes stay in their pods; [`over`] keeps a finished one finished; [`expiry`] deletes finished
+//! objects after their time.
 
 mod drive;
 mod expiry;
 mod journal;
+mod over;
 mod validate;
 mod witness;
 
@@ -24,9 +26,10 @@ use kube::{
 use netsplit_plan::experiment::Reason;
 use netsplit_spec::crd::{Experiment, ExperimentStatus, Testnet, set_condition, set_progress_of_verdict};
 
-use self::validate::Refused;
+pub use self::over::is_over;
+use self::{over::write_unless_over, validate::Refused};
 use super::{
-    context::{Context, Written, condition, known_status, watching, write_status},
+    context::{Context, Written, condition, known_status, watching},
     fleet::{Followed, Guarded},
     time,
     turns::{self, Shared},
@@ -104,15 +107,6 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     Ok(action)
 }
 
-/// Whether it has its verdict, or was refused and has not changed since.
-fn is_over(experiment: &Experiment) -> bool {
-    experiment.status.as_ref().is_some_and(|status| {
-        let is_refused = status.started_at.is_none();
-        let is_corrected = status.observed_generation != experiment.metadata.generation;
-        status.finished_at.is_some() && !(is_refused && is_corrected)
-    })
-}
-
 /// Whether the session follows the newest generation of the testnet's object. If both objects were applied
 /// together, the experiment's event may arrive before the testnet's.
 async fn is_newest(context: &Context, namespace: &str, followed: &Followed) -> Result<bool, Error> {
@@ -182,8 +176,9 @@ async fn write_not_running(
     }
     let namespace = object.namespace().unwrap_or_default();
     let api = Api::<Experiment>::namespaced(context.client.clone(), &namespace);
-    let written = write_status(&api, &object.name_any(), &object.uid().unwrap_or_default(), &status).await;
-    if written.map_err(Error::Status)? == Written::Gone {
+    let written =
+        write_unless_over(&api, &object.name_any(), &object.uid().unwrap_or_default(), &status).await;
+    if written.map_err(Error::Status)? != Written::Yes {
         return Ok(());
     }
     let type_ = if not_running.accepted { EventType::Normal } else { EventType::Warning };

@@ -54,8 +54,7 @@ pub fn validate(
     let namespace = experiment.namespace().unwrap_or_default();
     let testnet: Key = (namespace, spec.testnet.clone());
     let Some(followed) = fleet.testnet(&testnet) else {
-        let why = format!("waits for testnet {}, which does not exist or is not valid", spec.testnet);
-        return Err(Refused::Waits(why));
+        return Err(Refused::Waits(awaited(&testnet, fleet)));
     };
     let session = Arc::clone(&followed.session);
     let valid = match netsplit_spec::validate(&spec, &session.spec) {
@@ -83,6 +82,18 @@ pub fn validate(
         valid,
         status,
     })
+}
+
+/// Why a testnet is not followed.
+fn awaited((namespace, name): &Key, fleet: &Fleet) -> String {
+    let reference = ObjectRef::new(name).within(namespace);
+    match fleet.stores().and_then(|stores| stores.testnets.get(&reference)) {
+        None => format!("waits for testnet {name}, which does not exist"),
+        Some(_) => format!(
+            "waits for testnet {name}, which has not started: `kubectl -n {namespace} get testnets.netsplit.dev/{name} \
+             -o wide` says why"
+        ),
+    }
 }
 
 /// Another experiment on the same testnet that has begun, expects something and is not over.

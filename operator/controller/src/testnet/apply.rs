@@ -17,13 +17,7 @@ use netsplit_spec::crd::Experiment;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{
-    APPLY_AGAIN, Error,
-    build::Built,
-    load,
-    status::{self, Facts},
-    validate::Valid,
-};
+use super::{APPLY_AGAIN, Error, build::Built, facts::Facts, load, status, validate::Valid};
 use crate::{
     context::Context,
     fleet::{Followed, Guarded},
@@ -85,6 +79,7 @@ async fn put(context: &Context, valid: &Valid, followed: &Followed, built: &Buil
     let applied = followed.backend.update(built.config.clone(), &built.nodes).await;
     followed.facts.send_modify(|facts| {
         facts.links = links;
+        facts.accepted = Arc::clone(&valid.accepted);
         facts.unapplied = applied.as_ref().err().map(ToString::to_string);
         if let Ok(applied) = &applied {
             facts.generation = valid.generation;

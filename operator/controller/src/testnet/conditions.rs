@@ -1,9 +1,12 @@
 //! What a testnet's conditions say, from what is known of it. Each is about the generation that it names.
 
 use netsplit_backend::kubernetes::{AgentStatus, Trouble};
-use netsplit_spec::crd::{Condition, ConditionStatus, Progress};
+use netsplit_spec::{
+    crd::{Condition, ConditionStatus, Progress},
+    format_duration,
+};
 
-use super::{status::Facts, validate::PAUSED};
+use super::{facts::Facts, nodes::Nodes, validate::PAUSED};
 use crate::{by_hand::LOAD_MADE_WAY, context::condition};
 
 const LINKS_SUPPORTED: &str = "LinksSupported";
@@ -14,23 +17,6 @@ const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"]
 const PASSING: [&str; 5] = ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown"];
 /// Nodes that a sentence names, at most.
 const NAMED: usize = 5;
-
-/// The observed nodes, by their names.
-#[derive(Debug, Default)]
-pub struct Nodes<'a> {
-    pub total: usize,
-    /// A fault holds them, which is no problem of the testnet.
-    pub held: Vec<&'a str>,
-    /// They do not run, answer and hold a final block, and no fault holds them.
-    pub awaited: Vec<&'a str>,
-}
-
-pub fn accepted(facts: &Facts) -> Condition {
-    match &facts.refused {
-        None => condition("Accepted", true, "Valid", "the spec is valid", facts.asked),
-        Some(why) => condition("Accepted", false, "Invalid", why.clone(), facts.asked),
-    }
-}
 
 /// Never true of a spec that was not applied, whatever runs.
 pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Condition {
@@ -45,13 +31,7 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
         _ => {}
     }
     match blocked {
-        _ if nodes.awaited.is_empty() => {
-            let mut message = format!("all {} nodes run and finalize blocks", nodes.total);
-            if !nodes.held.is_empty() {
-                message = format!("{message}, except those that a fault holds: {}", nodes.held.join(", "));
-            }
-            condition("Ready", true, "NodesReady", message, generation)
-        }
+        _ if nodes.awaited.is_empty() => condition("Ready", true, "NodesReady", all_there(nodes), generation),
         Some(why) => condition("Ready", false, why.reason, why.message.clone(), generation),
         None => {
             let awaited = some(&nodes.awaited);
@@ -62,13 +42,32 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
     }
 }
 
+/// Claims no progress: a testnet is also ready while a fault stops its chain.
+fn all_there(nodes: &Nodes<'_>) -> String {
+    let mut exceptions = Vec::new();
+    if !nodes.held.is_empty() {
+        exceptions.push(format!("those that a fault holds: {}", some(&nodes.held)));
+    }
+    if !nodes.returning.is_empty() {
+        exceptions.push(format!("those that come back after a fault: {}", some(&nodes.returning)));
+    }
+    let mut message = format!("all {} nodes run, answer and hold a final block", nodes.total);
+    if !exceptions.is_empty() {
+        message = format!("{message}, except {}", exceptions.join(", and "));
+    }
+    match nodes.still_for {
+        Some(time) => format!("{message}; no block has become final for more than {}", format_duration(time)),
+        None => message,
+    }
+}
+
 /// The progress towards the newest spec, and the condition with the reason. An obstacle that a person has to
 /// remove is a stall, though the testnet starts by itself once it is gone.
 pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
     let because = |reason, message: &str| condition("Ready", ready.status, reason, message, facts.asked);
     let is_newest = facts.generation == facts.asked;
-    if let Some(why) = &facts.refused {
-        return (Progress::Stalled, because("Invalid", why));
+    if let Some(refusal) = &facts.refused {
+        return (refusal.progress(), because(refusal.reason, &refusal.text()));
     }
     if facts.paused && !is_newest {
         let why = format!("its newest spec is not applied until the annotation {PAUSED} is removed");
@@ -171,13 +170,24 @@ pub fn load_made_way(facts: &Facts, by_hand: Option<&str>) -> Condition {
             let why = format!("the testnet's own load waits while transfers are sent by hand, by {sender}");
             condition(LOAD_MADE_WAY, true, "ByHand", why, facts.asked)
         }
-        None => condition(LOAD_MADE_WAY, false, "NotAsked", "transfers are sent as configured", facts.asked),
+        None => condition(LOAD_MADE_WAY, false, "NotAsked", "no transfers are sent by hand", facts.asked),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::testnet::refusal::{self, Refusal};
+
+    fn accepted(facts: &Facts) -> Condition {
+        refusal::accepted(facts.refused.as_ref(), facts.asked)
+    }
+
+    fn refused() -> Facts {
+        Facts { refused: Some(Refusal::invalid(vec!["no".to_owned()])), ..edited() }
+    }
 
     /// Of a testnet whose second spec is looked at, and whose first one runs.
     fn edited() -> Facts {
@@ -192,7 +202,7 @@ mod tests {
     fn a_testnet_is_ready_for_what_was_applied_only() {
         use ConditionStatus::{False, True};
         let runs = Nodes { total: 4, ..Nodes::default() };
-        let refused = Facts { refused: Some("no".to_owned()), ..edited() };
+        let refused = refused();
         assert_eq!(summary(&accepted(&refused)), (False, "Invalid", Some(2)));
         assert_eq!(summary(&ready(&refused, &runs, None)), (True, "NodesReady", Some(1)));
 
@@ -213,7 +223,7 @@ mod tests {
         let now = || Facts { generation: Some(2), ..edited() };
         let says = |text: &str| Some(text.to_owned());
         let runs = Nodes { total: 4, ..Nodes::default() };
-        let starts = Nodes { total: 4, held: Vec::new(), awaited: vec!["a-0"] };
+        let starts = Nodes { total: 4, awaited: vec!["a-0"], ..Nodes::default() };
         for (facts, nodes, blocked, expected, reason) in [
             (now(), &runs, None, Current, "NodesReady"),
             (now(), &starts, None, Reconciling, "NodesNotReady"),
@@ -222,7 +232,7 @@ mod tests {
             (Facts { rolling: true, ..now() }, &runs, None, Reconciling, "Rolling"),
             (edited(), &runs, None, Reconciling, "NewSpec"),
             (Facts { paused: true, ..edited() }, &runs, None, Stalled, "Paused"),
-            (Facts { refused: says("no"), ..edited() }, &runs, None, Stalled, "Invalid"),
+            (refused(), &runs, None, Stalled, "Invalid"),
             (Facts { unapplied: says("no"), ..edited() }, &runs, None, Stalled, "NotApplied"),
             (Facts { generation: None, ..edited() }, &starts, None, Reconciling, "NotApplied"),
         ] {
@@ -241,9 +251,23 @@ mod tests {
     }
 
     #[test]
+    fn a_ready_testnet_says_what_faults_do_to_it() {
+        let still_for = Some(Duration::from_secs(5));
+        let nodes =
+            Nodes { total: 4, held: vec!["a-0"], returning: vec!["a-1"], awaited: Vec::new(), still_for };
+        let ready = ready(&edited(), &nodes, None);
+        assert_eq!(ready.status, ConditionStatus::True);
+        assert_eq!(
+            ready.message,
+            "all 4 nodes run, answer and hold a final block, except those that a fault holds: a-0, and those that \
+             come back after a fault: a-1; no block has become final for more than 5s"
+        );
+    }
+
+    #[test]
     fn awaited_nodes_are_named() {
         let message = |awaited, blocked| {
-            let ready = ready(&edited(), &Nodes { total: 9, held: Vec::new(), awaited }, blocked);
+            let ready = ready(&edited(), &Nodes { total: 9, awaited, ..Nodes::default() }, blocked);
             assert_eq!(ready.status, ConditionStatus::False);
             ready.message
         };

@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::status::Facts;
+use super::facts::Facts;
 use crate::by_hand::{LEASE, Mark};
 
 /// Runs the load while it is polled, except during a load by hand; `makes_way` gets that load's sender.

@@ -1,12 +1,12 @@
 //! The last step: writes what is observed of a testnet into its status, whenever that changes.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Api, runtime::events::EventType};
 use netsplit_backend::{
-    NodeState, NodeStatus,
-    kubernetes::{KubernetesBackend, Trouble, Troubles, Versions},
+    NodeState,
+    kubernetes::{KubernetesBackend, Trouble, Troubles},
 };
 use netsplit_engine::{
     Session,
@@ -22,7 +22,10 @@ use tokio::{
 };
 
 use super::{
-    conditions::{self, Nodes},
+    conditions,
+    facts::Facts,
+    nodes::{History, Seen},
+    refusal::{self, Refusal},
     validate::Valid,
 };
 use crate::{
@@ -33,66 +36,14 @@ use crate::{
 
 /// How often the nodes are observed.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// New heights alone are written only this often.
-const HEIGHTS_EVERY: Duration = Duration::from_mins(3);
+/// New heights alone are written only this often: each write wakes every client that watches testnets.
+const HEIGHTS_EVERY: Duration = Duration::from_secs(20);
 /// Links are summarized this often; new figures alone are written only this often.
 const LINKS_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// After a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// The results of the earlier steps.
-#[derive(Clone, Debug, Default)]
-pub struct Facts {
-    /// The generation that was applied last.
-    pub generation: Option<i64>,
-    /// The newest generation that was read.
-    pub asked: Option<i64>,
-    /// Why that one was refused.
-    pub refused: Option<String>,
-    /// Why its objects could not be applied.
-    pub unapplied: Option<String>,
-    pub applied: Option<Instant>,
-    /// The versions of the applied objects.
-    pub versions: Versions,
-    /// Some groups wait until the pods of another one have been replaced.
-    pub rolling: bool,
-    /// When the applied objects were last compared with those of the cluster.
-    pub looked: Option<Instant>,
-    /// Nothing is to be applied.
-    pub paused: bool,
-    /// The object's mark of a load by hand, and since when it is the same: an unchanged mark expires.
-    pub mark: Option<(String, Instant)>,
-    /// Whether the testnet allows faults.
-    pub faults: bool,
-    /// Why they are not supported here.
-    pub links: Option<String>,
-}
-
-impl Facts {
-    pub fn of(valid: &Valid) -> Self {
-        Self {
-            // Another operator may have applied it.
-            generation: conditions::applied_before(&valid.status.conditions),
-            asked: valid.generation,
-            faults: valid.spec.faults,
-            paused: valid.is_paused,
-            mark: valid.mark.clone().map(|mark| (mark, Instant::now())),
-            ..Self::default()
-        }
-    }
-
-    /// Takes over the object's generation, pause and mark; returns whether any of it is new.
-    pub fn update(&mut self, valid: &Valid) -> bool {
-        let was_refused = self.refused.take().is_some();
-        let asked_before = std::mem::replace(&mut self.asked, valid.generation);
-        let was_paused = std::mem::replace(&mut self.paused, valid.is_paused);
-        let is_other_mark = self.mark.as_ref().map(|(mark, _)| mark) != valid.mark.as_ref();
-        if is_other_mark {
-            self.mark = valid.mark.clone().map(|mark| (mark, Instant::now()));
-        }
-        was_refused || asked_before != self.asked || was_paused != self.paused || is_other_mark
-    }
-}
+/// The most bytes of a spec that the status repeats: both have to fit into one object of 1.5 MiB.
+const MAX_ACCEPTED: usize = 256 << 10;
 
 /// The object whose status is written.
 pub struct Subject {
@@ -129,6 +80,8 @@ pub async fn publish(
     let mut written = Instant::now();
     let mut troubles = Troubles::default();
     let mut links = Links { status: last.links.clone(), looked: None };
+    let mut history = History::new(session.spec.consensus.block_time());
+    let mut compared = Arc::clone(&facts.borrow().stored);
     loop {
         tokio::select! {
             _ = tick.tick() => {}
@@ -139,7 +92,7 @@ pub async fn publish(
         // This also replaces outdated pods, which a paused testnet must keep.
         let trouble = if known.paused { None } else { backend.trouble(&mut troubles).await };
         links.look(&session);
-        let seen = look(&session, &backend, &known, trouble, lost, &last).await;
+        let seen = look(&session, &backend, &known, trouble, lost, &mut history, &last).await;
         let mut status = TestnetStatus { links: links.status.clone(), ..seen };
         if session.plan.load.is_some() {
             let made_way = conditions::load_made_way(&known, by_hand.borrow().as_deref());
@@ -154,16 +107,19 @@ pub async fn publish(
             ..status.clone()
         };
         let wait = if status.links == last.links { HEIGHTS_EVERY } else { LINKS_EVERY.1 };
-        if no_news == last && written.elapsed() < wait {
+        // Each stored status counts once: the watch shows this task's own writes late.
+        let is_overwritten = !Arc::ptr_eq(&compared, &known.stored) && !same_words(&known.stored, &last);
+        if no_news == last && written.elapsed() < wait && !is_overwritten {
             continue;
         }
         match write_status(&api, &name, &uid, &status).await {
             Ok(Written::Yes) => {
                 written = Instant::now();
+                compared = known.stored;
                 announce(&context, &reference, &last, &status).await;
                 last = status;
             }
-            Ok(Written::Gone) => return,
+            Ok(Written::Gone | Written::Changed) => return,
             Err(error) => {
                 tracing::warn!(testnet = name, %error, "cannot write the status");
                 tokio::time::sleep(PAUSE).await;
@@ -228,6 +184,17 @@ fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     counts(one) == counts(other)
 }
 
+/// Whether two statuses say the same, apart from figures and from fields that older definitions drop.
+fn same_words(one: &TestnetStatus, other: &TestnetStatus) -> bool {
+    let words = |status: &TestnetStatus| TestnetStatus {
+        final_height: 0,
+        links: None,
+        accepted: None,
+        ..status.clone()
+    };
+    words(one) == words(other)
+}
+
 async fn announce(
     context: &Context,
     reference: &ObjectReference,
@@ -235,7 +202,7 @@ async fn announce(
     status: &TestnetStatus,
 ) {
     if last.phase != status.phase && status.phase.as_deref() == Some("Running") {
-        let note = format!("all {} nodes run and finalize blocks", status.nodes);
+        let note = format!("all {} nodes run, answer and hold a final block", status.nodes);
         context.tell(reference, EventType::Normal, "Ready", note).await;
     }
     if last.problem != status.problem
@@ -253,25 +220,23 @@ async fn look(
     facts: &Facts,
     trouble: Option<Trouble>,
     lost: Option<String>,
+    history: &mut History,
     last: &TestnetStatus,
 ) -> TestnetStatus {
     let state = session.state().await;
     let views = session.views();
-    let does = |name: &str, what: fn(&NodeStatus) -> bool| {
-        state.nodes.iter().any(|node| node.name == name && what(node))
+    let seen = |view: &NodeView| {
+        let node = state.nodes.iter().find(|node| node.name == view.name);
+        Seen {
+            name: view.name.clone(),
+            answers: view.following
+                && node.is_some_and(|node| node.state == NodeState::Running && !node.paused),
+            is_held: node.is_some_and(|node| node.held.is_some()),
+            final_height: view.final_height,
+        }
     };
-    let runs = |node: &NodeStatus| node.state == NodeState::Running && !node.paused;
-    let is_ready = |view: &&NodeView| view.following && does(&view.name, runs);
-    // A node that a fault holds is no problem of the testnet.
-    let is_held = |view: &&NodeView| does(&view.name, |node| node.held.is_some());
-    let is_there = |view: &&NodeView| view.final_height > 0 && (is_ready(view) || is_held(view));
-    let there: BTreeSet<&str> = views.iter().filter(is_there).map(|view| view.name.as_str()).collect();
-    let names = session.plan.nodes.iter().map(|node| node.name.as_str());
-    let nodes = Nodes {
-        total: session.plan.nodes.len(),
-        held: views.iter().filter(is_held).map(|view| view.name.as_str()).collect(),
-        awaited: names.filter(|name| !there.contains(name)).collect(),
-    };
+    let seen: Vec<Seen> = views.iter().map(seen).collect();
+    let nodes = history.see(&seen, Instant::now());
     let agents = backend.agents().unwrap_or_default();
     let as_trouble = |reason| move |message| Trouble { reason, message };
     let blocked = (facts.unapplied.clone().map(as_trouble("NotApplied")))
@@ -293,7 +258,7 @@ async fn look(
     let (progress, why) = conditions::progress(facts, ready.clone());
     set_progress(&mut updated, progress, &why);
     for condition in [
-        conditions::accepted(facts),
+        refusal::accepted(facts.refused.as_ref(), facts.asked),
         ready,
         conditions::links_supported(facts, &agents, &last.conditions),
         conditions::paused(facts),
@@ -304,11 +269,12 @@ async fn look(
         phase: Some(phase.to_owned()),
         observed_generation: facts.asked,
         nodes: nodes.total as i32,
-        ready: views.iter().filter(is_ready).count() as i32,
+        ready: seen.iter().filter(|node| node.answers).count() as i32,
         final_height: views.iter().map(|view| view.final_height).max().unwrap_or_default() as i64,
         experiment: (!state.experiment.is_empty()).then_some(state.experiment),
-        problem: facts.refused.clone().or_else(|| blocked.map(|trouble| trouble.message)),
+        problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,
         conditions: updated,
+        accepted: (facts.accepted.spec.len() <= MAX_ACCEPTED).then(|| facts.accepted.as_ref().clone()),
     }
 }

@@ -1,9 +1,15 @@
 //! The first step: what the object means.
 
-use k8s_openapi::{api::core::v1::ObjectReference, apimachinery::pkg::apis::meta::v1::OwnerReference};
-use kube::{Resource as _, ResourceExt as _};
-use netsplit_spec::crd::{Testnet, TestnetStatus};
+use std::sync::Arc;
 
+use k8s_openapi::{
+    api::core::v1::ObjectReference,
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use kube::{Resource as _, ResourceExt as _};
+use netsplit_spec::crd::{AcceptedSpec, Testnet, TestnetStatus};
+
+use super::refusal::Refusal;
 use crate::{
     by_hand::MARK,
     fleet::{Guarded, Key},
@@ -16,10 +22,17 @@ pub const PAUSED: &str = "netsplit.dev/paused";
 pub struct Valid {
     pub key: Key,
     pub uid: String,
+    /// The generation of `spec`.
     pub generation: Option<i64>,
+    /// The object's newest generation.
+    pub asked: Option<i64>,
+    /// Why the spec of that one is not applied.
+    pub refused: Option<Refusal>,
     pub owner: OwnerReference,
     pub reference: ObjectReference,
     pub spec: netsplit_spec::Testnet,
+    /// `spec` as the object had it.
+    pub accepted: Arc<AcceptedSpec>,
     /// A user wants to change its objects by hand.
     pub is_paused: bool,
     /// The mark of a load by hand, if there is one.
@@ -31,18 +44,41 @@ pub struct Valid {
 /// Every problem, each a sentence.
 pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
     let testnet = object.0.as_ref().map_err(|error| vec![format!("the object cannot be read: {error}")])?;
+    read(testnet)
+}
+
+/// The object with a spec that it had before. None if that is not of an earlier generation, as in a status
+/// that was restored from a backup, or if this release does not accept it.
+pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus) -> Option<Valid> {
+    let asked = meta.generation.filter(|asked| accepted.generation < *asked)?;
+    let testnet = Testnet {
+        metadata: ObjectMeta { generation: Some(accepted.generation), ..meta.clone() },
+        spec: serde_json::from_str(&accepted.spec).ok()?,
+        status: Some(status),
+    };
+    Some(Valid { asked: Some(asked), ..read(&testnet).ok()? })
+}
+
+fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
     let sentences = |problems: netsplit_spec::Problems| {
         problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect::<Vec<_>>()
     };
     let spec = testnet.read().map_err(sentences)?;
     let unnamed = || vec!["the object has no namespace or UID".to_owned()];
+    let accepted = AcceptedSpec {
+        generation: testnet.metadata.generation.unwrap_or_default(),
+        spec: serde_json::to_string(&testnet.spec).map_err(|error| vec![error.to_string()])?,
+    };
     Ok(Valid {
         key: (testnet.namespace().ok_or_else(unnamed)?, testnet.name_any()),
         uid: testnet.uid().ok_or_else(unnamed)?,
         generation: testnet.metadata.generation,
+        asked: testnet.metadata.generation,
+        refused: None,
         owner: testnet.controller_owner_ref(&()).ok_or_else(unnamed)?,
         reference: testnet.object_ref(&()),
         spec,
+        accepted: Arc::new(accepted),
         is_paused: testnet.annotations().get(PAUSED).is_some_and(|value| value == "true"),
         mark: testnet.annotations().get(MARK).cloned(),
         status: testnet.status.clone().unwrap_or_default(),
@@ -78,6 +114,23 @@ mod tests {
         let problems = validate(&object(&spec)).err().unwrap();
         assert_eq!(problems.len(), 2, "{problems:?}");
         assert!(problems[0].starts_with("spec.consensus.bft.blockTime: `1` has no unit"), "{problems:?}");
+    }
+
+    #[test]
+    fn only_the_spec_of_an_earlier_generation_stands_in_for_the_newest() {
+        let spec = serde_json::json!({
+            "consensus": { "bft": { "blockTime": "1s" } },
+            "nodes": [{ "name": "a", "role": "validator", "count": 4 }],
+        });
+        let object = object(&spec);
+        let third = validate(&object).ok().unwrap();
+        let at = |generation| {
+            let meta = ObjectMeta { generation: Some(generation), ..object.meta().clone() };
+            earlier(&meta, &third.accepted, TestnetStatus::default())
+        };
+        let fourth = at(4).unwrap();
+        assert_eq!((fourth.generation, fourth.asked, &fourth.spec), (Some(3), Some(4), &third.spec));
+        assert!(at(3).is_none() && at(1).is_none());
     }
 
     #[test]

@@ -1,0 +1,74 @@
+//! What has finished stays finished. A backup tool creates an object and writes its status a moment later, so
+//! an experiment can turn out to be over after the operator has begun it.
+
+use kube::{
+    Api,
+    core::{ApiResource, Object},
+};
+use netsplit_spec::crd::{Experiment, ExperimentStatus};
+use serde_json::Value;
+
+use crate::context::{Expected, Written, write_status_if};
+
+/// Whether it has its verdict, or was refused and has not changed since.
+pub fn is_over(experiment: &Experiment) -> bool {
+    experiment.status.as_ref().is_some_and(|status| has_ended(status, experiment.metadata.generation))
+}
+
+fn has_ended(status: &ExperimentStatus, generation: Option<i64>) -> bool {
+    let is_refused = status.started_at.is_none();
+    // A restored object counts its generations from 1 again, so its status may name a higher one.
+    let is_corrected = status.observed_generation < generation;
+    status.finished_at.is_some() && !(is_refused && is_corrected)
+}
+
+/// Replaces the status, unless the stored one says that the experiment is over: that gives
+/// [`Written::Changed`].
+pub async fn write_unless_over(
+    api: &Api<Experiment>,
+    name: &str,
+    uid: &str,
+    status: &ExperimentStatus,
+) -> kube::Result<Written> {
+    let write = |finished_at: Option<String>| {
+        let expected = Expected { path: "/status/finishedAt", value: finished_at.into() };
+        write_status_if(api, name, uid, Some(expected), status)
+    };
+    let written = write(None).await?;
+    if written != Written::Changed {
+        return Ok(written);
+    }
+    // Its spec may be of a newer schema.
+    let kind = ApiResource::erase::<Experiment>(&());
+    let namespace = api.namespace().unwrap_or_default();
+    let any: Api<Object<Value, ExperimentStatus>> =
+        Api::namespaced_with(api.clone().into_client(), namespace, &kind);
+    let Some(stored) = any.get_opt(name).await? else { return Ok(Written::Gone) };
+    let old = stored.status.unwrap_or_default();
+    if has_ended(&old, stored.metadata.generation) {
+        return Ok(Written::Changed);
+    }
+    // The refusal of a spec that was corrected.
+    write(old.finished_at).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refused_spec_that_was_changed_runs_again() {
+        let time = || Some("2026-01-01T00:00:00Z".to_owned());
+        let refused = ExperimentStatus {
+            finished_at: time(),
+            observed_generation: Some(2),
+            ..ExperimentStatus::default()
+        };
+        let judged = ExperimentStatus { started_at: time(), ..refused.clone() };
+        let running = ExperimentStatus { finished_at: None, ..judged.clone() };
+        let ended = |status| [1, 2, 3].map(|generation| has_ended(status, Some(generation)));
+        assert_eq!(ended(&refused), [true, true, false]);
+        assert_eq!(ended(&judged), [true; 3]);
+        assert_eq!(ended(&running), [false; 3]);
+    }
+}

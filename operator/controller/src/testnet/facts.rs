@@ -1,0 +1,78 @@
+//! What the reconciler knows of a followed testnet, and hands to the task that writes its status.
+
+use std::sync::Arc;
+
+use netsplit_backend::kubernetes::Versions;
+use netsplit_spec::crd::{AcceptedSpec, TestnetStatus};
+use tokio::time::Instant;
+
+use super::{conditions, refusal::Refusal, validate::Valid};
+
+/// The results of the earlier steps.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The generation that was applied last.
+    pub generation: Option<i64>,
+    /// The newest generation that was read.
+    pub asked: Option<i64>,
+    /// Why that one was refused.
+    pub refused: Option<Refusal>,
+    /// The spec that the session follows.
+    pub accepted: Arc<AcceptedSpec>,
+    /// The status that the object had when it was read last.
+    pub stored: Arc<TestnetStatus>,
+    /// Why its objects could not be applied.
+    pub unapplied: Option<String>,
+    pub applied: Option<Instant>,
+    /// The versions of the applied objects.
+    pub versions: Versions,
+    /// Some groups wait until the pods of another one have been replaced.
+    pub rolling: bool,
+    /// When the applied objects were last compared with those of the cluster.
+    pub looked: Option<Instant>,
+    /// Nothing is to be applied.
+    pub paused: bool,
+    /// The object's mark of a load by hand, and since when it is the same: an unchanged mark expires.
+    pub mark: Option<(String, Instant)>,
+    /// Whether the testnet allows faults.
+    pub faults: bool,
+    /// Why they are not supported here.
+    pub links: Option<String>,
+}
+
+impl Facts {
+    pub fn of(valid: &Valid) -> Self {
+        Self {
+            // Another operator may have applied it.
+            generation: conditions::applied_before(&valid.status.conditions),
+            asked: valid.asked,
+            refused: valid.refused.clone(),
+            accepted: Arc::clone(&valid.accepted),
+            stored: Arc::new(valid.status.clone()),
+            faults: valid.spec.faults,
+            paused: valid.is_paused,
+            mark: valid.mark.clone().map(|mark| (mark, Instant::now())),
+            ..Self::default()
+        }
+    }
+
+    /// Takes over the object's generation, refusal, status, pause and mark; returns whether any of it is new.
+    pub fn update(&mut self, valid: &Valid) -> bool {
+        let refused_before = std::mem::replace(&mut self.refused, valid.refused.clone());
+        let asked_before = std::mem::replace(&mut self.asked, valid.asked);
+        let was_paused = std::mem::replace(&mut self.paused, valid.is_paused);
+        let is_other_status = *self.stored != valid.status;
+        if is_other_status {
+            self.stored = Arc::new(valid.status.clone());
+        }
+        let is_other_mark = self.mark.as_ref().map(|(mark, _)| mark) != valid.mark.as_ref();
+        if is_other_mark {
+            self.mark = valid.mark.clone().map(|mark| (mark, Instant::now()));
+        }
+        refused_before != self.refused
+            || asked_before != self.asked
+            || was_paused != self.paused
+            || is_other_status
+            || is_other_mark
+    }
+}

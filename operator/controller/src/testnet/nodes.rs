@@ -1,0 +1,125 @@
+//! Which nodes a testnet waits for, and whether its chain stands still, from one look to the next.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+/// How long a node may take to answer again after a fault has released it.
+const COMES_BACK_WITHIN: Duration = Duration::from_secs(30);
+/// A chain stands still after this many block times without a final block, but no sooner than the least.
+const STILL_BLOCKS: u32 = 10;
+const LEAST_STILL: Duration = Duration::from_secs(5);
+
+/// One look at a node.
+#[derive(Debug)]
+pub struct Seen {
+    pub name: String,
+    /// It runs, and its blocks are observed.
+    pub answers: bool,
+    pub is_held: bool,
+    pub final_height: u64,
+}
+
+/// The observed nodes, by their names.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Nodes<'a> {
+    pub total: usize,
+    /// A fault holds them, which is no problem of the testnet.
+    pub held: Vec<&'a str>,
+    /// A fault has just released them, and they do not answer yet: no problem either.
+    pub returning: Vec<&'a str>,
+    /// They do not run, answer and hold a final block, and no fault explains that.
+    pub awaited: Vec<&'a str>,
+    /// No node has had a new final block for longer than this.
+    pub still_for: Option<Duration>,
+}
+
+/// What earlier looks have shown.
+#[derive(Debug)]
+pub struct History {
+    still_after: Duration,
+    highest: u64,
+    /// Since when `highest` is the same.
+    since: Option<Instant>,
+    /// When a fault last held each node that has not answered since.
+    held_at: BTreeMap<String, Instant>,
+}
+
+impl History {
+    pub fn new(block_time: Duration) -> Self {
+        let still_after = (block_time * STILL_BLOCKS).max(LEAST_STILL);
+        Self { still_after, highest: 0, since: None, held_at: BTreeMap::new() }
+    }
+
+    pub fn see<'a>(&mut self, seen: &'a [Seen], now: Instant) -> Nodes<'a> {
+        let mut nodes = Nodes { total: seen.len(), still_for: self.still_for(seen, now), ..Nodes::default() };
+        for node in seen {
+            let has_block = node.final_height > 0;
+            let was_held = self.held_at.get(&node.name).is_some_and(|at| now - *at < COMES_BACK_WITHIN);
+            if node.is_held && (has_block || was_held) {
+                self.held_at.insert(node.name.clone(), now);
+                nodes.held.push(&node.name);
+            } else if node.answers && has_block {
+                self.held_at.remove(&node.name);
+            } else if was_held {
+                nodes.returning.push(&node.name);
+            } else {
+                nodes.awaited.push(&node.name);
+            }
+        }
+        nodes
+    }
+
+    fn still_for(&mut self, seen: &[Seen], now: Instant) -> Option<Duration> {
+        let highest = seen.iter().map(|node| node.final_height).max().unwrap_or_default();
+        if std::mem::replace(&mut self.highest, highest) != highest {
+            self.since = None;
+        }
+        let since = *self.since.get_or_insert(now);
+        (now - since > self.still_after).then_some(self.still_after)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(answers: bool, is_held: bool, final_height: u64) -> [Seen; 1] {
+        [Seen { name: "a-0".to_owned(), answers, is_held, final_height }]
+    }
+
+    #[test]
+    fn a_node_is_awaited_unless_a_fault_holds_it_or_has_just_released_it() {
+        let mut history = History::new(Duration::from_secs(1));
+        let start = Instant::now();
+        for (second, seen, expected) in [
+            (0, node(false, true, 0), "awaited"),
+            (1, node(true, false, 1), "there"),
+            (2, node(false, true, 1), "held"),
+            (3, node(false, false, 1), "returning"),
+            // After `join` it has no data.
+            (4, node(true, false, 0), "returning"),
+            (5, node(true, false, 2), "there"),
+            (6, node(false, false, 2), "awaited"),
+            (7, node(false, true, 2), "held"),
+            (37, node(false, false, 2), "awaited"),
+        ] {
+            let nodes = history.see(&seen, start + Duration::from_secs(second));
+            let lists = [("held", nodes.held), ("returning", nodes.returning), ("awaited", nodes.awaited)];
+            let found = lists.iter().find(|(_, names)| !names.is_empty()).map_or("there", |(list, _)| list);
+            assert_eq!(found, expected, "at {second} s");
+        }
+    }
+
+    #[test]
+    fn a_chain_stands_still_after_ten_block_times() {
+        let mut history = History::new(Duration::from_secs(1));
+        let start = Instant::now();
+        let mut still_for = |second, height| {
+            history.see(&node(true, false, height), start + Duration::from_secs(second)).still_for
+        };
+        assert_eq!([still_for(0, 1), still_for(10, 1)], [None, None]);
+        assert_eq!(still_for(11, 1), Some(Duration::from_secs(10)));
+        assert_eq!(still_for(12, 2), None);
+    }
+}

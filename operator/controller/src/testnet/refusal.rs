@@ -1,0 +1,117 @@
+//! Why a spec is not applied, and the status of a testnet that has no other spec to go on with.
+
+use std::time::Duration;
+
+use kube::{Api, Resource as _, ResourceExt as _, runtime::events::EventType};
+use netsplit_spec::crd::{Condition, Progress, Testnet, TestnetStatus, set_condition, set_progress};
+
+use crate::{
+    context::{Context, Written, condition, known_status, write_status},
+    fleet::Guarded,
+};
+
+/// Why a spec is not applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// One word for programs.
+    pub reason: &'static str,
+    /// Each a sentence.
+    problems: Vec<String>,
+    /// The spec is valid, and will be applied without a user's help.
+    is_for_now: bool,
+    /// When to try again; without it, when the object changes.
+    pub again: Option<Duration>,
+}
+
+impl Refusal {
+    pub fn invalid(problems: Vec<String>) -> Self {
+        Self { reason: "Invalid", problems, is_for_now: false, again: None }
+    }
+
+    pub fn taken(why: String, again: Duration) -> Self {
+        Self { reason: "NameTaken", problems: vec![why], is_for_now: false, again: Some(again) }
+    }
+
+    pub fn for_now(reason: &'static str, why: String, again: Duration) -> Self {
+        Self { reason, problems: vec![why], is_for_now: true, again: Some(again) }
+    }
+
+    /// All problems, one a line.
+    pub fn text(&self) -> String {
+        self.problems.join("\n")
+    }
+
+    pub fn progress(&self) -> Progress {
+        if self.is_for_now { Progress::Reconciling } else { Progress::Stalled }
+    }
+}
+
+/// The condition `Accepted` of this generation.
+pub fn accepted(refusal: Option<&Refusal>, generation: Option<i64>) -> Condition {
+    match refusal.filter(|refusal| !refusal.is_for_now) {
+        Some(refusal) => condition("Accepted", false, refusal.reason, refusal.text(), generation),
+        None => condition("Accepted", true, "Valid", "the spec is valid", generation),
+    }
+}
+
+/// Reports why a testnet that is not followed is not applied, in its status and as an event.
+pub async fn write(context: &Context, object: &Guarded<Testnet>, refusal: &Refusal) -> kube::Result<()> {
+    let old = known_status(&context.client, object, |testnet| testnet.status.as_ref()).await?;
+    let status = status(&old, refusal, object.meta().generation);
+    if status == old {
+        return Ok(());
+    }
+    let api = Api::<Testnet>::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
+    let uid = object.uid().unwrap_or_default();
+    if write_status(&api, &object.name_any(), &uid, &status).await? == Written::Yes {
+        let type_ = if refusal.is_for_now { EventType::Normal } else { EventType::Warning };
+        context.tell(&object.object_ref(&()), type_, refusal.reason, refusal.text()).await;
+    }
+    Ok(())
+}
+
+/// No node is observed, so what the old status says of nodes, links and experiments no longer holds.
+fn status(old: &TestnetStatus, refusal: &Refusal, generation: Option<i64>) -> TestnetStatus {
+    let why = if refusal.reason == "Invalid" { "the spec is not valid".to_owned() } else { refusal.text() };
+    let ready = condition("Ready", false, refusal.reason, why, generation);
+    let mut conditions = old.conditions.clone();
+    conditions.retain(|old| ["Accepted", "Ready", "Reconciling", "Stalled"].contains(&old.type_.as_str()));
+    set_progress(&mut conditions, refusal.progress(), &ready);
+    set_condition(&mut conditions, accepted(Some(refusal), generation));
+    set_condition(&mut conditions, ready);
+    TestnetStatus {
+        phase: Some(if refusal.is_for_now { "Starting" } else { "Invalid" }.to_owned()),
+        observed_generation: generation,
+        problem: refusal.problems.first().cloned(),
+        ready: 0,
+        experiment: None,
+        links: None,
+        conditions,
+        ..old.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// As when a backup tool has written the status that the testnet had in another cluster.
+    #[test]
+    fn a_refused_testnet_keeps_no_word_about_nodes_that_are_not_observed() {
+        let old = TestnetStatus {
+            phase: Some("Running".to_owned()),
+            ready: 4,
+            experiment: Some("split".to_owned()),
+            conditions: ["Ready", "LinksSupported"]
+                .map(|type_| condition(type_, true, "", "", Some(1)))
+                .into(),
+            ..TestnetStatus::default()
+        };
+        let refusal = Refusal::taken("taken".to_owned(), Duration::ZERO);
+        let new = status(&old, &refusal, Some(1));
+        assert_eq!((new.phase.as_deref(), new.ready, &new.experiment), (Some("Invalid"), 0, &None));
+        let holding = new.conditions.iter().filter(|condition| condition.status == true.into());
+        assert_eq!(holding.map(|condition| condition.type_.as_str()).collect::<Vec<_>>(), ["Stalled"]);
+        assert_eq!(status(&new, &refusal, Some(1)), new, "it is written once");
+    }
+}
