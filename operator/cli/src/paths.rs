@@ -173,7 +173,7 @@ fn belongs_to(path: &Path, owner: u32) -> String {
     let user =
         User::from_uid(Uid::from_raw(owner)).ok().flatten().map_or(owner.to_string(), |user| user.name);
     format!(
-        "{0} belongs to {user}, not to you: remove it (`sudo rm -r {0}`), make it yours (`sudo chown -R {1} {0}`), or set \
+        "{0} belongs to {user}, not to you: delete it with the data of its testnets (`sudo rm -r {0}`), make it yours (`sudo chown -R {1} {0}`), or set \
          NETSPLIT_STATE_DIR to another directory",
         path.display(),
         geteuid()
@@ -278,7 +278,7 @@ mod tests {
         let denied = || io::Error::from(ErrorKind::PermissionDenied);
         let refusal = belongs_to(Path::new("/state"), 0);
         assert!(
-            refusal.starts_with("/state belongs to root, not to you: remove it (`sudo rm -r /state`)"),
+            refusal.starts_with("/state belongs to root, not to you: delete it with the data of its testnets (`sudo rm -r /state`)"),
             "{refusal}"
         );
         if !geteuid().is_root() {

@@ -124,13 +124,8 @@ where
                     "the {kind} {name} of an earlier testnet `{testnet}` still exists: Kubernetes deletes it soon"
                 )));
             }
-            Some(Holder::Other(by)) => {
-                let by = by.map(|by| format!(" but to {by}")).unwrap_or_default();
-                return Err(BackendError::Refused(format!(
-                    "the {kind} {name} does not belong to this testnet{by}, and is not changed: rename the testnet or its group, or \
-                     delete the {kind} if it is not needed"
-                )));
-            }
+            Some(Holder::Restored) => return Err(not_ours(&kind, &name, None)),
+            Some(Holder::Other(by)) => return Err(not_ours(&kind, &name, by)),
         }
         match api.patch(&name, &params, &Patch::Apply(&object)).await {
             // The object was created or deleted after the lookup.
@@ -138,6 +133,14 @@ where
             applied => return applied.map_err(|error| api_error(format!("apply the {kind} {name}"), error)),
         }
     }
+}
+
+fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
+    let by = owner.map(|owner| format!(" but to {owner}")).unwrap_or_default();
+    BackendError::Refused(format!(
+        "the {kind} {name} does not belong to this testnet{by}, and is not changed: rename the testnet or its group, or \
+         delete the {kind} if neither it nor its data and volumes are needed"
+    ))
 }
 
 /// Deletes this testnet's objects that have a group's label and are not in `kept`.

@@ -78,7 +78,7 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
             .ok_or_else(|| Usage(format!("no group is called `{name}`{}", nearest::hint(name, &names))))?;
         if group.role == Role::Validator && group.count != *count {
             return Err(Usage(format!(
-                "the genesis names the validators of `{name}`: change the file, and `netsplit up --fresh` starts a new chain"
+                "the genesis names the validators of `{name}`: change the file, and `netsplit up --fresh` deletes its data and starts a new chain"
             )));
         }
         group.count = *count;

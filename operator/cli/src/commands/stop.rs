@@ -22,6 +22,6 @@ pub async fn run(target: &dyn Target, args: &StopArgs) -> Result<()> {
 
 pub fn text(name: &str) -> String {
     format!(
-        "{name} is stopped, and its data is kept: `netsplit start {name}` resumes it, `netsplit down -t {name}` removes it"
+        "{name} is stopped, and its data is kept: `netsplit start {name}` resumes it, `netsplit down -t {name}` deletes it with its data"
     )
 }

@@ -14,7 +14,7 @@ use crate::{
     observe::Observe,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
-    targets::{Found, Launched, Target},
+    targets::{Found, Launched, Target, runs_already},
     units,
 };
 
@@ -54,7 +54,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
 /// Applies the file to the running testnet; fails if they do not differ.
 async fn change(found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
     if !agree::with_file(found, file, testnet).await? {
-        bail!("testnet `{0}` runs already: `netsplit status -t {0}`, `netsplit down -t {0}`", testnet.name);
+        bail!(runs_already(&testnet.name));
     }
     println!("{} keeps running", testnet.name);
     Ok(())
@@ -117,15 +117,23 @@ pub async fn bring_up(
 /// start it beside any other.
 fn next(testnet: &str) -> String {
     match testnet {
-        "quickstart" => "netsplit run split-brain.yaml, or netsplit down".to_owned(),
-        name => format!("netsplit load -t {name}, or netsplit down -t {name}"),
+        "quickstart" => {
+            "netsplit run split-brain.yaml, or netsplit down, which deletes it with its data".to_owned()
+        }
+        name => {
+            format!("netsplit load -t {name}, or netsplit down -t {name}, which deletes it with its data")
+        }
     }
 }
 
 /// Shows the state until Ctrl-C.
 async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> Result<()> {
     let live = std::io::stdout().is_terminal();
-    let hint = if launched.resumes { "Ctrl-C stops it, and keeps its data" } else { "Ctrl-C takes it down" };
+    let hint = if launched.resumes {
+        "Ctrl-C stops it, and keeps its data"
+    } else {
+        "Ctrl-C takes it down, and deletes its data"
+    };
     let mut lines = draw(&first, hint, 0, live);
     let mut is_stopping = false;
     let mut reported = tokio::time::Instant::now();

@@ -289,6 +289,13 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
     Err(Usage(wrong).into())
 }
 
+/// The error of a command that would start a testnet a second time.
+pub fn runs_already(name: &str) -> String {
+    format!(
+        "testnet `{name}` runs already: `netsplit status -t {name}` shows it, `netsplit down -t {name}` deletes it with its data"
+    )
+}
+
 fn names(all: &[Found]) -> String {
     if all.is_empty() {
         return "none runs".to_owned();

@@ -35,6 +35,9 @@ pub(super) enum Holder {
     Ours(String),
     /// An earlier testnet of this name: Kubernetes deletes its objects.
     Earlier,
+    /// No owner, and the testnet's labels, but no operator has applied it: as after a restore from a backup.
+    /// Labels can be copied, so it is not taken.
+    Restored,
     /// Another owner, if the object has one.
     Other(Option<String>),
 }
@@ -62,8 +65,8 @@ pub(super) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
         Holder::Ours(meta.uid.clone().unwrap_or_default())
     } else if owners().any(is_of_that_name) {
         Holder::Earlier
-    } else if owners().next().is_none() && is_marked(meta, &testnet.name) && is_applied(meta) {
-        Holder::Ours(meta.uid.clone().unwrap_or_default())
+    } else if owners().next().is_none() && is_marked(meta, &testnet.name) {
+        if is_applied(meta) { Holder::Ours(meta.uid.clone().unwrap_or_default()) } else { Holder::Restored }
     } else {
         Holder::Other(owners().next().map(|one| format!("{} {}", one.kind, one.name)))
     }
@@ -128,13 +131,29 @@ where
     }
 }
 
-/// The objects that hold names which the testnet needs.
+/// Objects that have names which the testnet needs.
+#[derive(Debug, Default)]
+struct InTheWay {
+    /// As a message names them.
+    named: Vec<String>,
+    /// As `kubectl` names them.
+    arguments: Vec<String>,
+}
+
+impl InTheWay {
+    fn add(&mut self, kind: &str, name: &str, owner: Option<String>) {
+        let owner = owner.map(|owner| format!(" (of {owner})")).unwrap_or_default();
+        self.named.push(format!("{kind} {name}{owner}"));
+        self.arguments.push(format!("{}/{name}", kind.to_lowercase()));
+    }
+}
+
+/// The holders of the names that the testnet needs.
 #[derive(Debug, Default)]
 struct Survey {
     earlier: Vec<String>,
-    taken: Vec<String>,
-    /// The arguments with which `kubectl delete` deletes those.
-    deletable: Vec<String>,
+    restored: InTheWay,
+    taken: InTheWay,
 }
 
 impl Survey {
@@ -142,25 +161,33 @@ impl Survey {
         match holder {
             Holder::Ours(_) => {}
             Holder::Earlier => self.earlier.push(format!("{kind} {name}")),
-            Holder::Other(owner) => {
-                let owner = owner.map(|owner| format!(" (of {owner})")).unwrap_or_default();
-                self.taken.push(format!("{kind} {name}{owner}"));
-                self.deletable.push(format!("{}/{name}", kind.to_lowercase()));
-            }
+            Holder::Restored => self.restored.add(kind, name, None),
+            Holder::Other(owner) => self.taken.add(kind, name, owner),
         }
     }
 
     fn names(&self, namespace: &str, testnet: &str) -> Names {
-        if !self.taken.is_empty() {
-            let objects = first_few(&self.taken, ", ");
-            let delete = first_few(&self.deletable, " ");
+        if !self.taken.named.is_empty() {
+            let objects = first_few(&self.taken.named);
+            // Only what the message names; the next message names the others.
+            let delete = self.taken.arguments[..self.taken.arguments.len().min(MAX_LISTED)].join(" ");
             return Names::Taken(format!(
                 "testnet `{testnet}` needs names that other objects have in namespace {namespace}: {objects}. These are not changed: rename \
-                 the testnet, or delete them if they are not needed: `kubectl -n {namespace} delete {delete}`"
+                 the testnet or, if neither they nor their data and volumes are needed, delete all that: `kubectl -n {namespace} delete {delete}`"
+            ));
+        }
+        if !self.restored.named.is_empty() {
+            let objects = first_few(&self.restored.named);
+            let delete = self.restored.arguments.join(" ");
+            return Names::Taken(format!(
+                "objects in namespace {namespace} have the names and labels of testnet `{testnet}` but no owner, as after a restore from a \
+                 backup: {objects}. These are not changed. If they are this testnet's, `kubectl -n {namespace} delete --cascade=orphan \
+                 {delete}` keeps the nodes' volumes; the operator then makes these objects anew, and the nodes go on with their data. \
+                 Without `--cascade=orphan` the volumes are deleted, too"
             ));
         }
         if !self.earlier.is_empty() {
-            let objects = first_few(&self.earlier, ", ");
+            let objects = first_few(&self.earlier);
             return Names::Awaited(format!(
                 "waiting until Kubernetes has deleted what remains of an earlier testnet `{testnet}`: {objects}"
             ));
@@ -169,8 +196,8 @@ impl Survey {
     }
 }
 
-fn first_few(names: &[String], separator: &str) -> String {
-    let listed = names.iter().take(MAX_LISTED).map(String::as_str).collect::<Vec<_>>().join(separator);
+fn first_few(names: &[String]) -> String {
+    let listed = names.iter().take(MAX_LISTED).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(MAX_LISTED) {
         0 => listed,
         more => format!("{listed} and {more} more"),

@@ -97,7 +97,7 @@ fn after_refusal(why: &str) -> &'static str {
         return if exceeds("cpu") || exceeds("memory") || exceeds("ephemeral-storage") {
             "raise the namespace's ResourceQuota, lower the testnet's `spec.resources`, or use fewer nodes"
         } else if exceeds("storage") {
-            "raise the namespace's ResourceQuota, or create the testnet again with less `spec.storage` or fewer nodes"
+            "raise the namespace's ResourceQuota, or delete the testnet with its data and create it with less `spec.storage` or fewer nodes"
         } else {
             "raise the namespace's ResourceQuota, or use fewer nodes"
         };
@@ -105,7 +105,7 @@ fn after_refusal(why: &str) -> &'static str {
     if says("must specify") {
         "a ResourceQuota requires them: set them in the testnet's `spec.resources`, or give the namespace a LimitRange with defaults"
     } else if is_of_a_claim(why) {
-        "create the testnet again with a `spec.storage` and a `spec.storageClassName` that this namespace allows"
+        "delete the testnet with its data, and create it with a `spec.storage` and a `spec.storageClassName` that this namespace allows"
     } else if says(" usage per ") || says("limit to request ratio") {
         "set the testnet's `spec.resources` to what the namespace's LimitRange allows, or change the LimitRange"
     } else if says("PriorityClass") {
@@ -183,7 +183,7 @@ fn unscheduled(pod: &Pod) -> Option<Trouble> {
     let message = without_preemption(found.message.as_deref().unwrap_or_default());
     let (name, lower) = (pod.name_any(), message.to_lowercase());
     if lower.contains("persistentvolumeclaim") || lower.contains("persistent volume") {
-        let advice = "make a default StorageClass or a PersistentVolume that fits, or create the testnet again with an \
+        let advice = "make a default StorageClass or a PersistentVolume that fits, or delete the testnet with its data and create it with an \
                       existing `spec.storageClassName` (`kubectl get storageclasses`), or without `storage`";
         return Some(Trouble::new(
             "VolumePending",

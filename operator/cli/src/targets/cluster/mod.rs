@@ -113,7 +113,9 @@ impl Target for Kubernetes {
         let there = interrupt.unless_asked(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             let here = format!("netsplit --on kubernetes --namespace {}", self.0.namespace);
-            bail!("testnet `{name}` runs already: `{here} status -t {name}`, `{here} down -t {name}`");
+            bail!(
+                "testnet `{name}` runs already: `{here} status -t {name}`, `{here} down -t {name}` deletes it with its data and volumes"
+            );
         }
         interrupt.unless_asked(operator::ensure(&self.0)).await??;
         if there.is_some() {

@@ -71,7 +71,7 @@ async fn delete_finished(cluster: &Cluster, name: &str) -> Result<()> {
     if found.status.is_none_or(|status| status.finished_at.is_none()) {
         bail!(
             "experiment `{name}` is under way: `kubectl -n {namespace} wait --for=condition=Complete experiment/{name}`, or \
-             delete it"
+             delete it, which ends it without a verdict"
         );
     }
     let uid = found.metadata.uid.context("an object of the API server has a UID")?;

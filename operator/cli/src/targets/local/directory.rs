@@ -56,7 +56,7 @@ fn first_free(name: &str, look: impl Fn(&str) -> Result<Contents>) -> Result<(St
         why.get_or_insert(reason);
     }
     bail!(
-        "{MAX_RUNS} testnets are called `{name}` or `{name}-N`: `netsplit status` shows them, `netsplit down` removes them"
+        "{MAX_RUNS} testnets are called `{name}` or `{name}-N`: `netsplit status` shows them, `netsplit down` deletes them with their data"
     )
 }
 

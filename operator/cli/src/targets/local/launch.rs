@@ -28,7 +28,7 @@ use crate::{
     paths::{self, TestnetDir},
     preflight,
     problem::Usage,
-    targets::Launched,
+    targets::{Launched, runs_already},
 };
 
 /// Longest wait for the supervisor's socket; it is there within milliseconds unless something is wrong.
@@ -109,7 +109,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
         }
         drop(lock);
         if super::found(dir.clone()).await.is_some_and(|found| found.is_alive()) {
-            bail!("testnet `{}` runs already: `netsplit status -t {0}`, `netsplit down -t {0}`", dir.name);
+            bail!(runs_already(&dir.name));
         }
         if Instant::now() >= deadline {
             bail!("testnet `{}` has ended, but the command that started it goes on: end that one", dir.name);

@@ -256,7 +256,9 @@ impl Handle for Supervised {
                 format!("`netsplit stop {name}`, then `netsplit up -f {file} -t {name}`, resumes its chain")
             }
             Some(Takes::Genesis) => {
-                format!("`netsplit up -f {file} -t {name} --fresh` takes it down and starts a new chain")
+                format!(
+                    "`netsplit up -f {file} -t {name} --fresh` deletes it with its data and starts a new chain"
+                )
             }
         };
         let obstacles = differences.iter().filter(|difference| difference.takes != Takes::Nothing);

@@ -41,7 +41,7 @@ fn an_object_is_ours_by_its_owners_uid_or_by_all_its_marks() {
         (of("StatefulSet", "db", "2"), marks(), "netsplit", other("StatefulSet db")),
         // Of an earlier release, or of a testnet that was deleted with `--cascade=orphan`.
         (vec![], marks(), "netsplit", ours),
-        (vec![], marks(), "kubectl", Holder::Other(None)),
+        (vec![], marks(), "kubectl", Holder::Restored),
         (vec![], json!({ "netsplit.dev/testnet": "db" }), "netsplit", Holder::Other(None)),
         (vec![], json!({}), "kubectl", Holder::Other(None)),
     ] {
@@ -123,4 +123,21 @@ fn messages_name_the_objects_in_the_way_and_what_to_do() {
     let taken = message(&survey);
     assert!(taken.contains("in namespace lab: Service db, Secret db-v (of Testnet db-v). "), "{taken}");
     assert!(taken.ends_with("`kubectl -n lab delete service/db secret/db-v`"), "{taken}");
+}
+
+#[test]
+fn an_advised_command_can_be_typed_and_says_what_becomes_of_volumes() {
+    let advice = |holder: Holder| {
+        let mut survey = Survey::default();
+        for group in 0..7 {
+            survey.add("StatefulSet", &format!("db-g{group}"), holder.clone());
+        }
+        let Names::Taken(message) = survey.names("lab", "db") else { panic!("the names are taken") };
+        assert!(message.contains("volumes"), "{message}");
+        message.split('`').find(|part| part.starts_with("kubectl")).unwrap().to_owned()
+    };
+    let sets =
+        |count| (0..count).map(|group| format!("statefulset/db-g{group}")).collect::<Vec<_>>().join(" ");
+    assert_eq!(advice(Holder::Restored), format!("kubectl -n lab delete --cascade=orphan {}", sets(7)));
+    assert_eq!(advice(Holder::Other(None)), format!("kubectl -n lab delete {}", sets(5)));
 }
