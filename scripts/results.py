@@ -1,12 +1,67 @@
 #!/usr/bin/env python3
-"""Prints the ten slowest tests of a JUnit report, then how many passed and failed."""
+"""Prints the summary of a JUnit report: the slowest tests, repeated runs, skipped tests, and the counts.
+
+A scenario notes on standard error that it was skipped, or has repeated a run (e2e/src/summary.rs).
+Usage: results.py JUNIT.xml
+"""
 
 import sys
-import xml.etree.ElementTree as ElementTree
+from dataclasses import dataclass
+from xml.etree import ElementTree
 
-tests = ElementTree.parse(sys.argv[1]).getroot().findall(".//testcase")
-print("\n=== the ten slowest tests ===")
-for test in sorted(tests, key=lambda test: -float(test.get("time", 0)))[:10]:
-    print(f"{float(test.get('time', 0)):6.1f} s  {test.get('classname')} {test.get('name')}")
-failed = sum(test.find("failure") is not None or test.find("error") is not None for test in tests)
-print(f"\n{len(tests) - failed} passed, {failed} failed")
+# The most tests that a list names: a filter may have left out a thousand.
+LISTED = 40
+
+
+@dataclass(frozen=True)
+class Test:
+    name: str
+    seconds: float
+    has_failed: bool
+    # Why it did not run.
+    skipped: str | None
+    repeats: int
+
+
+def read(case: ElementTree.Element) -> Test:
+    def noted(word: str) -> list[str]:
+        lines = case.findtext("system-err", "").splitlines()
+        return [line.removeprefix(word) for line in lines if line.startswith(word)]
+
+    has_failed = case.find("failure") is not None or case.find("error") is not None
+    reasons = noted("SKIPPED: ")
+    if case.find("skipped") is not None:
+        reasons.append("not selected")
+    return Test(
+        name=f"{case.get('classname')} {case.get('name')}",
+        seconds=float(case.get("time", 0)),
+        has_failed=has_failed,
+        skipped=reasons[0] if reasons and not has_failed else None,
+        repeats=len(noted("REPEATED: ")),
+    )
+
+
+def section(title: str, lines: list[str]) -> None:
+    print(f"\n=== {title} ===")
+    if len(lines) <= LISTED:
+        for line in lines:
+            print(line)
+
+
+def main() -> None:
+    tests = [read(case) for case in ElementTree.parse(sys.argv[1]).getroot().iter("testcase")]
+    ran = [test for test in tests if test.skipped is None]
+    slowest = sorted(ran, key=lambda test: -test.seconds)[:10]
+    section("the ten slowest tests", [f"{test.seconds:6.1f} s  {test.name}" for test in slowest])
+    section(
+        f"runs that were repeated, since their verdict blamed the machine: {sum(test.repeats for test in ran)}",
+        [f"{test.repeats:6} x  {test.name}" for test in ran if test.repeats],
+    )
+    skipped = [f"{test.name}: {test.skipped}" for test in tests if test.skipped is not None]
+    section(f"skipped: {len(skipped)}", skipped)
+    failed = sum(test.has_failed for test in ran)
+    print(f"\n{len(ran) - failed} passed, {failed} failed, {len(skipped)} skipped")
+
+
+if __name__ == "__main__":
+    main()

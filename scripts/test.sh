@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Runs all checks and tests in stages, then prints each stage's time, the slowest tests and how many passed.
+# Runs all checks and tests in stages, then prints each stage's time, the slowest tests, and how many
+# runs were repeated and how many tests passed.
 #
 #   test.sh [STAGE...]     gates, programs, build, tests: all of them in this order, unless some are named
 #
-# ONLY='test(cut)' runs those tests alone (https://nexte.st/docs/filtersets). CARGO and
-# CARGO_TARGET_DIR are as for cargo.
+# ONLY='test(cut)' runs those tests alone (https://nexte.st/docs/filtersets). SLOW=1 adds the scenarios
+# that .config/nextest.toml leaves to `make soak`. CARGO and CARGO_TARGET_DIR are as for cargo.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -21,6 +22,10 @@ programs() {
     for part in setup-cluster setup-observe cometbft; do
         make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***" >&2
     done
+    # For the scenario on the oldest Kubernetes, which reports a failure itself.
+    if command -v micromamba >/dev/null; then
+        NETSPLIT_CLUSTER_VERSION=1.29 NETSPLIT_CLUSTER_HELM=3 e2e/cluster/programs.sh >/dev/null || true
+    fi
 }
 
 gates() { make --no-print-directory check; }
@@ -47,7 +52,8 @@ tests() {
     exec {hold}>/dev/null
     [ -n "${NETSPLIT_KUBECONFIG-}" ] || hold_cluster
     # The tests do not inherit the pipe, or a process that outlives them would keep the cluster up.
-    NETSPLIT_BIN=$bin "$cargo" nextest run --locked --workspace --test-threads "$slots" ${ONLY:+-E "$ONLY"} {hold}>&- || code=$?
+    NETSPLIT_BIN=$bin "$cargo" nextest run --locked --workspace --test-threads "$slots" ${ONLY:+-E "$ONLY"} \
+        ${SLOW:+--ignore-default-filter} {hold}>&- || code=$?
     exec {hold}>&-
     [ -z "$holder" ] || wait "$holder"
     [ -e "$results" ] || return $((code == 0 ? 1 : code))

@@ -4,7 +4,7 @@
 use std::{
     env,
     ffi::OsString,
-    io::{self, BufRead as _, BufReader, Write as _},
+    io::{BufRead as _, BufReader, Write as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Output, Stdio},
     sync::{
@@ -13,7 +13,7 @@ use std::{
     },
 };
 
-use crate::programs::programs;
+use crate::{programs::programs, summary};
 
 /// Names an existing cluster to use instead of one of our own. Without it no user's cluster is touched.
 const THEIRS: &str = "NETSPLIT_KUBECONFIG";
@@ -28,6 +28,8 @@ const HELD: &str = "NETSPLIT_HELD_CLUSTER";
 const SLOT: &str = "NETSPLIT_CLUSTER_SLOT";
 /// Set: its pods have addresses of IPv6, too.
 const IPV6: &str = "NETSPLIT_CLUSTER_IPV6";
+/// The variables that choose its Kubernetes and its Helm, and their oldest values.
+const OLDEST: [(&str, &str); 2] = [("NETSPLIT_CLUSTER_VERSION", "1.29"), ("NETSPLIT_CLUSTER_HELM", "3")];
 
 /// A Kubernetes that answers and knows the images of the binaries under test.
 #[derive(Debug)]
@@ -88,14 +90,11 @@ impl Cluster {
     }
 
     /// Whether scenarios run on a cluster of our own. On a user's cluster, those that need more than its API
-    /// server are left out: this prints that with the reason, also when the test passes.
+    /// server are left out: this notes the scenario as skipped, with the reason.
     pub fn is_ours_or(why: &str) -> bool {
         let is_ours = their_kubeconfig().is_none();
         if !is_ours {
-            let name = std::thread::current().name().unwrap_or_default().to_owned();
-            let line = format!("NOT RUN on your cluster: {name}: {why}\n");
-            // Unlike a printed line, it is not kept back with those of a test that passes.
-            io::stderr().write_all(line.as_bytes()).expect("standard error can be written");
+            summary::skipped(&format!("on your cluster, since {why}"));
         }
         is_ours
     }
@@ -109,6 +108,17 @@ impl Cluster {
     /// The same with pods of both families.
     pub fn dual_stack(slot: u8) -> Result<Self, String> {
         Self::hold(slot, Command::new(tool("cluster.sh")).env(IPV6, "1"))
+    }
+
+    /// The same with the oldest Kubernetes and Helm that the docs name. None, and the scenario is noted as
+    /// skipped, if they cannot be installed here.
+    pub fn oldest(slot: u8) -> Option<Result<Self, String>> {
+        let path = env::var_os("PATH").unwrap_or_default();
+        if !env::split_paths(&path).any(|folder| folder.join("micromamba").exists()) {
+            summary::skipped("Kubernetes 1.29 comes from conda-forge, and micromamba is not installed");
+            return None;
+        }
+        Some(Self::hold(slot, Command::new(tool("cluster.sh")).env_remove(IPV6).envs(OLDEST)))
     }
 
     fn hold(slot: u8, script: &mut Command) -> Result<Self, String> {

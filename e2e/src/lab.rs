@@ -18,6 +18,7 @@ use crate::{
     outcome::{Link, Outcome, Status},
     process::{self, Kind, Process, kill},
     programs::programs,
+    summary,
 };
 
 /// The limit of a single command, so that a hung one does not hang the suite.
@@ -243,14 +244,15 @@ impl Lab {
     }
 
     /// Runs an experiment whose verdict must be about the chain. One that blames the machine is repeated,
-    /// since a busy machine proves nothing either way; one that blames it each time is returned.
+    /// since a busy machine proves nothing either way; one that blames it each time is returned. The summary
+    /// counts the repeats.
     pub fn decided(&self, file: &str) -> (i32, Outcome) {
         let mut last = self.experiment(file);
         for attempt in 1..ATTEMPTS {
             if last.0 != crate::exit::INVALID || !last.1.blames_host() {
                 break;
             }
-            eprintln!("attempt {attempt} of {file} proved nothing:\n{}", last.1.words());
+            summary::repeated(&format!("attempt {attempt} of {file} proved nothing:\n{}", last.1.words()));
             last = self.experiment(file);
         }
         last

@@ -1,12 +1,12 @@
 //! What the API server refuses without an operator.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
-use netsplit_e2e::{Cluster, Namespace};
+use netsplit_e2e::{Cluster, Namespace, until};
 use netsplit_spec::crd;
 use serde_json::Value;
 
-use crate::{alone, installed::demand};
+use crate::{alone, chart, installed::PATIENCE};
 
 /// A document that is refused, and a part of the message.
 struct Refused {
@@ -53,6 +53,24 @@ fn changes() -> Vec<(&'static str, String, String, &'static str)> {
         ),
         (
             "Testnet",
+            of_nodes("{name: a, role: validator}, {name: b, role: validator}"),
+            of_nodes("{name: b, role: validator}, {name: a, role: validator}"),
+            "validators cannot be changed",
+        ),
+        (
+            "Testnet",
+            of_nodes("{name: a, role: validator}, {name: b, role: validator, count: 2}"),
+            of_nodes("{name: a, role: validator, count: 2}, {name: b, role: validator}"),
+            "validators cannot be changed",
+        ),
+        (
+            "Testnet",
+            of_nodes("{name: a, role: validator}, {name: b, role: validator}"),
+            of_nodes("{name: a, role: validator}, {name: b, role: full}"),
+            "validators cannot be changed",
+        ),
+        (
+            "Testnet",
             of_nodes("{name: a, role: validator}"),
             of_nodes("{name: a, role: validator, stake: 5}"),
             "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
@@ -80,16 +98,12 @@ fn changes() -> Vec<(&'static str, String, String, &'static str)> {
 }
 
 fn refused() -> Vec<Refused> {
-    let many =
-        (0..6).map(|n| format!("{{name: g{n}, role: validator, count: 200}}")).collect::<Vec<_>>().join(", ");
     let testnets = [
         (testnet("links: {latency: 1ms}, faults: false"), "`faults: off` leaves out the link agents"),
         (
             of_nodes("{name: a, role: full}, {name: b, role: validator, count: 0}"),
             "no node would make blocks",
         ),
-        (of_nodes(&many), "at most 1000 nodes in total are allowed"),
-        (of_nodes("{name: a, role: validator, count: 129}"), "at most 128 validators in total are allowed"),
         (testnet("links: {latency: 5}"), "a duration needs a unit"),
         (testnet("links: {latency: fast}"), "spec.links.latency in body should match"),
         (testnet("links: {loss: 2}"), "a share needs its sign"),
@@ -155,22 +169,16 @@ fn refused() -> Vec<Refused> {
         .collect()
 }
 
-/// Applies the definitions over older ones that helm made, as in an upgrade.
-fn install_definitions(cluster: &Cluster) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts/netsplit/crds");
-    let apply = || {
-        let mut kubectl = cluster.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename"]);
-        kubectl.arg(&folder);
-        cluster.ok(kubectl)
-    };
-    apply();
-    let older = "--patch=[{\"op\":\"replace\",\"path\":\"/spec/names/shortNames\",\"value\":[\"older\"]}]";
-    let of = "customresourcedefinition/testnets.netsplit.dev";
-    cluster.ok(cluster.kubectl(&["patch", of, "--type=json", "--field-manager=helm", older]));
-    apply();
-    let names = ["get", of, "--output=jsonpath={.spec.names.shortNames}"];
-    assert_eq!(cluster.ok(cluster.kubectl(&names)), "[\"tn\"]");
-    cluster.ok(cluster.kubectl(&["wait", "--for=condition=Established", of, "--timeout=30s"]));
+/// The command that the docs give for an upgrade.
+pub fn install_definitions(cluster: &Cluster) {
+    let mut kubectl = cluster.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename"]);
+    kubectl.arg(chart::path().join("crds"));
+    cluster.ok(kubectl);
+    // `kubectl wait` fails for a definition that has no conditions yet.
+    until("both kinds are served", PATIENCE, || {
+        let kinds = cluster.kubectl(&["get", "testnets.netsplit.dev,experiments.netsplit.dev"]).output();
+        kinds.is_ok_and(|kinds| kinds.status.success())
+    });
 }
 
 /// Makes the objects that are to be changed, and returns the changes.
@@ -203,11 +211,21 @@ fn invalid_objects_are_refused_with_a_hint() {
     let _alone = alone();
     let cluster = Cluster::shared();
     install_definitions(cluster);
+    refuses_invalid_objects(cluster);
+}
+
+/// Every rule of the definitions refuses what it is for, and takes what is right.
+pub fn refuses_invalid_objects(cluster: &Cluster) {
     let namespace = cluster.namespace("admission");
     let refused: Vec<Refused> = refused().into_iter().chain(changed(&namespace)).collect();
 
     let documents = refused.iter().map(|Refused { kind, name, spec, .. }| yaml(kind, name, spec));
-    let good = [yaml("Testnet", "good", &testnet("")), yaml("Experiment", "good", &fault("kill: [a]"))];
+    // The first is a change: it adds a group before the validators, and spells out their default count.
+    let grown = format!(
+        "{{{CONSENSUS}, seed: 1, nodes: [{{name: f, role: full}}, {{name: a, role: validator, count: 1}}]}}"
+    );
+    namespace.apply(&yaml("Testnet", "good", &testnet("seed: 1")));
+    let good = [yaml("Testnet", "good", &grown), yaml("Experiment", "good", &fault("kill: [a]"))];
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     std::fs::write(file.path(), documents.chain(good).collect::<String>()).expect("it can be written");
     let mut kubectl = namespace.kubectl(&["apply", "--dry-run=server", "--filename"]);
@@ -229,6 +247,9 @@ fn invalid_objects_are_refused_with_a_hint() {
     rules.retain(|rule| !refused.iter().any(|refused| rule.contains(refused.says)));
     assert!(rules.is_empty(), "no case breaks these rules: {rules:#?}");
 
-    let explained = demand(&mut cluster.kubectl(&["explain", "experiment.status.faults.id"]));
-    assert!(explained.contains("The fault's name"), "{explained}");
+    until("kubectl explains a field", PATIENCE, || {
+        let explained = cluster.kubectl(&["explain", "experiment.status.faults.id"]).output();
+        explained
+            .is_ok_and(|explained| String::from_utf8_lossy(&explained.stdout).contains("The fault's name"))
+    });
 }

@@ -102,6 +102,7 @@ fn the_chart_passes_lint_and_refuses_invalid_values() {
     for text in [
         "wait testnets.netsplit.dev/quickstart",
         "--force-conflicts -f crds",
+        "--skip-crds",
         "kubectl -n lab delete testnets.netsplit.dev --all\n",
     ] {
         assert!(notes.contains(text), "{text:?} is not in {notes}");

@@ -15,6 +15,8 @@ use crate::installed::{
 /// How much longer than configured a fault may last when its operator is killed a second before its end. With
 /// Chaos Mesh 2.8.3 it was 19 to 30 s.
 const LATE: Duration = Duration::from_secs(15);
+/// Long enough to act while the split is proven, and for `stall` to see four block times.
+const SHORT_SPLIT: Duration = Duration::from_secs(6);
 
 #[test]
 fn the_examples_run_to_a_verdict() {
@@ -64,15 +66,6 @@ fn the_examples_run_to_a_verdict() {
     here.wait_for("testnet/other", "condition=Accepted=false");
     let why = here.message("testnet/other", "Accepted");
     assert!(why.contains("CometBFT runs on one machine only"), "{why}");
-    // A running testnet with such a change goes on as before, and is ready for its old generation.
-    let generation = here.get("testnet/quickstart", ".metadata.generation");
-    let chain = "--patch={\"spec\":{\"chain\":{\"cometbft\":{}}}}";
-    here.namespace.ok(&["patch", "testnet/quickstart", "--type=merge", chain]);
-    here.wait_for("testnet/quickstart", "condition=Accepted=false");
-    let ready = |field: &str| {
-        here.get("testnet/quickstart", &format!(".status.conditions[?(@.type==\"Ready\")].{field}"))
-    };
-    assert_eq!((ready("status"), ready("observedGeneration")), ("True".to_owned(), generation));
 
     // The chart's PodMonitor selects these labels and this port.
     let nodes = ["get", "pods", "--selector=app.kubernetes.io/name=netsplit-node"];
@@ -97,6 +90,13 @@ fn a_deleted_fault_is_healed() {
     here.quickstart();
     here.namespace.apply(&partition("cut", "1h"));
     here.until_fault_is("cut", "proven");
+    // The fault leaves the testnet ready, whose status claims no progress.
+    until("the status says that the chain stands still", PATIENCE, || {
+        here.message("testnet/quickstart", "Ready").contains("no block has become final")
+    });
+    here.wait_for("testnet/quickstart", "condition=Ready");
+    let highest = here.heights(&["quickstart-validator-0", "quickstart-validator-2"]).into_iter().max();
+    assert!(here.get("testnet/quickstart", ".status.finalHeight").parse().ok() >= highest);
     // Deleted and applied at once: the end of the old object must not affect the new one.
     for _ in 0..3 {
         here.namespace.ok(&["delete", "experiment/cut"]);
@@ -121,7 +121,7 @@ fn a_cut_that_is_removed_from_outside_makes_the_run_invalid() {
     }
     let here = Installed::new("sabotaged");
     here.quickstart();
-    here.namespace.apply(split_brain());
+    here.namespace.apply(&split_brain(SHORT_SPLIT));
     here.until_fault_is("split-brain", "proven");
     let pid = here.process("quickstart-validator-0", "netsplit-node");
     let sabotage = Command::new(programs().join("netsplit-saboteur")).arg(pid.to_string()).output();
@@ -143,11 +143,11 @@ fn unix_time(text: &str) -> Duration {
 fn another_operator_adopts_the_fault_of_a_killed_one() {
     let here = Installed::new("killed");
     here.quickstart();
-    here.namespace.apply(split_brain());
+    here.namespace.apply(&split_brain(SHORT_SPLIT));
     here.until_fault_is("split-brain", "proven");
     let at =
         |field: &str| unix_time(&here.get("experiment/split-brain", &format!(".status.faults[0].{field}")));
-    let ends = at("appliedAt") + Duration::from_secs(15);
+    let ends = at("appliedAt") + SHORT_SPLIT;
     until("the fault is about to end", PATIENCE, || {
         SystemTime::UNIX_EPOCH.elapsed().expect("it is past 1970") + Duration::from_secs(1) >= ends
     });

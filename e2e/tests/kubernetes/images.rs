@@ -11,7 +11,7 @@ const LARGEST: [(&str, u64); 2] = [("netsplit.tar", 100), ("netsplit-node.tar", 
 
 /// The strictest level of a namespace: not root, no capability, a read-only root.
 #[test]
-fn both_images_are_small_and_run_at_the_restricted_level() {
+fn both_images_run_at_the_restricted_level() {
     let _alone = alone();
     let cluster = Cluster::shared();
     let namespace = cluster.namespace("images");
@@ -36,9 +36,15 @@ fn both_images_are_small_and_run_at_the_restricted_level() {
         let said = namespace.ok(&["logs", name]);
         assert!(said.starts_with(&format!("{name} ")), "{name} --version says: {said}");
     }
+}
+
+#[test]
+fn both_images_are_small() {
     if !Cluster::is_ours_or("the archives of its images are not here") {
         return;
     }
+    // The archives are made for the cluster.
+    Cluster::shared();
     for (archive, most) in LARGEST {
         let path = programs().join("images").join(archive);
         let size =

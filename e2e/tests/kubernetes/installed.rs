@@ -21,9 +21,13 @@ pub fn quickstart() -> String {
     format!("{before}  load:{}", load.replace("100/s", "10/s"))
 }
 
-/// The example's experiment, for a testnet that runs.
-pub fn split_brain() -> &'static str {
-    SPLIT_BRAIN.split_once("---\n").expect("a testnet and an experiment").1
+/// The example's experiment, for a testnet that runs, with a split that begins sooner and lasts so long.
+pub fn split_brain(lasts: Duration) -> String {
+    let (_, experiment) = SPLIT_BRAIN.split_once("---\n").expect("a testnet and an experiment");
+    experiment
+        .replace("at: 5s", "at: 2s")
+        .replace("for: 15s", &format!("for: {}s", lasts.as_secs()))
+        .replace("stall: {within: 5s}", "stall: {within: 2s}")
 }
 
 /// The limit of a single step, far above what it takes on an idle machine.
@@ -128,6 +132,14 @@ impl<'a> Installed<'a> {
     pub fn wait_for(&self, object: &str, condition: &str) {
         let limit = format!("--timeout={}s", PATIENCE.as_secs());
         self.namespace.ok(&["wait", &format!("--for={condition}"), object, &limit]);
+    }
+
+    /// Ends the operator's pod, and waits until another one leads.
+    pub fn replace_operator(&self) {
+        let leader = || self.get("lease/netsplit-operator", ".spec.holderIdentity");
+        let before = leader();
+        self.namespace.ok(&["delete", "pods", "--selector=app.kubernetes.io/name=netsplit"]);
+        until("another operator leads", PATIENCE, || ![before.as_str(), ""].contains(&leader().as_str()));
     }
 
     /// Waits until an event has this text.

@@ -59,7 +59,7 @@ fn faults_expire_and_runs_are_invalid_when_the_api_server_is_down() {
     here.quickstart();
     let node = here.address("quickstart-validator-0");
     // The example's fault, but longer than the outage; and a fault without expectations.
-    here.namespace.apply(&split_brain().replace("for: 15s", "for: 1h"));
+    here.namespace.apply(&split_brain(Duration::from_hours(1)));
     here.until_fault_is("split-brain", "proven");
     here.namespace.apply(&partition("cut", "1h"));
     here.until_fault_is("cut", "proven");
@@ -104,7 +104,7 @@ fn of_two_operators_one_leads() {
     }
     let here = Installed::with("two", &["replicas=2"]);
     here.quickstart();
-    here.namespace.apply(split_brain());
+    here.namespace.apply(&split_brain(Duration::from_secs(15)));
     here.until_fault_is("split-brain", "proven");
     let first = leader(&here);
     let process = here.process(&first, "netsplit").to_string();

@@ -80,7 +80,7 @@ fn a_restricted_container_gets_a_message_with_what_it_lacks() {
     lab.assert_nothing_left();
 }
 
-/// Here `go` fails, so neither the test cluster nor CometBFT can be built.
+/// Here `go` and `micromamba` fail, so neither the test cluster nor CometBFT can be built.
 #[test]
 fn tests_run_without_programs_that_cannot_be_built() {
     let folder = tempfile::tempdir().expect("a temporary directory");
@@ -91,6 +91,7 @@ fn tests_run_without_programs_that_cannot_be_built() {
         path
     };
     program("go", "exit 1");
+    program("micromamba", "exit 1");
     let path = std::env::var("PATH").expect("a path to programs");
     let make = Command::new("make")
         // The test run has done these steps already.
