@@ -258,6 +258,7 @@ impl State {
         let ended: Vec<bool> = (0..self.nodes.list.len()).map(ended).collect();
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
+            let watched_ms = if self.awaits_its_node(n) { 0 } else { watched_ms };
             let fault = &mut self.faults[n];
             let healing = fault.heal_requested_at_ms.is_some();
             invalid.extend(fault.see(log, watched_ms, observed, &up));
@@ -295,6 +296,18 @@ impl State {
             fault.act(log);
         }
         self.finish(log, watched_ms)
+    }
+
+    /// Whether a plain fault that was proven has set something in a node that does not answer now. It also holds
+    /// in a new pod, which may take longer to start than a proof may.
+    fn awaits_its_node(&self, fault: usize) -> bool {
+        let fault = &self.faults[fault];
+        let is_away = |node: &usize| !(self.nodes.list[*node].up && self.nodes.list[*node].following);
+        self.is_plain()
+            && fault.is_active()
+            && fault.was_proven()
+            && fault.plan.effect.process().is_none()
+            && fault.plan.effect.kind().nodes().iter().any(is_away)
     }
 
     /// By node, whether it runs; `None` for a node that another fault holds. Empty for a fault that waits for
