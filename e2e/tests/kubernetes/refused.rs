@@ -1,6 +1,6 @@
 //! Changes of a running testnet that only the operator can refuse.
 
-use netsplit_e2e::until;
+use netsplit_e2e::{Lab, until};
 use serde_json::{Value, json};
 
 use crate::installed::{Installed, PATIENCE, experiment, testnet};
@@ -50,6 +50,10 @@ fn a_testnet_goes_on_as_it_was_also_under_another_operator() {
     let (phase, status) = here.verdict("cut");
     assert_eq!(phase, "Passed", "{status}");
     until_refused(&here, "at most 1000 nodes");
+    // The command line, too, is about the testnet that runs.
+    let lab = Lab::on(here.cluster, &here.namespace.name);
+    assert_eq!(lab.status("quickstart").nodes.len(), 2);
+    lab.ok(&["heal", "-t", "quickstart"]);
     here.namespace.ok(&["delete", "service/quickstart"]);
     here.until_event("Service quickstart was deleted");
 

@@ -1,8 +1,9 @@
 //! A testnet that cannot start says at once what it needs, and starts once it has that.
 
-use netsplit_e2e::{Claim, Cluster, Lab, exit};
+use netsplit_e2e::{Claim, Cluster, Lab, exit, until};
+use nix::sys::signal::Signal;
 
-use crate::installed::{Installed, testnet};
+use crate::installed::{Installed, PATIENCE, testnet};
 
 #[test]
 fn a_testnet_that_cannot_start_says_what_it_needs() {
@@ -23,6 +24,16 @@ fn a_testnet_that_cannot_start_says_what_it_needs() {
         "",
         "`up` made a testnet that no operator serves"
     );
+
+    // Ctrl-C deletes a testnet that `up` still waits for.
+    drop(lab);
+    let lab = Lab::on(here.cluster, &here.namespace.name);
+    let file = lab.write("never.yaml", &testnet("never", 1, "  nodeSelector: {nowhere: \"true\"}\n"));
+    let up = lab.start(&["up", "-f", &file]);
+    let testnets = || here.namespace.ok(&["get", "testnets", "--output=name"]);
+    until("`up` has made it", PATIENCE, || !testnets().is_empty());
+    up.signal(Signal::SIGINT);
+    assert_eq!((up.wait(PATIENCE).code, testnets()), (Some(exit::INVALID), String::new()));
 
     // A quota that is too small for the node's volume.
     here.namespace.ok(&["create", "quota", "few", "--hard=requests.storage=10Mi"]);

@@ -79,7 +79,11 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     let ended = run.start_and_follow(&mut launched, &testnet).await;
     let verdict = run.conclude(ended, &nodes).await;
     if args.keep {
-        say(&format!("{} stays up: `netsplit down -t {0}` deletes it with its data", launched.name));
+        say(&format!(
+            "{} stays up: `{} down -t {0}` deletes it with its data",
+            launched.name,
+            target.command()
+        ));
     } else if let Err(error) = launched.handle.end().await {
         // The verdict stands.
         say(&format!("error: cannot take down {}: {error:#}", launched.name));

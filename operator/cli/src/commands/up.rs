@@ -40,7 +40,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
                 );
                 return Err(Usage(why).into());
             }
-            return change(&found, &file, &testnet).await;
+            return change(target, &found, &file, &testnet).await;
         }
         target.take_down(name, false).await?;
     }
@@ -52,9 +52,9 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.
-async fn change(found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
+async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
     if !agree::with_file(found, file, testnet).await? {
-        bail!(runs_already(&testnet.name));
+        bail!(runs_already(&target.command(), &testnet.name));
     }
     println!("{} keeps running", testnet.name);
     Ok(())
@@ -86,7 +86,7 @@ pub async fn bring_up(
         Ok(state) => state,
         Err(error) => {
             interrupt.ends_anyway();
-            let advice = target.give_up(&launched).await?;
+            let advice = target.give_up(&launched, error.is::<Interrupted>()).await?;
             return Err(error.context(advice));
         }
     };
@@ -103,7 +103,7 @@ pub async fn bring_up(
     if detached {
         interrupt.ends_anyway();
         print!("{}", status::text(&state));
-        println!("\nnext: {}", next(&state.name));
+        println!("\nnext: {}", next(&target.command(), &state.name));
         return Ok(());
     }
     let watched = watch(&mut launched, state, &interrupt).await;
@@ -115,15 +115,12 @@ pub async fn bring_up(
 
 /// The next command to suggest. The experiment of `netsplit init` is for testnet `quickstart`, and would
 /// start it beside any other.
-fn next(testnet: &str) -> String {
-    match testnet {
-        "quickstart" => {
-            "netsplit run split-brain.yaml, or netsplit down, which deletes it with its data".to_owned()
-        }
-        name => {
-            format!("netsplit load -t {name}, or netsplit down -t {name}, which deletes it with its data")
-        }
-    }
+fn next(command: &str, testnet: &str) -> String {
+    let commands = match testnet {
+        "quickstart" => format!("{command} run split-brain.yaml, or {command} down"),
+        name => format!("{command} load -t {name}, or {command} down -t {name}"),
+    };
+    format!("{commands}, which deletes it with its data")
 }
 
 /// Shows the state until Ctrl-C.

@@ -35,6 +35,11 @@ pub trait Target {
     /// The place as the end of a sentence, such as `here`.
     fn place(&self) -> String;
 
+    /// How a command about this place begins, for advice: the same name may be another testnet elsewhere.
+    fn command(&self) -> String {
+        "netsplit".to_owned()
+    }
+
     /// Longest wait for a testnet's first final block, unless said otherwise.
     fn patience(&self) -> Duration;
 
@@ -77,8 +82,9 @@ pub trait Target {
     /// Resumes a stopped testnet.
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched>;
 
-    /// Cleans up after a testnet that did not start; returns where to look for the reason.
-    async fn give_up(&self, launched: &Launched) -> Result<String>;
+    /// Cleans up after a testnet that did not start; returns where to look for the reason, unless that is a
+    /// user's signal.
+    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<String>;
 
     /// Stops a testnet, and removes its data unless `keep_data`. It may not exist.
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()>;
@@ -290,9 +296,9 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
 }
 
 /// The error of a command that would start a testnet a second time.
-pub fn runs_already(name: &str) -> String {
+pub fn runs_already(command: &str, name: &str) -> String {
     format!(
-        "testnet `{name}` runs already: `netsplit status -t {name}` shows it, `netsplit down -t {name}` deletes it with its data"
+        "testnet `{name}` runs already: `{command} status -t {name}` shows it, `{command} down -t {name}` deletes it with its data"
     )
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
+use super::status::{Condition, ConditionStatus};
 use super::testnet_status::TestnetStatus;
 use crate::attack::Attack;
 use crate::discovery::DiscoveryMethod;
@@ -445,5 +446,24 @@ impl Testnet {
     pub fn read(&self) -> Result<crate::Testnet, Problems> {
         let name = self.metadata.name.as_deref().unwrap_or_default();
         crate::parse::testnet_object(name, &self.spec)
+    }
+
+    /// The testnet that runs: while the operator refuses the object's spec, the one that it accepted before.
+    pub fn running(&self) -> Result<crate::Testnet, Problems> {
+        let accepted = self.refusal().and(self.status.as_ref()).and_then(|status| status.accepted.as_ref());
+        match accepted.and_then(|accepted| serde_json::from_str(&accepted.spec).ok()) {
+            Some(spec) => Self { metadata: self.metadata.clone(), spec, status: None }.read(),
+            None => self.read(),
+        }
+    }
+
+    /// Why the operator refuses the object's newest spec.
+    pub fn refusal(&self) -> Option<&str> {
+        let refuses = |condition: &&Condition| {
+            condition.type_ == "Accepted"
+                && condition.status == ConditionStatus::False
+                && condition.observed_generation == self.metadata.generation
+        };
+        Some(&self.status.as_ref()?.conditions.iter().find(refuses)?.message)
     }
 }

@@ -60,14 +60,16 @@ pub async fn begin(
     let client = |(node, pod): (&str, String)| chain.client(node, forwarded(cluster.pods(), pod, port));
     let slot = LoadSlot::new(chain.wallet(&plan)?, pods.into_iter().map(client).collect());
     let mark = LoadMark { cluster: cluster.clone(), testnet: testnet.name.clone(), by: sender_here() };
-    mark.acquire().await?;
-    if testnet.load.is_some()
-        && let Err(error) = mark.until_own_load_ended().await
-    {
-        mark.release().await?;
-        return Err(error);
-    }
+    // From here on the mark has to be released.
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
+    mark.acquire().await?;
+    if testnet.load.is_some() {
+        let waited = interrupt.unless_asked(mark.until_own_load_ended()).await;
+        if let Err(error) = waited.map_err(anyhow::Error::from).flatten() {
+            mark.release().await?;
+            return Err(error);
+        }
+    }
     let lasts = Duration::from_millis(request.for_ms);
     let (out, updates) = mpsc::channel(PENDING);
     tokio::spawn(async move {

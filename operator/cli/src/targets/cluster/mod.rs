@@ -20,7 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_backend::{kubernetes::TESTNET_LABEL, local::Check};
@@ -30,10 +30,10 @@ use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
     Testnet as State,
 };
-use netsplit_spec::{Testnet, crd};
+use netsplit_spec::{Problems, Testnet, crd};
 
 use self::{api::Cluster, operator::FirstReconcile};
-use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates};
+use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates, runs_already};
 use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
 
 /// How often the state is read of a testnet that starts, and of one that runs.
@@ -74,6 +74,10 @@ impl Target for Kubernetes {
         format!("in namespace {}", self.0.namespace)
     }
 
+    fn command(&self) -> String {
+        format!("netsplit --on kubernetes --namespace {}", self.0.namespace)
+    }
+
     fn patience(&self) -> Duration {
         Duration::from_mins(5)
     }
@@ -112,10 +116,7 @@ impl Target for Kubernetes {
         let name = testnet.name.clone();
         let there = interrupt.unless_asked(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
-            let here = format!("netsplit --on kubernetes --namespace {}", self.0.namespace);
-            bail!(
-                "testnet `{name}` runs already: `{here} status -t {name}`, `{here} down -t {name}` deletes it with its data and volumes"
-            );
+            bail!(runs_already(&self.command(), &name));
         }
         interrupt.unless_asked(operator::ensure(&self.0)).await??;
         if there.is_some() {
@@ -158,11 +159,17 @@ impl Target for Kubernetes {
         Err(self.cannot_stop(name))
     }
 
-    async fn give_up(&self, launched: &Launched) -> Result<String> {
-        let (namespace, name) = (&self.0.namespace, &launched.name);
+    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<String> {
+        let name = &launched.name;
+        if is_interrupted {
+            launched.handle.end().await?;
+            return Ok(format!("testnet `{name}` is deleted"));
+        }
         Ok(format!(
-            "the testnet is kept for inspection: `kubectl -n {namespace} describe testnet/{name}`, then `netsplit --on \
-             kubernetes --namespace {namespace} down -t {name}`"
+            "the testnet is kept for inspection: `kubectl -n {} describe testnet/{name}`, then `{} down -t {name}` deletes it with \
+             its data and volumes",
+            self.0.namespace,
+            self.command()
         ))
     }
 
@@ -232,8 +239,8 @@ async fn state_of(cluster: &Cluster, name: &str, first_reconcile: &mut FirstReco
 struct Applied {
     cluster: Cluster,
     name: String,
-    /// The spec of the object as it was found; none if it cannot be read.
-    spec: Option<Testnet>,
+    /// The spec that ran when the object was found, or why it cannot be read.
+    spec: Result<Testnet, Problems>,
     /// UID of the Experiment that this command runs.
     running: OnceLock<String>,
 }
@@ -241,12 +248,15 @@ struct Applied {
 impl Applied {
     fn of(cluster: &Cluster, object: &crd::Testnet) -> Result<Self> {
         let name = object.metadata.name.clone().context("an object of the API server has a name")?;
-        Ok(Self { cluster: cluster.clone(), name, spec: object.read().ok(), running: OnceLock::new() })
+        Ok(Self { cluster: cluster.clone(), name, spec: object.running(), running: OnceLock::new() })
     }
 
     fn spec(&self) -> Result<&Testnet> {
-        self.spec.as_ref().with_context(|| {
-            format!("the object of testnet `{}` is of another version of netsplit", self.name)
+        self.spec.as_ref().map_err(|problems| {
+            anyhow!(
+                "the object of testnet `{}` is not valid, or of another version of netsplit:\n{problems}",
+                self.name
+            )
         })
     }
 }
@@ -283,6 +293,12 @@ impl Handle for Applied {
         loop {
             let found = self.cluster.testnets().get(&self.name).await;
             let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
+            if let Some(why) = object.refusal() {
+                return Err(Usage(format!(
+                    "the operator refuses the change, and the testnet goes on as it was: {why}"
+                ))
+                .into());
+            }
             let is_ready = |condition: &crd::Condition| {
                 condition.type_ == "Ready"
                     && condition.status == crd::ConditionStatus::True

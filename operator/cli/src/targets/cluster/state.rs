@@ -54,7 +54,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         }),
         ..State::default()
     };
-    let Ok(spec) = object.read() else { return Ok(state) };
+    let Ok(spec) = object.running() else { return Ok(state) };
     let plan = plan_testnet(&spec);
     let ip_family = spec.ip_family.map(family);
     let ports = netsplit_chains::of(plan.chain).ports();

@@ -109,7 +109,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
         }
         drop(lock);
         if super::found(dir.clone()).await.is_some_and(|found| found.is_alive()) {
-            bail!(runs_already(&dir.name));
+            bail!(runs_already("netsplit", &dir.name));
         }
         if Instant::now() >= deadline {
             bail!("testnet `{}` has ended, but the command that started it goes on: end that one", dir.name);

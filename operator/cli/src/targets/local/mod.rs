@@ -118,7 +118,7 @@ impl Target for Local {
         interrupt.unless_asked(launch::resume(name)).await??.begin().await
     }
 
-    async fn give_up(&self, launched: &Launched) -> Result<String> {
+    async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<String> {
         let dir = TestnetDir::of(&launched.name)?;
         down::take_down(&dir, true).await?;
         if !launched.resumes {
