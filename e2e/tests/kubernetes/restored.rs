@@ -92,9 +92,13 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
     assert_eq!(here.get(&claim_object, ".metadata.deletionTimestamp"), "");
     let log = here.namespace.ok(&["logs", POD, "--container=node"]);
     assert!(height_at(here.address(POD)) >= Some(kept), "the chain began again:\n{log}");
+    let shown: u64 = here.get(TESTNET, ".status.finalHeight").parse().expect("a height");
+    assert!(shown >= kept, "the status shows {shown}, as if blocks up to {kept} were lost");
     let owner = here.get("statefulset/quickstart-validator", ".metadata.ownerReferences[0].uid");
     assert_eq!(owner, here.get(TESTNET, ".metadata.uid"));
-    here.the_chain_lives("after");
+    here.namespace.apply(&experiment("after", "expect: [{progress: {within: 5s}}]"));
+    let (phase, status) = here.verdict("after");
+    assert_eq!(phase, "Passed", "{status}");
 }
 
 #[test]

@@ -24,6 +24,9 @@ pub struct NodeView {
     pub version: String,
     /// The height that its consensus works on, by its last status.
     pub height: u64,
+    /// Its newest final block by that status. The stream reaches it later, after the older blocks.
+    #[serde(skip)]
+    pub told_final_height: u64,
     /// Its newest final block.
     pub final_height: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -184,6 +187,7 @@ impl Node {
         view.clock = state.time_ms.map(|reported_ms| ToldTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
         view.height = state.height;
+        view.told_final_height = state.final_height;
         view.dialled = state.dialled.into();
         view.attack_acts = state.attack_acts;
         view.consensus = Arc::new(state.consensus);

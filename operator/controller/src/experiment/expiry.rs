@@ -51,8 +51,7 @@ async fn delete(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<
 async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<()> {
     let generation = experiment.metadata.generation;
     let Some(old) = &experiment.status else { return Ok(()) };
-    // A restored status that was merged into that of a run has the run's state.
-    let mut status = ExperimentStatus { observed_generation: generation, state: None, ..old.clone() };
+    let mut status = ExperimentStatus { observed_generation: generation, ..without_leftovers(old) };
     for condition in &mut status.conditions {
         condition.observed_generation = generation;
     }
@@ -63,9 +62,51 @@ async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Re
     write_status(api, &experiment.name_any(), &uid, &status).await.map(drop)
 }
 
+/// A restored status that was merged into the operator's keeps those of its fields that it did not have.
+fn without_leftovers(old: &ExperimentStatus) -> ExperimentStatus {
+    let mut status = ExperimentStatus { state: None, ..old.clone() };
+    let says = |type_: &str, holds: bool| {
+        old.conditions.iter().any(|condition| condition.type_ == type_ && condition.status == holds.into())
+    };
+    if says("Accepted", false) {
+        status.started_at = None;
+        status.faults.clear();
+    }
+    if says("Passed", true) && status.reasons.is_empty() {
+        status.reason = None;
+    }
+    if status.faults.is_empty() {
+        status.fault_summary = None;
+    }
+    status
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::context::condition;
+
+    #[test]
+    fn a_restored_status_keeps_nothing_of_the_one_that_it_was_merged_into() {
+        let status = |type_, holds: bool| ExperimentStatus {
+            conditions: vec![condition(type_, holds, "", "", Some(1))],
+            ..ExperimentStatus::default()
+        };
+        let text = |text: &str| Some(text.to_owned());
+        let refused = status("Accepted", false);
+        let over_a_run = ExperimentStatus {
+            started_at: text("2026-01-01T00:00:00Z"),
+            fault_summary: text("split proven"),
+            state: text("{}"),
+            ..refused.clone()
+        };
+        assert_eq!(without_leftovers(&over_a_run), refused);
+        let passed = status("Passed", true);
+        assert_eq!(
+            without_leftovers(&ExperimentStatus { reason: text("SpecNotValid"), ..passed.clone() }),
+            passed
+        );
+    }
 
     #[test]
     fn an_object_stays_for_its_time_to_live() {

@@ -109,7 +109,8 @@ enum Attempt {
 
 /// Builds a spec, and applies it if its names are free.
 async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Valid) -> Result<Attempt, Error> {
-    let built = match build::build(valid, context) {
+    // Keys for many accounts take seconds, in which the Lease has to be renewed.
+    let built = match tokio::task::block_in_place(|| build::build(valid, context)) {
         Ok(built) => built,
         Err(problem) => return Ok(Attempt::Refused(Refusal::invalid(vec![problem]))),
     };

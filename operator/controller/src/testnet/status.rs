@@ -232,11 +232,13 @@ async fn look(
             answers: view.following
                 && node.is_some_and(|node| node.state == NodeState::Running && !node.paused),
             is_held: node.is_some_and(|node| node.held.is_some()),
-            final_height: view.final_height,
+            final_height: view.final_height.max(view.told_final_height),
         }
     };
     let seen: Vec<Seen> = views.iter().map(seen).collect();
     let nodes = history.see(&seen, Instant::now());
+    // None until a node has answered this operator.
+    let highest = seen.iter().map(|node| node.final_height).max().filter(|height| *height > 0);
     let agents = backend.agents().unwrap_or_default();
     let as_trouble = |reason| move |message| Trouble { reason, message };
     let blocked = (facts.unapplied.clone().map(as_trouble("NotApplied")))
@@ -270,7 +272,7 @@ async fn look(
         observed_generation: facts.asked,
         nodes: nodes.total as i32,
         ready: seen.iter().filter(|node| node.answers).count() as i32,
-        final_height: views.iter().map(|view| view.final_height).max().unwrap_or_default() as i64,
+        final_height: highest.map_or(last.final_height, |height| height as i64),
         experiment: (!state.experiment.is_empty()).then_some(state.experiment),
         problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,
