@@ -247,13 +247,18 @@ impl Lab {
     /// since a busy machine proves nothing either way; one that blames it each time is returned. The summary
     /// counts the repeats.
     pub fn decided(&self, file: &str) -> (i32, Outcome) {
-        let mut last = self.experiment(file);
+        Self::decided_by(|| self.experiment(file))
+    }
+
+    /// The same for a run during which the scenario acts.
+    pub fn decided_by(mut run: impl FnMut() -> (i32, Outcome)) -> (i32, Outcome) {
+        let mut last = run();
         for attempt in 1..ATTEMPTS {
             if last.0 != crate::exit::INVALID || !last.1.blames_host() {
                 break;
             }
-            summary::repeated(&format!("attempt {attempt} of {file} proved nothing:\n{}", last.1.words()));
-            last = self.experiment(file);
+            summary::repeated(&format!("attempt {attempt} proved nothing:\n{}", last.1.words()));
+            last = run();
         }
         last
     }

@@ -1,6 +1,6 @@
 //! Verdicts on a testnet that runs: `hand`, of four validators and a full node.
 
-use netsplit_e2e::{Experiment, exit, kill};
+use netsplit_e2e::{Experiment, Lab, exit, kill};
 use nix::sys::signal::Signal;
 
 use super::Place;
@@ -44,15 +44,18 @@ pub fn a_chain_that_does_not_recover_fails(place: &impl Place) {
     let before = lab.status("hand").top();
     let file = lab.write("hung.yaml", &halves("hung").expect("recover: {within: 400ms}").yaml());
     let hung = ["validator-2", "validator-3"].map(|node| place.process("hand", node));
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", place.limit());
-    for process in hung {
-        kill(process, Signal::SIGSTOP);
-    }
-    let (code, outcome) = run.verdict();
-    for process in hung {
-        kill(process, Signal::SIGCONT);
-    }
+    let (code, outcome) = Lab::decided_by(|| {
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("fault-proven", place.limit());
+        for process in hung {
+            kill(process, Signal::SIGSTOP);
+        }
+        let ended = run.verdict();
+        for process in hung {
+            kill(process, Signal::SIGCONT);
+        }
+        ended
+    });
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::FAILED, "Failed"), "{}", outcome.words());
     assert!(outcome.words().contains("no new final block"), "{}", outcome.words());
     lab.above("hand", before, place.limit());

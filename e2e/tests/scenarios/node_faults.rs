@@ -118,3 +118,21 @@ fn killing_everything_leaves_no_paused_node() {
         lab.wait_until_empty(LIMIT);
     }
 }
+
+/// A restart by hand before that is no exit.
+#[test]
+fn a_node_that_exits_without_a_fault_fails_the_run() {
+    let lab = Lab::new();
+    let faults = ["{at: 2s, for: 60s, cut: {from: [validator-0], to: [validator-1]}}"];
+    let file = lab.write("exit.yaml", &experiment("exit", &faults, &["agreement: {}"]));
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    let mut run = lab.start(&["run", &file, "--json"]);
+    run.wait_for("fault-proven", LIMIT);
+    lab.ok(&["restart", "validator-2", "--kill"]);
+    kill(lab.status("exit").node("validator-3").pid, Signal::SIGKILL);
+    let (code, outcome) = run.verdict();
+    let words = outcome.words();
+    assert_eq!(code, exit::FAILED, "{words}");
+    assert!(words.contains("validator-3 exited during the run") && words.contains("killed (9)"), "{words}");
+    assert!(!words.contains("validator-2 exited"), "{words}");
+}

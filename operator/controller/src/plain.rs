@@ -42,6 +42,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
         baseline: None,
         settle: None,
         abort: None,
+        allow_exits: false,
         ttl_seconds_after_finished: None,
         origin: netsplit_spec::Origin::default(),
     }

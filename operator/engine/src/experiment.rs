@@ -9,26 +9,17 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use netsplit_chains::LoadReport;
 use netsplit_observe::{NodeView, Watch};
-use netsplit_plan::{
-    Effect, PlannedFault,
-    experiment::{self, Action, FaultState, LoadObserved, Observed, Phase, State, TimelineEvent, Verdict},
-};
-use netsplit_spec::{ValidExpectation, ValidExperiment};
-use tokio::{
-    sync::{MutexGuard, mpsc},
-    task::JoinHandle,
-};
+use netsplit_plan::experiment::{self, Action, FaultState, Observed, Phase, State, TimelineEvent, Verdict};
+use netsplit_spec::ValidExperiment;
+use tokio::sync::{MutexGuard, mpsc};
 
 use crate::{
     RunView, Session,
-    cost::Meter,
-    download::Trial,
+    actions::{ActionRunner, by_name},
+    collectors::{self, Look},
     faults::{Adopted, Fault},
-    forks::Tree,
-    graph::Graph,
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
-    standing::Aim,
     unix_ms,
 };
 
@@ -124,45 +115,24 @@ async fn drive(
 ) -> Result<()> {
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
-    let (mut before_faults, mut trial) = (None, None);
-    let (mut aim, mut tree, mut meter) = (Aim::new(session, valid), Tree::default(), Meter::default());
+    let mut collectors = collectors::all(session, valid);
     let mut tick = tokio::time::interval(STEP_EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
+        let look = Look { session, valid, load: session.load.report().await, views: session.views() };
         let mut observed = session.observe(&mut watch, &valid.name).await;
-        if is_about_load(valid) {
-            let observe =
-                |load: LoadReport| LoadObserved { committed: load.committed, latencies: load.latencies };
-            observed.load = session.load.report().await.map(observe);
-        }
         journal.add_to(&mut observed);
-        let views = session.views();
-        let honest: Vec<_> = views
-            .iter()
-            .zip(&session.plan.nodes)
-            .filter(|(view, node)| view.following && node.is_honest())
-            .map(|(view, _)| view)
-            .collect();
-        aim.take(&honest, &mut state, &mut observed);
-        let chain =
-            session.observer().map(|observer| observer.chain(crate::forks::FINALS)).unwrap_or_default();
-        observed.branches = tree.see(&honest, &chain.blocks);
-        meter.see(&views);
-        if matches!(state.phase(), Phase::Running | Phase::Recovering) {
-            observed.downloaded = trial.get_or_insert_with(|| Trial::start(session, valid)).ending();
+        for collector in &mut collectors {
+            collector.collect(&look, &mut state, &mut observed);
         }
         if events.is_closed() {
             observed.abort = Some("aborted by the user".to_owned());
         }
         let at_ms = unix_ms().saturating_sub(started_ms);
         if recorder.is_due(at_ms) {
-            let load = session.load.report().await;
-            recorder.look(at_ms, &views, load.as_ref());
+            recorder.look(at_ms, &look.views, look.load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
-        }
-        if state.faults().next().is_none() {
-            before_faults = Some(views);
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
         let stored = next == state || journal.save(&next, actions.iter().any(acts)).await?;
@@ -172,12 +142,11 @@ async fn drive(
         }
         for action in actions {
             match action {
-                // Both are repeated until their effect is observed, so a busy runner may skip one. A fault
-                // must not begin on a state that was not stored: another process could not adopt it.
+                // It is given again. A fault must not begin on a state that was not stored: another process
+                // could not adopt it.
                 Action::ApplyFault(_) if !stored => {}
-                Action::ApplyFault(_) | Action::HealFault { .. } => {
-                    runner.act(session, &valid.name, action);
-                }
+                Action::ApplyFault(fault) => runner.apply(fault),
+                Action::HealFault { id } => runner.heal(id),
                 Action::Note(event) => {
                     events.send(Progress::Event(since(event, started_ms))).await.ok();
                 }
@@ -187,18 +156,16 @@ async fn drive(
                         look_back(session, &valid.name, &mut recorder, started_ms, events).await;
                     }
                     let load = session.load.report().await;
-                    let graph = before_faults.map(|views| Graph::of(&session.plan, &views));
-                    let outcome = RunOutcome {
-                        graph,
-                        cost: meter.cost(),
-                        mining: tree.outcome(&session.plan, &session.identities),
-                        ..outcome(session, valid, &state, recorder, verdict, load)?
-                    };
+                    let mut outcome = outcome(session, valid, &state, recorder, verdict, load)?;
+                    for collector in &collectors {
+                        collector.report(session, &mut outcome);
+                    }
                     events.send(Progress::Ended(Box::new(outcome))).await.ok();
                     return Ok(());
                 }
             }
         }
+        runner.start(session, &valid.name);
     }
 }
 
@@ -228,14 +195,6 @@ fn record_links(session: &Session, owner: &str, recorder: &mut Recorder, at_ms: 
     is_known
 }
 
-/// Whether an expectation is about the load.
-fn is_about_load(valid: &ValidExperiment) -> bool {
-    let is = |expected: &ValidExpectation| {
-        matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
-    };
-    valid.expect.iter().any(is)
-}
-
 fn acts(action: &Action) -> bool {
     !matches!(action, Action::Note(_))
 }
@@ -243,44 +202,6 @@ fn acts(action: &Action) -> bool {
 /// With its time counted from the run's start.
 fn since(event: TimelineEvent, started_ms: u64) -> TimelineEvent {
     TimelineEvent { at_ms: event.at_ms.saturating_sub(started_ms), ..event }
-}
-
-/// Runs one action at a time beside the steps, so that a link agent that hangs does not delay them.
-#[derive(Default)]
-struct ActionRunner(Option<JoinHandle<()>>);
-
-impl ActionRunner {
-    /// Waits for the current action, so that nothing is applied after the end.
-    async fn finish(&mut self) {
-        if let Some(busy) = self.0.take()
-            && let Err(error) = busy.await
-        {
-            tracing::error!(%error, "an action of the experiment failed");
-        }
-    }
-
-    /// An error is only logged: the fault stays unproven or unhealed, and the state machine judges that.
-    fn act(&mut self, session: &Arc<Session>, owner: &str, action: Action) {
-        if self.0.as_ref().is_some_and(|busy| !busy.is_finished()) {
-            return;
-        }
-        let (session, owner) = (Arc::clone(session), owner.to_owned());
-        self.0 = Some(tokio::spawn(async move {
-            let done = match action {
-                Action::ApplyFault(fault) => {
-                    let lasts = Duration::from_millis(fault.lasts_ms);
-                    session.faults.ensure(&owner, &fault.id, by_name(&session, &fault), lasts).await
-                }
-                Action::HealFault { id } => {
-                    session.faults.heal(|fault| fault.owner == owner && fault.name == id).await.map(drop)
-                }
-                Action::Note(_) | Action::Finish(_) => Ok(()),
-            };
-            if let Err(error) = done {
-                tracing::error!("cannot apply or heal a fault of the experiment: {error:#}");
-            }
-        }));
-    }
 }
 
 /// The faults to [adopt](crate::faults::FaultTable::adopt) from a run that another process began.
@@ -299,12 +220,6 @@ pub fn left_by(owner: &str, session: &Session, state: &State) -> Vec<Adopted> {
     state.faults().map(fault).collect()
 }
 
-/// The effect of a fault, with the names of the session's nodes.
-fn by_name(session: &Session, fault: &PlannedFault) -> Effect<String> {
-    let name = |index: &usize| Some(session.plan.nodes.get(*index)?.name.clone());
-    fault.effect.rename(|nodes| nodes.iter().filter_map(name).collect())
-}
-
 fn outcome(
     session: &Session,
     valid: &ValidExperiment,
@@ -316,6 +231,10 @@ fn outcome(
     let started_ms = state.started_ms();
     let (series, links) = recorder.finish();
     let seen = session.faults.watch();
+    let unaffected = |fault: &Fault| {
+        let node = state.faults().find(|judged| judged.plan.id == fault.name)?.unaffected_node()?;
+        Some(format!("no effect on {}, which was down or held for its whole time", valid.nodes.get(node)?))
+    };
     let fault = |fault: &Fault| FaultOutcome {
         id: fault.id.clone(),
         description: fault.description.clone(),
@@ -324,8 +243,8 @@ fn outcome(
         links: fault.links(),
         nodes: fault.nodes().to_vec(),
         dropped: fault.dropped(),
-        proven: fault.was_proven,
-        evidence: fault.proof_text(),
+        proven: fault.was_proven && unaffected(fault).is_none(),
+        evidence: unaffected(fault).unwrap_or_else(|| fault.proof_text()),
     };
     let faults = seen.borrow().iter().filter(|f| f.owner == valid.name).map(fault).collect();
     let node = |view: NodeView| NodeOutcome {

@@ -7,8 +7,11 @@
 //! The supervisor on one machine and the operator on a cluster own sessions. Each stores the state of an
 //! experiment through its own [`experiment::Journal`].
 
+mod actions;
+mod audit;
 pub mod changes;
 mod clock;
+mod collectors;
 pub mod cost;
 mod download;
 pub mod experiment;

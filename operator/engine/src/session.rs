@@ -2,12 +2,13 @@
 //! that runs on it. It runs on a [`Backend`]; the caller stores what must survive the process.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex as SyncMutex, OnceLock, PoisonError},
     time::Duration,
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{Backend, NodeArtifacts, NodeFile, NodeState, NodeStatus};
+use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus};
 use netsplit_chains::{Chain, ChainClient, Connector, netsplit::files::Files};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
@@ -68,7 +69,8 @@ pub struct Session {
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
-    clients: Vec<Arc<dyn ChainClient>>,
+    /// In the order of the plan's nodes.
+    pub(crate) clients: Vec<Arc<dyn ChainClient>>,
     pub(crate) identities: Identities,
     spies: Arc<Spies>,
     observer: OnceLock<Arc<Observer>>,
@@ -76,6 +78,8 @@ pub struct Session {
     turn: Mutex<()>,
     state: RwLock<State>,
     last_run: SyncMutex<Option<RunView>>,
+    /// By node, how often a user has asked for its restart.
+    restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
     /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
     refreshing: Mutex<()>,
     tasks: SyncMutex<JoinSet<()>>,
@@ -134,6 +138,7 @@ impl Session {
                 nodes: Vec::new(),
             }),
             last_run: SyncMutex::default(),
+            restarts_by_hand: SyncMutex::default(),
             refreshing: Mutex::default(),
             tasks: SyncMutex::default(),
         }))
@@ -212,6 +217,12 @@ impl Session {
         Ok(())
     }
 
+    /// To be called before a user's restart of a node, so that no experiment takes its exit for a crash.
+    pub fn expect_restart(&self, node: &str) {
+        let mut restarts = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
+        *restarts.entry(node.to_owned()).or_default() += 1;
+    }
+
     pub async fn fail(&self, problem: String) {
         let mut state = self.state.write().await;
         state.phase = Phase::Failed;
@@ -277,7 +288,14 @@ impl Session {
         let processes: Vec<ProcessState> = state.nodes.iter().map(process).collect();
         let mut observed = watch.snapshot(&processes, faults);
         let views = self.views();
+        let by_hand = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
         for ((seen, view), planned) in observed.nodes.iter_mut().zip(&views).zip(&self.plan.nodes) {
+            if let Some(status) = state.nodes.iter().find(|status| status.name == seen.name) {
+                let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });
+                seen.ending = has_ended.then(|| status.state.to_string());
+                seen.is_held_down = status.held.is_some_and(Hold::is_down);
+            }
+            seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
             seen.has_honest_peer = self.has_honest_peer(view);
             seen.conduct = match planned.role {
                 _ if !planned.is_honest() => ConductObserved::Byzantine(view.attack_acts),

@@ -31,7 +31,7 @@ impl<'a> Aim<'a> {
 
     /// To be called before each step.
     pub fn take(&mut self, honest: &[&NodeView], state: &mut State, observed: &mut Observed) {
-        let standing = self.standing(honest).unwrap_or_default();
+        let standing = self.standing(honest, state, observed).unwrap_or_default();
         if self.session.plan.consensus.is_some() {
             observed.validators =
                 standing.powers.iter().map(|(node, _)| self.valid.nodes[*node].clone()).collect();
@@ -51,7 +51,7 @@ impl<'a> Aim<'a> {
         }
     }
 
-    fn standing(&self, honest: &[&NodeView]) -> Option<Standing> {
+    fn standing(&self, honest: &[&NodeView], state: &State, observed: &Observed) -> Option<Standing> {
         let newest = honest
             .iter()
             .map(|view| &view.consensus)
@@ -60,10 +60,16 @@ impl<'a> Aim<'a> {
         // Blocks are streamed, and a status may be half a second old.
         let next = honest.iter().map(|view| view.final_height + 1).max()?;
         let node = |(address, power): &(String, u64)| Some((*self.by_address.get(address)?, *power));
-        let leader = newest
-            .proposers
-            .get(next.saturating_sub(newest.height) as usize)
-            .and_then(|place| node(newest.validators.get(*place as usize)?));
+        let is_held = |node: NodeIndex| {
+            let mut held = state.active_faults().filter_map(|fault| fault.effect.process());
+            held.any(|process| process.nodes.contains(&node))
+        };
+        let runs = |node: NodeIndex| observed.nodes.get(node).is_some_and(|seen| seen.up) && !is_held(node);
+        // A validator that does not run proposes nothing, and a fault could do nothing to it.
+        let proposers = newest.proposers.iter().skip(next.saturating_sub(newest.height) as usize);
+        let leader = proposers
+            .filter_map(|place| node(newest.validators.get(*place as usize)?))
+            .find(|(node, _)| runs(*node));
         Some(Standing {
             powers: newest.validators.iter().filter_map(node).collect(),
             leader: leader.map(|(node, _)| node),

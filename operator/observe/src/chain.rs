@@ -51,6 +51,11 @@ impl ChainLog {
         }
     }
 
+    /// The id at that height, unless it is not kept or nodes have reported several.
+    pub fn id_at(&self, height: u64) -> Option<Id> {
+        self.blocks.get(&height).filter(|block| !block.is_forked).map(|block| block.id)
+    }
+
     pub fn view(&self, blocks: usize) -> ChainView {
         ChainView { blocks: self.blocks.values().rev().take(blocks).copied().collect(), forks: self.forks }
     }

@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use netsplit_chains::{BlocksQuery, ChainClient, ClientError, StartAt};
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use netsplit_chains::{BlocksQuery, ChainClient, ClientError, Id, StartAt};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::node::Node;
 use crate::observer::{Shared, now_ms};
 use crate::timeline::{NodeEvent, NodeEventKind};
+
+/// The longest wait for a block that the node has.
+const READ_AGAIN_WITHIN: Duration = Duration::from_secs(1);
 
 /// Follows one node's blocks for ever: resumes after every break at the height after the last one seen.
 pub(crate) async fn follow(shared: Arc<Shared>, node: Arc<Node>, name: String, client: Arc<dyn ChainClient>) {
@@ -17,6 +20,7 @@ pub(crate) async fn follow(shared: Arc<Shared>, node: Arc<Node>, name: String, c
         next_height: shared.config.from_height.max(1),
         backoff: shared.config.backoff,
         connected: true,
+        last: None,
         shared,
         node,
         name,
@@ -35,10 +39,23 @@ struct Follower {
     backoff: Duration,
     /// Whether the last event was `Connected`; true at first, so that a first failure is reported.
     connected: bool,
+    last: Option<Reported>,
+}
+
+/// A block that the node has reported.
+#[derive(Clone, Copy)]
+struct Reported {
+    height: u64,
+    id: Id,
 }
 
 impl Follower {
     async fn follow_once(&mut self, client: &dyn ChainClient) -> Result<(), ClientError> {
+        // The offset of its clock is needed for the first block.
+        if self.node.view().answered_at_ms.is_none() {
+            ask(&self.shared, &self.node, client).await;
+        }
+        let mut before_break = self.last;
         let from = StartAt::Height(self.next_height);
         let query = BlocksQuery { from, transaction_ids: false, state_roots: true };
         let mut blocks = client.blocks(query).await?;
@@ -52,8 +69,31 @@ impl Follower {
             self.next_height = block.height + 1;
             self.backoff = self.shared.config.backoff;
             self.shared.changed();
+            // Only now is it sure that the node has that height again.
+            if let Some(before) = before_break.take() {
+                self.read_again(client, before).await;
+            }
+            self.last = Some(Reported { height: block.height, id: block.id });
         }
         Ok(())
+    }
+
+    /// A node that has come back lower may have finalized other blocks since, which a stream that resumes
+    /// above them never shows.
+    async fn read_again(&self, client: &dyn ChainClient, before: Reported) {
+        let query =
+            BlocksQuery { from: StartAt::Height(before.height), transaction_ids: false, state_roots: false };
+        let read = async { client.blocks(query).await?.next().await.transpose() };
+        match timeout(READ_AGAIN_WITHIN, read).await {
+            Ok(Ok(Some(block))) if block.height == before.height && block.id != before.id => {
+                self.node.replaced(&block, now_ms());
+                self.shared.chain().see(&block, now_ms());
+                self.shared.changed();
+            }
+            // The node may have pruned it, or have skipped it by a snapshot.
+            Ok(Err(error)) => tracing::debug!(node = %self.name, %error, "cannot read a block again"),
+            Ok(Ok(_)) | Err(_) => {}
+        }
     }
 
     /// After a stream has ended or did not open: reports it once, skips pruned blocks, waits.
@@ -118,14 +158,18 @@ pub(crate) async fn poll(shared: Arc<Shared>, node: Arc<Node>, client: Arc<dyn C
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let requested_at_ms = now_ms();
-        node.requested(requested_at_ms);
-        match client.status().await {
-            Ok(state) => {
-                node.status(state, requested_at_ms, now_ms());
-                shared.changed();
-            }
-            Err(error) => tracing::trace!(node = client.node(), %error, "no status"),
+        ask(&shared, &node, client.as_ref()).await;
+    }
+}
+
+async fn ask(shared: &Shared, node: &Node, client: &dyn ChainClient) {
+    let requested_at_ms = now_ms();
+    node.requested(requested_at_ms);
+    match client.status().await {
+        Ok(state) => {
+            node.status(state, requested_at_ms, now_ms());
+            shared.changed();
         }
+        Err(error) => tracing::trace!(node = client.node(), %error, "no status"),
     }
 }

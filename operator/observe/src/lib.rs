@@ -12,6 +12,7 @@ mod follower;
 pub mod host;
 mod node;
 mod observer;
+mod offset;
 mod ring;
 pub mod timeline;
 

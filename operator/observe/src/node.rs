@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use netsplit_chains::{BlockSeen, ConsensusState, Id, NodeState};
 use serde::Serialize;
 
+use crate::offset::Offset;
 use crate::ring::{Cursor, Ring};
 
 /// A node as of now, for people and scripts.
@@ -87,7 +88,15 @@ pub(crate) struct Final {
     pub height: u64,
     pub id: Id,
     pub at_ms: u64,
+    pub is_timed_on_arrival: bool,
     pub state_root: Option<Arc<str>>,
+}
+
+impl Final {
+    fn of(block: &BlockSeen, at_ms: u64, is_timed_on_arrival: bool) -> Self {
+        let state_root = block.state_root.clone();
+        Self { height: block.height, id: block.id, at_ms, is_timed_on_arrival, state_root }
+    }
 }
 
 struct Inner {
@@ -97,6 +106,8 @@ struct Inner {
     skipped: u64,
     /// Its clock is not used.
     doubted: bool,
+    /// Of its clock; `None` until it has told its time.
+    offset: Option<Offset>,
 }
 
 /// Shared by the tasks that follow the node and by readers. It is locked briefly, never across an await.
@@ -121,7 +132,15 @@ pub(crate) struct News {
 impl Node {
     pub fn new(name: &str, capacity: usize) -> Self {
         let view = NodeView { name: name.to_owned(), ..NodeView::default() };
-        Self { inner: Mutex::new(Inner { view, blocks: Ring::new(capacity), skipped: 0, doubted: false }) }
+        Self {
+            inner: Mutex::new(Inner {
+                view,
+                blocks: Ring::new(capacity),
+                skipped: 0,
+                doubted: false,
+                offset: None,
+            }),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -181,6 +200,10 @@ impl Node {
     /// Records the answer to the request of that time.
     pub fn status(&self, state: NodeState, requested_at_ms: u64, now_ms: u64) {
         let inner = &mut *self.lock();
+        if let Some(reported_ms) = state.time_ms {
+            let newest = Offset::of(requested_at_ms, reported_ms, now_ms);
+            inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
+        }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
         view.identity = state.identity;
@@ -198,14 +221,15 @@ impl Node {
         view.mempool = state.mempool;
     }
 
-    /// `now_ms` replaces the node's time of finality if there is none or its clock is not used, and is the
-    /// upper limit otherwise. Returns the time that counts.
+    /// Returns when the block became final, on the observer's clock: the node's time less the offset of its
+    /// clock, and `now_ms` at the latest. That also stands in if the node tells no time or its clock is not
+    /// used.
     pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
         let inner = &mut *self.lock();
         let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
-        let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| claimed_ms.min(now_ms));
-        let state_root = block.state_root.clone();
-        inner.blocks.push(Final { height: block.height, id: block.id, at_ms, state_root });
+        let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
+        let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
+        inner.blocks.push(Final::of(block, at_ms, claimed_ms.is_none()));
         let view = &mut inner.view;
         // The last status may be older than this block.
         view.height = view.height.max(block.height + 1);
@@ -214,6 +238,11 @@ impl Node {
         view.last_final_at_ms = Some(at_ms);
         view.block_clock = block.final_at_ms.map(|reported_ms| ToldTime::new(now_ms, reported_ms, now_ms));
         at_ms
+    }
+
+    /// Another block at a height that the node has reported before.
+    pub fn replaced(&self, block: &BlockSeen, now_ms: u64) {
+        self.lock().blocks.push(Final::of(block, now_ms, true));
     }
 
     pub fn joined(&self, height: u64) {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use netsplit_chains::ChainClient;
+use netsplit_chains::{ChainClient, Id};
 use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observed};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -127,6 +127,11 @@ impl Observer {
         self.shared.chain().view(blocks)
     }
 
+    /// The one block that the nodes' streams have shown at that height, if it is still kept.
+    pub fn id_at(&self, height: u64) -> Option<Id> {
+        self.shared.chain().id_at(height)
+    }
+
     /// From now on the observer's time of receipt counts as the finality of that node's blocks, since a fault
     /// is about to offset the node's clock. This is permanent: later reports may still have times of that
     /// clock.
@@ -238,7 +243,8 @@ impl Watch {
 
 fn final_block(block: &Final) -> FinalBlock {
     let state_root = block.state_root.as_deref().map(str::to_owned);
-    FinalBlock { height: block.height, id: block.id.to_string(), at_ms: block.at_ms, state_root }
+    let Final { height, id, at_ms, is_timed_on_arrival, .. } = *block;
+    FinalBlock { height, id: id.to_string(), at_ms, is_timed_on_arrival, state_root }
 }
 
 /// The clock of all times here: Unix milliseconds. It is the system's wall clock, which the nodes' own times

@@ -231,7 +231,8 @@ async fn the_nodes_own_time_of_finality_counts() {
     assert!((before..=now_ms()).contains(&claimed), "{claimed}");
 }
 
-/// A clock that is not used does not date blocks, but its offset is still measured.
+/// A clock that is not used does not date blocks, but its offset is still measured. The other node's time is
+/// moved by that offset.
 #[tokio::test(start_paused = true)]
 async fn the_times_of_a_doubted_node_do_not_count() {
     let chain = Chain::new();
@@ -240,18 +241,21 @@ async fn the_times_of_a_doubted_node_do_not_count() {
     let mut watch = observer.watch();
     observer.doubt("a");
     let before = now_ms();
-    chain.set_final_at_ms(before - 5_000);
+    chain.set_final_at_ms(before - 65_000);
     chain.set_time_ms(before - 5_000);
     make_blocks(&chain, 0, 1);
     until_height(&observer, 1).await;
     let nodes = snapshot(&mut watch);
     let at = [0, 1].map(|node: usize| nodes[node].new_blocks[0].at_ms);
-    assert!((before..=now_ms()).contains(&at[0]) && at[1] == before - 5_000, "{at:?}");
+    assert!(
+        (before..=now_ms()).contains(&at[0]) && (before - 60_001..=now_ms() - 60_000).contains(&at[1]),
+        "{at:?}"
+    );
     until(&observer, "a status", |nodes| nodes.iter().all(|node| node.clock.is_some())).await;
     let view = observer.nodes().remove(0);
     for time in [view.clock, view.block_clock] {
         let time = time.unwrap();
-        assert!(time.at_ms >= before && (-60_000..=-5_000).contains(&time.lead_ms), "{time:?}");
+        assert!(time.at_ms >= before && (-120_000..=-5_000).contains(&time.lead_ms), "{time:?}");
     }
 }
 

@@ -28,6 +28,9 @@ pub struct Experiment {
     /// Limits that end the run early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
+    /// An honest node may exit without a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_exits: bool,
     /// On Kubernetes: how long its object is kept after the run. When absent, it is not deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds_after_finished: Option<u32>,

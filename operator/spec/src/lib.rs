@@ -46,7 +46,7 @@ pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,
 };
-pub use valid::{LiveFault, NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
+pub use valid::{Finality, LiveFault, NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
 
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +98,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         block_time,
         chain: testnet.chain,
         faults: testnet.faults,
-        load: testnet.load.is_some(),
+        load: testnet.load.map(|load| load.transfers_per_second),
     }
     .check(&mut report, experiment);
     match valid {

@@ -137,7 +137,7 @@ struct KnownTestnet {
     block_time: std::time::Duration,
     chain: Chain,
     faults: bool,
-    load: bool,
+    load: Option<u32>,
 }
 
 fn check_testnets(drafts: &mut [(Report, Draft)]) -> Vec<KnownTestnet> {
@@ -155,7 +155,7 @@ fn check_testnets(drafts: &mut [(Report, Draft)]) -> Vec<KnownTestnet> {
                 block_time,
                 chain: testnet.chain,
                 faults: testnet.faults,
-                load: testnet.load.is_some(),
+                load: testnet.load.map(|load| load.transfers_per_second),
             });
         }
     }

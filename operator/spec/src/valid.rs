@@ -30,6 +30,22 @@ pub struct ValidExperiment {
     pub expect: Vec<ValidExpectation>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
+    /// An honest node may exit without a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_exits: bool,
+    #[serde(default)]
+    pub finality: Finality,
+}
+
+/// What it takes for a block of a testnet to become final.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finality {
+    /// Its validators or miners, ascending.
+    pub makers: Vec<NodeIndex>,
+    /// How many of them have to take part; `None` where stake or work decides.
+    pub quorum: Option<usize>,
+    /// The blocks that must follow a mined one; 0 if a block is final at once.
+    pub depth: u32,
 }
 
 /// A random selector of a fault, and its nodes.

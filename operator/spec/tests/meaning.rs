@@ -182,6 +182,7 @@ fn documents_that_were_never_text_are_checked_too() {
         baseline: None,
         settle: None,
         abort: None,
+        allow_exits: false,
         ttl_seconds_after_finished: None,
         origin: Origin::default(),
     };

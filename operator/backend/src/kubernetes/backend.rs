@@ -149,8 +149,7 @@ impl KubernetesBackend {
     pub fn pods(&self) -> Option<BTreeMap<String, String>> {
         let config = self.config();
         let pods = self.pods.borrow();
-        let members = pods.listed.then(|| pods.members(&config))?;
-        Some(members.into_iter().filter_map(|member| Some((member.node, member.uid?))).collect())
+        pods.listed.then(|| pods.staying(&config))
     }
 
     /// Changes whenever a pod changes.

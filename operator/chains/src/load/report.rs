@@ -49,6 +49,9 @@ pub struct LoadReport {
     /// All latencies, so that those of an interval can be computed.
     #[serde(skip)]
     pub latencies: Spread,
+    /// The ages of the transfers that were sent and are not final.
+    #[serde(skip)]
+    pub waiting: Spread,
 }
 
 impl LoadReport {
@@ -60,6 +63,11 @@ impl LoadReport {
     /// All that was never sent, whatever the reason.
     pub fn dropped_total(&self) -> u64 {
         self.dropped.values().sum()
+    }
+
+    /// What was never sent for a reason that is not the chain's backlog.
+    pub fn not_sent(&self) -> u64 {
+        self.dropped_total() - self.dropped.get(Dropped::InFlight.label()).unwrap_or(&0)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
+use netsplit_plan::experiment::Spread;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -76,10 +77,18 @@ impl Tracker {
 
     pub fn report(&self, offered: u64, ran: Duration) -> LoadReport {
         let [signing_ahead_seconds, signing_seconds] = self.signer.seconds();
+        let now = Instant::now();
+        let state = self.lock();
+        let mut waiting = Spread::default();
+        // One whose nonce the chain has passed is final, though this load's stream has not shown it.
+        for flight in state.flights.values().filter(|flight| flight.nonce >= self.confirmed(flight.account)) {
+            waiting.record(now.saturating_duration_since(flight.sent).as_micros() as u64, 1);
+        }
         LoadReport {
             signing_ahead_seconds,
             signing_seconds,
-            ..self.lock().counters.report(offered, ran, self.signatures_checked)
+            waiting,
+            ..state.counters.report(offered, ran, self.signatures_checked)
         }
     }
 

@@ -248,6 +248,7 @@ impl Testnet {
 
     /// Ends a node if it runs, in order or as a crash would, and starts it again.
     pub async fn restart(&self, node: &str, kill: bool) -> Result<()> {
+        self.session().expect_restart(node);
         let backend = &self.session().backend;
         if kill {
             let nodes = backend.nodes().await?;

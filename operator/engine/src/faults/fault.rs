@@ -76,13 +76,11 @@ impl Fault {
         }
     }
 
-    /// Marks it as applied, `late` after the request: nodes need time to end. Its duration starts now.
-    pub(super) fn begin(&mut self, late: Duration) {
-        self.applied_at_ms = Some(unix_ms());
-        if let Some((at, at_ms)) = &mut self.until {
-            *at += late;
-            *at_ms += late.as_millis() as u64;
-        }
+    /// Marks it as applied. Its duration starts now, not with the request: nodes need time to end.
+    pub(super) fn begin(&mut self, now: Instant, now_ms: u64) {
+        self.applied_at_ms = Some(now_ms);
+        let lasts_ms = self.until.map(|(_, until_ms)| until_ms - self.since_ms);
+        self.until = lasts_ms.map(|lasts_ms| (now + Duration::from_millis(lasts_ms), now_ms + lasts_ms));
     }
 
     pub fn links(&self) -> u64 {

@@ -49,6 +49,14 @@ const MAX_ACTIVE: usize = 256;
 /// The owner of faults by hand.
 pub const USER: &str = "user";
 
+/// A fault that an experiment asks for.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    pub name: String,
+    pub effect: Effect<String>,
+    pub lasts: Duration,
+}
+
 #[derive(Debug, Default)]
 struct Entries {
     active: Vec<Fault>,
@@ -153,23 +161,18 @@ impl FaultTable {
             shape: Some(shape),
             ..Fault::new(USER, &entries.next.to_string(), effect, lasts)
         };
-        self.apply(&mut entries, fault).await
+        let id = fault.id.clone();
+        self.apply(&mut entries, vec![fault]).await?;
+        Ok(id)
     }
 
-    /// Applies a fault of an experiment. Safe to repeat.
-    pub async fn ensure(
-        &self,
-        owner: &str,
-        name: &str,
-        effect: Effect<String>,
-        lasts: Duration,
-    ) -> Result<()> {
+    /// Applies faults of an experiment, in one change. Safe to repeat.
+    pub async fn ensure(&self, owner: &str, mut wanted: Vec<Wanted>) -> Result<()> {
         let mut entries = self.entries.lock().await;
-        let is_same = |fault: &Fault| fault.owner == owner && fault.name == name;
-        if entries.active.iter().chain(&entries.healed).any(is_same) {
-            return Ok(());
-        }
-        self.apply(&mut entries, Fault::new(owner, name, effect, Some(lasts))).await.map(drop)
+        let known = || entries.active.iter().chain(&entries.healed).filter(|fault| fault.owner == owner);
+        wanted.retain(|wanted| !known().any(|fault| fault.name == wanted.name));
+        let new = |Wanted { name, effect, lasts }| Fault::new(owner, &name, effect, Some(lasts));
+        self.apply(&mut entries, wanted.into_iter().map(new).collect()).await
     }
 
     /// Adopts, all at once, the faults that another process applied. One whose lease may have expired
@@ -194,31 +197,36 @@ impl FaultTable {
         Ok(())
     }
 
-    async fn apply(&self, entries: &mut Entries, mut fault: Fault) -> Result<String> {
-        if entries.active.len() >= MAX_ACTIVE {
-            bail!("{MAX_ACTIVE} faults are active already: heal some first");
+    /// Begins all of these faults together, or none.
+    async fn apply(&self, entries: &mut Entries, mut faults: Vec<Fault>) -> Result<()> {
+        if faults.is_empty() {
+            return Ok(());
         }
-        fault.change = self.change(&fault.effect)?;
+        let before = entries.active.len();
+        if before + faults.len() > MAX_ACTIVE {
+            bail!("{before} faults are active already, and at most {MAX_ACTIVE} can be: heal some first");
+        }
         // Without shaped links there is no recent measurement.
         let is_known = entries.shaped && entries.links_at.is_some();
-        fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
-        fault.grow(unix_ms());
-        let id = fault.id.clone();
-        entries.active.push(fault);
-        let requested = Instant::now();
+        for fault in &mut faults {
+            fault.change = self.change(&fault.effect)?;
+            fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
+            fault.grow(unix_ms());
+        }
+        entries.active.extend(faults);
         if let Err(error) = self.apply_all(entries).await {
-            entries.active.retain(|fault| fault.id != id);
-            // A part of the fault may be in force.
+            entries.active.truncate(before);
+            // A part of them may be in force.
             if let Err(error) = self.apply_all(entries).await {
-                tracing::warn!(%error, fault = id, "cannot undo a fault that could not be applied; it expires with its lease");
+                tracing::warn!(%error, "cannot undo faults that could not be applied; they expire with their lease");
             }
             return Err(error);
         }
-        if let Some(fault) = entries.active.last_mut() {
-            fault.begin(requested.elapsed());
-        }
+        let now = Instant::now();
+        let now_ms = unix_ms();
+        entries.active[before..].iter_mut().for_each(|fault| fault.begin(now, now_ms));
         self.publish(entries);
-        Ok(id)
+        Ok(())
     }
 
     /// The change of links that an effect makes, with nodes by index.

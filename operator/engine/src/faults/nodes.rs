@@ -12,6 +12,8 @@ use crate::unix_ms;
 
 /// A node is silent after this time without an answer. It is called twice as often.
 const SILENT_MS: u64 = 1_000;
+/// The same for the shortest faults, whose proof has to come before their end.
+const LEAST_SILENT_MS: u64 = 650;
 
 /// The whole desired state.
 pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
@@ -32,7 +34,7 @@ fn hold(what: NodeFault) -> Hold {
 /// Judges faults by the observed state of their nodes; returns the ids of expired faults.
 pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
     let now_ms = unix_ms();
-    let seen = Seen { nodes, views, now_ms };
+    let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
     let mut expired = Vec::new();
     for fault in &mut entries.active {
         let Some(held) = fault.effect.process().cloned() else { continue };
@@ -42,6 +44,8 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
             continue;
         }
         let since_ms = fault.applied_at_ms.unwrap_or(now_ms);
+        let lasts_ms = fault.until.map_or(u64::MAX, |(_, until_ms)| until_ms.saturating_sub(since_ms));
+        let seen = Seen { silent_ms: (lasts_ms / 2).clamp(LEAST_SILENT_MS, SILENT_MS), ..seen };
         let (proof, measured) = seen.judge(&held, since_ms, fault.was_proven);
         fault.measured = measured;
         fault.take(evidence(fault, CutState::Active, proof));
@@ -59,6 +63,8 @@ struct Seen<'a> {
     nodes: &'a [NodeStatus],
     views: &'a [NodeView],
     now_ms: u64,
+    /// How long a node has to be without an answer.
+    silent_ms: u64,
 }
 
 impl Seen<'_> {
@@ -116,10 +122,10 @@ impl Seen<'_> {
             return Proof::Unproven(format!("{node} has no process, but still streams blocks"));
         }
         let silent_ms = self.now_ms.saturating_sub(view.answered_at_ms.unwrap_or_default().max(since_ms));
-        if view.asked_at_ms > view.answered_at_ms && silent_ms >= SILENT_MS {
+        if view.asked_at_ms > view.answered_at_ms && silent_ms >= self.silent_ms {
             Proof::Proven
         } else {
-            Proof::Unproven(format!("{node} has been silent for {silent_ms} of {SILENT_MS} ms"))
+            Proof::Unproven(format!("{node} has been silent for {silent_ms} of {} ms", self.silent_ms))
         }
     }
 
@@ -147,7 +153,9 @@ mod tests {
     fn seen(status: &NodeStatus, view: &NodeView, what: NodeFault, after_ms: u64, was_proven: bool) -> Proof {
         let held = ProcessFault { what, nodes: vec!["a-0".to_owned()] };
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
-        Seen { nodes, views, now_ms: SINCE + after_ms }.judge(&held, SINCE, was_proven).0
+        Seen { nodes, views, now_ms: SINCE + after_ms, silent_ms: SILENT_MS }
+            .judge(&held, SINCE, was_proven)
+            .0
     }
 
     fn killed() -> NodeStatus {
@@ -217,7 +225,7 @@ mod tests {
         let free = NodeStatus { held: None, ..killed() };
         let held = ProcessFault { what: NodeFault::Kill, nodes: vec!["a-0".to_owned()] };
         let of = |nodes: &[NodeStatus]| {
-            let seen = Seen { nodes, views: &[], now_ms: SINCE };
+            let seen = Seen { nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS };
             (seen.released(&held).map(str::to_owned), seen.judge_free(&held).is_proven())
         };
         assert_eq!(of(&[killed()]), (None, true), "another fault holds it");

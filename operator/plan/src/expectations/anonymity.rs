@@ -3,8 +3,8 @@
 use netsplit_spec::Share;
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
-use crate::experiment::{Guesses, Reason};
+use super::ruling::Ruling;
+use crate::experiment::{Guesses, Reason, evidence::Need, record::Record};
 
 /// With fewer, one transfer moves the share by more than two points.
 const MIN_GUESSES: u64 = 50;
@@ -26,14 +26,14 @@ impl Anonymity {
         Self { at_most, last: None, of_run: Guesses::default() }
     }
 
-    pub fn watch(&mut self, now: Guesses) {
+    pub fn see(&mut self, now: Guesses) {
         let before = self.last.replace(now).unwrap_or(now);
         self.of_run.all += now.all.saturating_sub(before.all);
         self.of_run.right += now.right.saturating_sub(before.right);
     }
 
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let Guesses { all, right } = view.at_end.then_some(self.of_run)?;
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        let Guesses { all, right } = record.at_end.then_some(self.of_run)?;
         if all < MIN_GUESSES {
             let detail = format!(
                 "the spies saw {all} transfers, and {MIN_GUESSES} are needed: raise the load or `settle`"
@@ -48,7 +48,7 @@ impl Anonymity {
             if right * u64::from(Share::ALL.as_millionths()) > all * u64::from(self.at_most.as_millionths()) {
                 Ruling::broken(Reason::OriginsGuessed, detail)
             } else {
-                Ruling::passed(detail, None)
+                Ruling::passed_with(record, &[Need::Streams], detail, None)
             },
         )
     }

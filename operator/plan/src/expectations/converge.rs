@@ -5,8 +5,14 @@ use std::time::Duration;
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
-use crate::experiment::{Branches, Reason, faults::FaultState, log::seconds};
+use super::ruling::Ruling;
+use crate::experiment::{
+    Branches, Reason,
+    evidence::{Need, disconnected},
+    log::seconds,
+    record::Record,
+    span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Converge {
@@ -15,6 +21,12 @@ pub(super) struct Converge {
     /// The highest block before the heal.
     target: u64,
     seen: Branches,
+    /// When other faults last held an honest node or cut it off: the limit counts from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    excused_ms: Option<u64>,
+    /// They have kept all honest nodes from progress since the heal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    are_all_excused: Option<bool>,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -23,35 +35,58 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
 
 impl Converge {
     pub fn new(within: Duration, fault: usize) -> Self {
-        Self { within_ms: within.as_millis() as u64, fault, target: 0, seen: Branches::default() }
-    }
-
-    pub fn watch(&mut self, branches: Branches, faults: &[FaultState]) {
-        self.seen = branches;
-        if faults[self.fault].healed_at_ms.is_none() {
-            self.target = self.target.max(branches.top);
+        Self {
+            within_ms: within.as_millis() as u64,
+            fault,
+            target: 0,
+            seen: Branches::default(),
+            excused_ms: None,
+            are_all_excused: None,
         }
     }
 
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let healed_ms = view.faults[self.fault].healed_at_ms?;
-        let (after_ms, Branches { top, agreed, .. }) = (view.now_ms.saturating_sub(healed_ms), self.seen);
-        let by_another =
-            |node| view.faults.iter().enumerate().any(|(n, fault)| n != self.fault && fault.holds(node));
-        let absent = view.nodes.unwatched(|node| by_another(node) || !view.nodes.list[node].is_honest());
+    pub fn see(&mut self, record: &Record<'_>, branches: Branches) {
+        self.seen = branches;
+        if record.faults[self.fault].healed_at_ms.is_none() {
+            self.target = self.target.max(branches.top);
+            return;
+        }
+        let excused = record.excused(self.fault);
+        if record.honest().any(|(node, _)| excused[node]) {
+            self.excused_ms = Some(record.now_ms);
+        }
+        *self.are_all_excused.get_or_insert(true) &= record.honest().all(|(node, _)| excused[node]);
+    }
+
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        let healed_ms = record.faults[self.fault].healed_at_ms?;
+        if self.are_all_excused == Some(true) && record.now_ms > healed_ms + self.within_ms {
+            let detail = "other faults held every node, or left no quorum: none could converge";
+            return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
+        }
+        if self.excused_ms == Some(record.now_ms) {
+            return None;
+        }
+        let window = Span::new(self.excused_ms.unwrap_or(healed_ms), record.now_ms);
+        let Branches { top, agreed, .. } = self.seen;
+        let absent = record.honest().map(|(_, node)| node).find(|node| !node.is_watched());
+        let since = if self.excused_ms.is_some() { "the other faults" } else { "the heal" };
         let agree = format!(
-            "the nodes agree on block {agreed}, at depth {}, {} after the heal",
-            top - agreed,
-            seconds(after_ms)
+            "the nodes agree on block {agreed}, at depth {}, {} after {since}",
+            top.saturating_sub(agreed),
+            seconds(window.lasts_ms())
         );
-        if after_ms <= self.within_ms {
-            return (absent.is_none() && agreed > self.target).then(|| Ruling::passed(agree, Some(after_ms)));
+        if window.lasts_ms() <= self.within_ms {
+            let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
+            let is_met = absent.is_none() && agreed > self.target;
+            return is_met.then(|| Ruling::passed(evidence, agree, Some(window.lasts_ms())));
         }
         let detail = match absent {
-            Some(node) if node.up => return Some(Ruling::unwatched(&node.name)),
+            Some(node) if !node.is_known_down() => return Some(Ruling::lacks(disconnected(&node.name))),
             Some(node) => format!("{} does not run", node.name),
+            None if agreed > self.target => agree,
             None => format!("{agree}, and on none above {}", self.target),
         };
-        Some(Ruling::missed(view, (healed_ms, view.now_ms), Reason::NotConverged, detail, None))
+        Some(Ruling::missed(record, window, Reason::NotConverged, detail, None))
     }
 }

@@ -3,8 +3,8 @@
 use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
-use crate::experiment::{Downloaded, Reason, Speeds};
+use super::ruling::Ruling;
+use crate::experiment::{Downloaded, Reason, Speeds, evidence::Need, record::Record};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Download {
@@ -22,13 +22,16 @@ pub(super) fn text(wanted: netsplit_spec::Download) -> String {
 }
 
 impl Download {
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let missed = |reason, detail| Ruling::missed(view, (view.zero_ms, view.now_ms), reason, detail, None);
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        let missed = |reason, detail| Ruling::missed(record, record.so_far(), reason, detail, None);
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
             Downloaded::Late(detail) => missed(Reason::NotDownloaded, detail),
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
-                (true, detail) => Ruling::passed(detail, Some(speeds.took_ms)),
+                (true, detail) => match record.evidence(&[Need::Streams]) {
+                    Ok(evidence) => Ruling::passed(evidence, detail, Some(speeds.took_ms)),
+                    Err(lack) => record.at_end.then(|| Ruling::lacks(lack))?,
+                },
                 (false, detail) => missed(Reason::LeechersNotChoked, detail),
             },
         })

@@ -3,13 +3,17 @@
 use netsplit_spec::{ForkLimits, Share};
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
-use crate::experiment::{Branches, Reason};
+use super::ruling::Ruling;
+use crate::experiment::{Branches, Reason, evidence::Need, record::Record};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Forks {
-    pub limits: ForkLimits,
-    pub seen: Option<Branches>,
+    limits: ForkLimits,
+    /// The counts of the whole run.
+    seen: Option<Branches>,
+    /// Those of earlier operators: each begins its tree of blocks anew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    earlier: Option<Branches>,
 }
 
 pub(super) fn text(limits: ForkLimits) -> String {
@@ -21,9 +25,28 @@ pub(super) fn text(limits: ForkLimits) -> String {
 }
 
 impl Forks {
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
+    pub fn new(limits: ForkLimits) -> Self {
+        Self { limits, seen: None, earlier: None }
+    }
+
+    pub fn resume(&mut self) {
+        self.earlier = self.seen;
+    }
+
+    pub fn see(&mut self, now: Branches) {
+        let earlier = self.earlier.unwrap_or_default();
+        self.seen = Some(Branches {
+            mined: earlier.mined + now.mined,
+            stale: earlier.stale + now.stale,
+            deepest: earlier.deepest.max(now.deepest),
+            unseen: earlier.unseen + now.unseen,
+            ..now
+        });
+    }
+
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let Branches { mined, stale, deepest, unseen, .. } =
-            view.at_end.then_some(self.seen.unwrap_or_default())?;
+            record.at_end.then_some(self.seen.unwrap_or_default())?;
         let detail = format!("{stale} of {mined} blocks have lost, at most {deepest} in a row");
         let millionths = |share: Share| u64::from(share.as_millionths());
         let reason = if mined == 0 {
@@ -42,8 +65,10 @@ impl Forks {
             );
             return Some(Ruling::invalid(Reason::BlocksNotCompared, why));
         } else {
-            return Some(Ruling::passed(detail, None));
+            // Nodes forget a branch that has lost, so it cannot be read after a gap.
+            let needs = [Need::Driven { longest_gap_ms: 0 }, Need::Blocks];
+            return Some(Ruling::passed_with(record, &needs, detail, None));
         };
-        Some(Ruling::missed(view, (view.zero_ms, view.now_ms), reason, detail, None))
+        Some(Ruling::missed(record, record.so_far(), reason, detail, None))
     }
 }

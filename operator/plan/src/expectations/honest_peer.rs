@@ -5,8 +5,14 @@ use std::time::Duration;
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
-use crate::experiment::{Observed, Reason, faults::FaultState, log::seconds, nodes::Nodes};
+use super::ruling::Ruling;
+use crate::experiment::{
+    Observed, Reason,
+    evidence::{Need, disconnected},
+    log::seconds,
+    record::Record,
+    span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
@@ -30,39 +36,43 @@ impl HonestPeer {
         }
     }
 
-    pub fn watch(&mut self, now_ms: u64, observed: &Observed, faults: &[FaultState], nodes: &Nodes) {
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
+        let Record { now_ms, nodes, .. } = *record;
         for (node, since_ms) in &mut self.nodes {
             let has_one = observed
                 .nodes
                 .iter()
                 .any(|seen| seen.name == nodes.name(*node) && seen.following && seen.has_honest_peer);
-            let lacks = !has_one && !faults.iter().any(|fault| fault.holds(*node));
+            let lacks = !has_one && !record.is_held(*node);
             *since_ms = since_ms.or(Some(now_ms)).filter(|_| lacks);
             self.longest_ms = self.longest_ms.max(Some(now_ms - since_ms.unwrap_or(now_ms)));
         }
     }
 
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let longest_ms = self.longest_ms?;
         let Some((since_ms, node)) =
             self.nodes.iter().filter_map(|(node, since_ms)| Some(((*since_ms)?, *node))).min()
         else {
-            return view.at_end.then(|| {
-                Ruling::passed(
-                    format!("the longest time without one was {}", seconds(longest_ms)),
-                    Some(longest_ms),
-                )
-            });
+            let needs = [Need::Driven { longest_gap_ms: self.within_ms }, Need::Streams];
+            let detail = || format!("the longest time without one was {}", seconds(longest_ms));
+            return record.at_end.then(|| Ruling::passed_with(record, &needs, detail(), Some(longest_ms)));
         };
-        let (node, lacked_ms) = (&view.nodes.list[node], view.now_ms - since_ms);
+        let (node, lacked_ms) = (&record.nodes.list[node], record.now_ms - since_ms);
         if lacked_ms <= self.within_ms {
             return None;
         }
         if node.up && !node.following {
-            return Some(Ruling::unwatched(&node.name));
+            return Some(Ruling::lacks(disconnected(&node.name)));
         }
         let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
-        Some(Ruling::missed(view, (since_ms, view.now_ms), Reason::NoHonestPeer, detail, Some(lacked_ms)))
+        Some(Ruling::missed(
+            record,
+            Span::new(since_ms, record.now_ms),
+            Reason::NoHonestPeer,
+            detail,
+            Some(lacked_ms),
+        ))
     }
 
     /// The run goes on until each node has a peer, or its time is over.

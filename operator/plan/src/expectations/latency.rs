@@ -2,8 +2,8 @@
 
 use netsplit_spec::{LatencyLimits, units::format_duration};
 
-use super::{Ruling, View};
-use crate::experiment::{Problem, Reason};
+use super::ruling::Ruling;
+use crate::experiment::{Reason, evidence::Need, record::Record};
 
 pub(super) fn text(limits: &LatencyLimits) -> String {
     let one = |(name, _, limit)| format!("{name} {}", format_duration(limit));
@@ -11,29 +11,40 @@ pub(super) fn text(limits: &LatencyLimits) -> String {
     format!("latency {}", given.join(", "))
 }
 
-pub(super) fn judge(view: &View<'_>, limits: &LatencyLimits) -> Option<Ruling> {
-    if !view.at_end {
+/// A transfer that still waits is a miss once it is older than every limit.
+pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
+    let largest = limits.given().map(|(_, _, limit)| limit).max().unwrap_or_default();
+    record.load.is_settled(largest.as_millis() as u64)
+}
+
+pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Ruling> {
+    if !record.at_end {
         return None;
     }
-    let window = match view.load.window() {
+    let window = match record.load.window() {
         Ok(window) => window,
-        Err(Problem { reason, text }) => return Some(Ruling::invalid(reason, text)),
+        Err(lack) => return Some(Ruling::lacks(lack)),
     };
+    let missed = |reason, detail| Some(Ruling::missed(record, window.span, reason, detail, None));
+    if window.measured() == 0 && window.offered == 0 {
+        return Some(Ruling::invalid(Reason::LoadNotSent, "netsplit could send no transfer"));
+    }
+    if window.measured() == window.waiting {
+        return missed(Reason::NoTransferFinalized, "no transfer was finalized".to_owned());
+    }
     let mut seen = Vec::new();
-    let mut missed = false;
+    let mut is_missed = false;
     for (name, share, limit) in limits.given() {
-        let Some(ms) = window.latency_ms(share) else {
-            let detail = "no transfer was finalized".to_owned();
-            let window = (window.from_ms, window.to_ms);
-            return Some(Ruling::missed(view, window, Reason::NoTransferFinalized, detail, None));
-        };
-        missed |= ms > limit.as_secs_f64() * 1_000.0;
+        let ms = window.latency_ms(share).unwrap_or(f64::INFINITY);
+        is_missed |= ms > limit.as_secs_f64() * 1_000.0;
         seen.push(format!("{name} was {ms:.0} ms"));
     }
-    let detail = format!("{} of {} transfers", seen.join(", "), window.committed);
-    Some(if missed {
-        Ruling::missed(view, (window.from_ms, window.to_ms), Reason::LatencyTooHigh, detail, None)
-    } else {
-        Ruling::passed(detail, None)
-    })
+    let mut detail = format!("{} of {} transfers", seen.join(", "), window.measured());
+    if window.waiting > 0 {
+        detail = format!("{detail}, of which {} still wait and count with their age", window.waiting);
+    }
+    if is_missed {
+        return missed(Reason::LatencyTooHigh, detail);
+    }
+    Some(Ruling::passed_with(record, &[Need::Streams], detail, None))
 }

@@ -1,4 +1,5 @@
-//! The expectations of an experiment, one a file: what each records, and how it is judged.
+//! The expectations of an experiment, one a file: what each notes, what evidence it needs, and how it is
+//! judged.
 
 mod agreement;
 mod anonymity;
@@ -9,11 +10,12 @@ mod honest_peer;
 mod latency;
 mod progress;
 mod recover;
+mod ruling;
 mod stall;
 mod throughput;
 mod validity;
 
-use netsplit_spec::{LatencyLimits, NodeIndex, ValidExpectation};
+use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{agreement::fork_text, validity::states_text};
@@ -23,12 +25,10 @@ use self::{
 };
 use crate::experiment::{
     ExpectationResult, Observed, Outcome, Reason,
-    agreement::{Agreement, Conflict},
-    faults::FaultState,
-    load::LoadSeen,
+    agreement::Conflict,
     nodes::{Fresh, Nodes},
-    pressure::Pressure,
-    validity::Validity,
+    record::Record,
+    span::Pause,
 };
 
 /// One expectation of a run. Part of its stored state: another release may have written it, or may read it.
@@ -56,70 +56,6 @@ enum Rule {
     Download(Download),
 }
 
-/// What the rules read.
-pub(crate) struct View<'a> {
-    pub now_ms: u64,
-    pub nodes: &'a Nodes,
-    pub faults: &'a [FaultState],
-    pub pressure: &'a Pressure,
-    pub agreement: &'a Agreement,
-    pub validity: Option<&'a Validity>,
-    pub load: &'a LoadSeen,
-    /// When the run's clock was zero.
-    pub zero_ms: u64,
-    /// The run is over: judge now.
-    pub at_end: bool,
-}
-
-impl View<'_> {
-    fn is_held(&self, node: NodeIndex) -> bool {
-        self.faults.iter().any(|fault| fault.holds(node))
-    }
-}
-
-/// A judgement without its expectation's text.
-struct Ruling {
-    outcome: Outcome,
-    /// `None` if the expectation is met.
-    reason: Option<Reason>,
-    detail: String,
-    measured_ms: Option<u64>,
-}
-
-impl Ruling {
-    fn passed(detail: impl Into<String>, measured_ms: Option<u64>) -> Self {
-        Self { outcome: Outcome::Passed, reason: None, detail: detail.into(), measured_ms }
-    }
-
-    fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
-        Self { outcome: Outcome::Invalid, reason: Some(reason), detail: detail.into(), measured_ms: None }
-    }
-
-    fn unwatched(nodes: &str) -> Self {
-        Self::invalid(Reason::NodeNotWatched, format!("the block stream of {nodes} was disconnected"))
-    }
-
-    /// An overloaded host does not excuse two different blocks or states.
-    fn broken(reason: Reason, detail: String) -> Self {
-        Self { outcome: Outcome::Failed, reason: Some(reason), detail, measured_ms: None }
-    }
-
-    /// Failed, or Invalid if the host was overloaded in the window.
-    fn missed(
-        view: &View<'_>,
-        window: (u64, u64),
-        reason: Reason,
-        detail: String,
-        measured_ms: Option<u64>,
-    ) -> Self {
-        let (outcome, reason, detail) = match view.pressure.excuse(window.0, window.1) {
-            Some(excuse) => (Outcome::Invalid, Reason::HostOverloaded, format!("{excuse}; {detail}")),
-            None => (Outcome::Failed, reason, detail),
-        };
-        Self { outcome, reason: Some(reason), detail, measured_ms }
-    }
-}
-
 impl Judge {
     pub fn new(expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
         let (text, rule) = match *expectation {
@@ -141,9 +77,7 @@ impl Judge {
             ValidExpectation::Converge { within, fault } => {
                 (converge::text(within, &fault_ids[fault]), Rule::Converge(Converge::new(within, fault)))
             }
-            ValidExpectation::Forks(limits) => {
-                (forks::text(limits), Rule::Forks(Forks { limits, seen: None }))
-            }
+            ValidExpectation::Forks(limits) => (forks::text(limits), Rule::Forks(Forks::new(limits))),
             ValidExpectation::Download(wanted) => {
                 (download::text(wanted), Rule::Download(Download { wanted, seen: None }))
             }
@@ -175,59 +109,54 @@ impl Judge {
         }
     }
 
-    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState], nodes: &Nodes) {
+    /// Another process takes the run over.
+    pub fn resume(&mut self) {
+        if let Rule::Forks(rule) = &mut self.rule {
+            rule.resume();
+        }
+    }
+
+    /// At each step after the baseline, once the record has this step's observations.
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         match &mut self.rule {
-            Rule::Stall(stall) => stall.see(fresh, faults),
-            Rule::Recover(recover) => recover.see(fresh, faults, nodes),
+            Rule::Stall(rule) => rule.see(record, fresh),
+            Rule::Recover(rule) => rule.see(record, fresh),
+            Rule::HonestPeer(rule) => rule.see(record, observed),
+            Rule::Anonymity(rule) => rule.see(observed.guesses),
+            Rule::Converge(rule) => rule.see(record, observed.branches),
+            Rule::Forks(rule) => rule.see(observed.branches),
+            Rule::Download(rule) => rule.seen = rule.seen.take().or_else(|| observed.downloaded.clone()),
             _ => {}
         }
     }
 
-    /// At each step after the baseline.
-    pub fn watch(&mut self, now_ms: u64, observed: &Observed, faults: &[FaultState], nodes: &Nodes) {
-        match &mut self.rule {
-            Rule::HonestPeer(rule) => rule.watch(now_ms, observed, faults, nodes),
-            Rule::Anonymity(rule) => rule.watch(observed.guesses),
-            Rule::Converge(rule) => rule.watch(observed.branches, faults),
-            Rule::Forks(rule) => rule.seen = Some(observed.branches),
-            Rule::Download(rule) => rule.seen.clone_from(&observed.downloaded),
-            _ => {}
-        }
-    }
-
-    /// The chain's highest final height rose, `pause_ms` after it last did.
-    pub fn advanced(&mut self, pause_ms: u64, at_ms: u64) {
+    /// The chain's highest final height rose after this pause.
+    pub fn advanced(&mut self, pause: Pause) {
         if let Rule::Progress(progress) = &mut self.rule {
-            progress.advanced(pause_ms, at_ms);
+            progress.advanced(pause);
         }
     }
 
     /// Whether this call has decided it.
-    pub fn judge(&mut self, view: &View<'_>) -> bool {
+    pub fn judge(&mut self, record: &Record<'_>) -> bool {
         if self.result.is_some() {
             return false;
         }
         let ruling = match &self.rule {
-            Rule::Stall(stall) => stall.judge(view),
-            Rule::Recover(recover) => recover.judge(view),
-            Rule::Progress(progress) => progress.judge(view),
-            Rule::HonestPeer(rule) => rule.judge(view),
-            Rule::Anonymity(rule) => rule.judge(view),
-            Rule::Converge(rule) => rule.judge(view),
-            Rule::Forks(rule) => rule.judge(view),
-            Rule::Download(rule) => rule.judge(view),
-            Rule::Agreement => agreement::judge(view),
-            Rule::Validity => validity::judge(view),
-            Rule::Latency(limits) => latency::judge(view, limits),
-            Rule::Throughput { at_least } => throughput::judge(view, *at_least),
+            Rule::Stall(stall) => stall.judge(record),
+            Rule::Recover(recover) => recover.judge(record),
+            Rule::Progress(progress) => progress.judge(record),
+            Rule::HonestPeer(rule) => rule.judge(record),
+            Rule::Anonymity(rule) => rule.judge(record),
+            Rule::Converge(rule) => rule.judge(record),
+            Rule::Forks(rule) => rule.judge(record),
+            Rule::Download(rule) => rule.judge(record),
+            Rule::Agreement => agreement::judge(record),
+            Rule::Validity => validity::judge(record),
+            Rule::Latency(limits) => latency::judge(record, limits),
+            Rule::Throughput { at_least } => throughput::judge(record, *at_least),
         };
-        self.result = ruling.map(|ruling| ExpectationResult {
-            text: self.text.clone(),
-            outcome: ruling.outcome,
-            reason: ruling.reason,
-            detail: ruling.detail,
-            measured_ms: ruling.measured_ms,
-        });
+        self.result = ruling.map(|ruling| ruling.of(&self.text));
         self.result.is_some()
     }
 
@@ -239,8 +168,19 @@ impl Judge {
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {
-            Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) | Rule::Download(_) => false,
+            Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
+            Rule::Download(rule) => rule.seen.is_some(),
             Rule::HonestPeer(rule) => rule.can_end(),
+            _ => true,
+        }
+    }
+
+    /// Whether a closing run has shown enough to judge it.
+    pub fn can_end(&self, record: &Record<'_>) -> bool {
+        match &self.rule {
+            _ if self.result.is_some() => true,
+            Rule::Progress(rule) => rule.can_end(record),
+            Rule::Latency(limits) => latency::can_end(record, limits),
             _ => true,
         }
     }

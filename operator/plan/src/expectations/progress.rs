@@ -1,22 +1,31 @@
 //! `progress`: the chain's highest final height rises at least once in every `within`.
 
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
+use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
+    evidence::{Need, disconnected},
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
+    record::Record,
+    span::{Pause, Span},
 };
+
+/// The longest ones are kept. Each may have an excuse, and one without fails the run.
+const MAX_MISSES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     within_ms: u64,
     /// The longest pause that has ended, and when it did.
     longest: (u64, u64),
+    /// The pauses above the limit, the longest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    misses: Vec<Pause>,
 }
 
 pub(super) fn text(within: Duration) -> String {
@@ -25,36 +34,75 @@ pub(super) fn text(within: Duration) -> String {
 
 impl Progress {
     pub fn new(within: Duration) -> Self {
-        Self { within_ms: within.as_millis() as u64, longest: (0, 0) }
+        Self { within_ms: within.as_millis() as u64, longest: (0, 0), misses: Vec::new() }
     }
 
-    pub fn advanced(&mut self, pause_ms: u64, at_ms: u64) {
-        if pause_ms > self.longest.0 {
-            self.longest = (pause_ms, at_ms);
+    pub fn advanced(&mut self, pause: Pause) {
+        let most_ms = pause.most.lasts_ms();
+        if most_ms > self.longest.0 {
+            self.longest = (most_ms, pause.most.to_ms);
+        }
+        if most_ms > self.within_ms {
+            self.misses.push(pause);
+            self.misses.sort_by_key(|miss| Reverse(miss.least_ms));
+            self.misses.truncate(MAX_MISSES);
         }
     }
 
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let Self { within_ms, longest: (pause_ms, ended_ms) } = *self;
-        if pause_ms > within_ms {
-            let detail = format!("no block finalized for {}", seconds(pause_ms));
-            let window = (ended_ms.saturating_sub(pause_ms), ended_ms);
-            return Some(Ruling::missed(view, window, Reason::NoBlockFinalized, detail, Some(pause_ms)));
+    /// The pause that has not ended.
+    fn open_pause(record: &Record<'_>) -> Pause {
+        let since =
+            |at_ms: Option<u64>| Span::new(at_ms.unwrap_or_default().max(record.zero_ms), record.now_ms);
+        Pause {
+            most: since(record.nodes.advanced_earliest_ms()),
+            least_ms: since(record.nodes.advanced_at_ms).lasts_ms(),
         }
-        let last_ms = view.nodes.advanced_at_ms.unwrap_or(view.zero_ms).max(view.zero_ms);
-        let silent_ms = view.now_ms.saturating_sub(last_ms);
-        if silent_ms > within_ms.saturating_add(REPORT_GRACE_MS) {
-            if let Some(node) = view.nodes.disconnected(|node| view.is_held(node)) {
-                let given_up = silent_ms > within_ms.saturating_add(UNWATCHED_MS) || view.at_end;
-                return given_up.then(|| Ruling::unwatched(&node.name));
-            }
-            let detail = format!("no block finalized for {}", seconds(silent_ms));
-            let window = (last_ms, view.now_ms);
-            return Some(Ruling::missed(view, window, Reason::NoBlockFinalized, detail, Some(silent_ms)));
+    }
+
+    /// A pause that began before the last heal may be the one that never ends, so the run waits for a block
+    /// after it, or for the limit.
+    pub fn can_end(&self, record: &Record<'_>) -> bool {
+        let Pause { most, least_ms } = Self::open_pause(record);
+        let healed_ms = record.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
+        let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
+        let goes_on = Some(most.from_ms) > healed_ms && most.lasts_ms() <= self.within_ms;
+        goes_on || least_ms > self.within_ms + grace_ms
+    }
+
+    /// At the end, so that its figure is that of the whole run.
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        if !record.at_end {
+            return None;
         }
-        // The last pause may grow, or may have ended with a block that is not reported yet.
-        let pause_ms = pause_ms.max(silent_ms.min(within_ms));
-        view.at_end
-            .then(|| Ruling::passed(format!("the longest pause was {}", seconds(pause_ms)), Some(pause_ms)))
+        let (longest_ms, ended_ms) = self.longest;
+        let open = Self::open_pause(record);
+        let mut misses = self.misses.clone();
+        if misses.is_empty() {
+            // An earlier release has stored only the longest.
+            misses.push(Pause { most: Span::new(ended_ms - longest_ms, ended_ms), least_ms: longest_ms });
+        }
+        misses.push(open);
+        misses.retain(|pause| pause.most.lasts_ms() > self.within_ms);
+        misses.sort_by_key(|miss| Reverse(miss.least_ms));
+        let rulings = misses.into_iter().map(|pause| self.missed(record, pause));
+        rulings.min_by_key(|ruling| !ruling.has_failed()).or_else(|| {
+            let pause_ms = longest_ms.max(open.most.lasts_ms());
+            let detail = format!("the longest pause was {}", seconds(pause_ms));
+            Some(Ruling::passed_with(record, &[Need::Streams], detail, Some(pause_ms)))
+        })
+    }
+
+    fn missed(&self, record: &Record<'_>, Pause { most: pause, least_ms }: Pause) -> Ruling {
+        if least_ms <= self.within_ms {
+            let detail = format!("no block has a known time {}", record.during(pause));
+            return Ruling::invalid(Reason::NodeNotWatched, detail);
+        }
+        // That node may have had the blocks that no other reported.
+        let unwatched = record.gaps.nodes(pause).next().map(|node| &record.nodes.list[node]);
+        if let Some(node) = unwatched.or(record.unwatched().filter(|_| pause.to_ms == record.now_ms)) {
+            return Ruling::lacks(disconnected(&node.name));
+        }
+        let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
+        Ruling::missed(record, pause, Reason::NoBlockFinalized, detail, Some(pause.lasts_ms()))
     }
 }

@@ -1,18 +1,20 @@
 //! `recover`: `within` a fault's heal, every node finalizes a block above all that were final before the
-//! heal.
+//! heal. For a node that other faults hold or cut off at that time, the limit begins when they end.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
+use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
-    faults::FaultState,
+    evidence::{Need, disconnected},
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
-    log::seconds,
-    nodes::{Fresh, NodeState, Nodes},
+    log::{listed, seconds},
+    nodes::Fresh,
+    record::Record,
+    span::Span,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,13 +25,40 @@ pub(super) struct Recover {
     target: Option<u64>,
     /// By node: when it first finalized a block above the target.
     back_ms: Vec<Option<u64>>,
-    /// Byzantine nodes, and those that other faults held when this one was healed: nothing is expected of them. `None` before the
-    /// heal.
+    /// The nodes that other faults kept from progress at the heal; `None` before it.
     #[serde(default)]
     excused: Option<Vec<NodeIndex>>,
-    /// A node that another fault held before it had recovered.
+    /// Another node that they held, or cut off, before it had recovered.
     #[serde(default)]
     taken: Option<NodeIndex>,
+    /// When each of `excused` last was.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    released_ms: BTreeMap<NodeIndex, u64>,
+    /// The height of each block of `back_ms`: a late report may still raise the target above it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    back_heights: BTreeMap<NodeIndex, u64>,
+    /// The node of a block that has raised the target, though it may be from after the heal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    untimed: Option<NodeIndex>,
+}
+
+/// One honest node's recovery.
+#[derive(Clone, Copy)]
+struct Comeback {
+    node: NodeIndex,
+    /// The time that it has.
+    window: Span,
+    back_ms: Option<u64>,
+}
+
+impl Comeback {
+    fn took_ms(self) -> Option<u64> {
+        Some(self.back_ms?.saturating_sub(self.window.from_ms))
+    }
+
+    fn is_in_time(self) -> bool {
+        self.back_ms.is_some_and(|back_ms| back_ms <= self.window.to_ms)
+    }
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -38,8 +67,17 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
 
 impl Recover {
     pub fn new(within: Duration, fault: usize, nodes: usize) -> Self {
-        let within_ms = within.as_millis() as u64;
-        Self { within_ms, fault, target: None, back_ms: vec![None; nodes], excused: None, taken: None }
+        Self {
+            within_ms: within.as_millis() as u64,
+            fault,
+            target: None,
+            back_ms: vec![None; nodes],
+            excused: None,
+            taken: None,
+            released_ms: BTreeMap::new(),
+            back_heights: BTreeMap::new(),
+            untimed: None,
+        }
     }
 
     pub fn heal_requested(&mut self, healed: usize, height: u64) {
@@ -48,124 +86,139 @@ impl Recover {
         }
     }
 
-    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState], nodes: &Nodes) {
-        let Some(target) = self.target else { return };
-        self.see_held(faults, nodes);
-        let since = faults[self.fault].heal_requested_at_ms.unwrap_or(u64::MAX);
-        for block in fresh {
-            if block.height > target && block.at_ms >= since {
-                self.back_ms[block.node].get_or_insert(block.at_ms);
+    pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
+        let Some(heal_ms) = record.faults[self.fault].heal_requested_at_ms else { return };
+        self.see_blocks(fresh, heal_ms);
+        let is_excused = record.excused(self.fault);
+        let now = || record.honest().map(|(node, _)| node).filter(|node| is_excused[*node]);
+        let excused = self.excused.get_or_insert_with(|| now().collect());
+        for node in now().filter(|node| self.back_ms[*node].is_none()) {
+            if excused.contains(&node) {
+                self.released_ms.insert(node, record.now_ms);
+            } else if record.now_ms <= heal_ms + self.within_ms {
+                self.taken.get_or_insert(node);
             }
         }
     }
 
-    /// Notes the nodes of which no recovery can be expected.
-    fn see_held(&mut self, faults: &[FaultState], nodes: &Nodes) {
-        let Self { fault, back_ms, excused, taken, .. } = self;
-        let by_another =
-            |node: &NodeIndex| faults.iter().enumerate().any(|(n, other)| n != *fault && other.holds(*node));
-        let mut held = (0..back_ms.len()).filter(|node| !nodes.list[*node].is_honest() || by_another(node));
-        match excused {
-            None => *excused = Some(held.collect()),
-            Some(excused) => {
-                let is_lost = |node: &NodeIndex| back_ms[*node].is_none() && !excused.contains(node);
-                *taken = taken.or_else(|| held.find(is_lost));
+    fn see_blocks(&mut self, fresh: &[Fresh], heal_ms: u64) {
+        for block in fresh.iter().filter(|block| block.earliest_ms < heal_ms) {
+            if Some(block.height) > self.target {
+                self.target = Some(block.height);
+                self.untimed = Some(block.node);
+            }
+            if Some(block.height) == self.target && block.at_ms < heal_ms {
+                self.untimed = None;
+            }
+        }
+        let target = self.target.unwrap_or_default();
+        for (node, _) in self.back_heights.extract_if(.., |_, height| *height <= target) {
+            self.back_ms[node] = None;
+        }
+        for block in fresh.iter().filter(|block| block.height > target) {
+            if self.back_ms[block.node].is_none() {
+                self.back_ms[block.node] = Some(block.at_ms);
+                self.back_heights.insert(block.node, block.height);
             }
         }
     }
 
-    /// The nodes of which a recovery is expected, and when each had recovered.
-    fn expected(&self) -> impl Iterator<Item = (NodeIndex, Option<u64>)> {
-        let excused = self.excused.as_deref().unwrap_or_default();
-        self.back_ms.iter().copied().enumerate().filter(move |(node, _)| !excused.contains(node))
-    }
-
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let fault = &view.faults[self.fault];
-        let healed_ms = fault.healed_at_ms?;
-        let deadline_ms = healed_ms.saturating_add(self.within_ms);
-        if self.expected().next().is_none() {
-            let detail = "other faults held every node: none could recover";
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        let healed_ms = record.faults[self.fault].healed_at_ms?;
+        let comeback = |(node, _)| {
+            let from_ms =
+                self.released_ms.get(&node).map_or(healed_ms, |released_ms| healed_ms.max(*released_ms));
+            Comeback {
+                node,
+                window: Span::new(from_ms, from_ms + self.within_ms),
+                back_ms: self.back_ms[node],
+            }
+        };
+        let all: Vec<Comeback> = record.honest().map(comeback).collect();
+        if all.iter().all(|one| one.window.from_ms > healed_ms + self.within_ms) {
+            let detail = "other faults held every node, or left no quorum: none could recover";
             return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
         }
-        if self.expected().all(|(_, at)| at.is_some_and(|at| at <= deadline_ms)) {
-            // Met only once the links are seen open: before that, nothing shows that the heal took effect.
-            fault.open_at_ms?;
-            let slowest_ms =
-                self.expected().filter_map(|(_, at)| at).max().map_or(0, |at| at.saturating_sub(healed_ms));
-            let is_excused = self.excused.as_ref().is_some_and(|excused| !excused.is_empty());
-            let nodes = if !view.nodes.list.iter().all(NodeState::is_honest) {
-                "every honest node that no other fault held"
-            } else if is_excused {
-                "every node that no other fault held"
-            } else {
-                "every node"
-            };
-            return Some(Ruling::passed(
-                format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms)),
-                Some(slowest_ms),
-            ));
-        }
-        let window = (healed_ms, deadline_ms);
-        let late =
-            self.expected().filter_map(|(node, at)| at.filter(|at| *at > deadline_ms).map(|at| (node, at)));
-        if let Some((node, at_ms)) = late.max_by_key(|(_, at)| *at) {
-            let after_ms = at_ms.saturating_sub(healed_ms);
-            let detail = format!(
-                "{} finalized a new block only {} after the heal",
-                view.nodes.name(node),
-                seconds(after_ms)
-            );
-            return Some(Ruling::missed(view, window, Reason::NotRecovered, detail, Some(after_ms)));
+        let left: Vec<Comeback> = all.iter().copied().filter(|one| !one.is_in_time()).collect();
+        if left.is_empty() {
+            return self.passed(record, &all, healed_ms);
         }
         if let Some(node) = self.taken {
-            let detail = format!("another fault held {} before it had recovered", view.nodes.name(node));
+            let detail = format!("another fault held {} before it had recovered", record.nodes.name(node));
             return Some(Ruling::invalid(Reason::NodeHeldAgain, detail));
         }
-        if view.now_ms < deadline_ms.saturating_add(REPORT_GRACE_MS) {
-            return None;
+        let is_due =
+            |one: &Comeback| one.back_ms.is_some() || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
+        let due: Vec<Comeback> = left.into_iter().filter(is_due).collect();
+        self.missed(record, &due, healed_ms)
+    }
+
+    fn passed(&self, record: &Record<'_>, all: &[Comeback], healed_ms: u64) -> Option<Ruling> {
+        let evidence = record.evidence(&[Need::Proof(self.fault), Need::Heal(self.fault)]).ok()?;
+        let slowest_ms = all.iter().filter_map(|one| one.took_ms()).max().unwrap_or_default();
+        let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
+        let mut detail = format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms));
+        if all.iter().any(|one| one.window.from_ms > healed_ms) {
+            detail.push_str(", or after the other faults that held it");
         }
-        let missing: Vec<usize> =
-            self.expected().filter(|(_, at)| at.is_none()).map(|(node, _)| node).collect();
-        let states = || missing.iter().map(|node| &view.nodes.list[*node]);
-        if states().all(|node| node.up && !node.following) {
-            let names: Vec<&str> = states().map(|node| node.name.as_str()).collect();
-            let given_up = view.now_ms >= deadline_ms.saturating_add(UNWATCHED_MS) || view.at_end;
-            return given_up.then(|| Ruling::unwatched(&names.join(", ")));
+        Some(Ruling::passed(evidence, detail, Some(slowest_ms)))
+    }
+
+    /// `due` are the nodes whose time is over.
+    fn missed(&self, record: &Record<'_>, due: &[Comeback], healed_ms: u64) -> Option<Ruling> {
+        let node = |one: &Comeback| &record.nodes.list[one.node];
+        // Neither the silence of a node that was not watched counts, nor when its reports arrived.
+        let is_disconnected = |one: &Comeback| {
+            !(node(one).is_watched() || node(one).is_known_down() || record.is_held(one.node))
+        };
+        let had_gap = |one: &Comeback| {
+            record.gaps.nodes(Span::new(healed_ms, one.window.to_ms)).any(|other| other == one.node)
+        };
+        let is_unsure = |one: &Comeback| had_gap(one) || (one.back_ms.is_none() && is_disconnected(one));
+        let (unsure, sure): (Vec<Comeback>, Vec<Comeback>) = due.iter().copied().partition(is_unsure);
+        let Some(worst) = sure.iter().max_by_key(|one| one.took_ms().unwrap_or(u64::MAX)) else {
+            let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
+            let names = listed(unsure.iter().map(|one| node(one).name.clone()));
+            return is_given_up.then(|| Ruling::lacks(disconnected(&names)));
+        };
+        if let Some(node) = self.untimed {
+            return Some(Ruling::lacks(record.untimed(node)));
         }
-        let names: Vec<String> = states()
-            .map(|node| if node.up { node.name.clone() } else { format!("{} (not running)", node.name) })
-            .collect();
-        let within = seconds(self.within_ms);
-        let detail = format!("no new final block within {within} of the heal on {}", names.join(", "));
-        Some(Ruling::missed(view, window, Reason::NotRecovered, detail, None))
+        let since = if worst.window.from_ms > healed_ms { "the other faults" } else { "the heal" };
+        let detail = if let Some(took_ms) = worst.took_ms() {
+            format!("{} finalized a new block only {} after {since}", node(worst).name, seconds(took_ms))
+        } else {
+            let name = |one: &Comeback| {
+                if node(one).up {
+                    node(one).name.clone()
+                } else {
+                    format!("{} (not running)", node(one).name)
+                }
+            };
+            let names = listed(sure.iter().filter(|one| one.back_ms.is_none()).map(name));
+            format!("no new final block within {} of {since} on {names}", seconds(self.within_ms))
+        };
+        Some(Ruling::missed(record, worst.window, Reason::NotRecovered, detail, worst.took_ms()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::{CutFault, Effect, PlannedFault};
 
     /// A node that was cut off first fetches the blocks that the others finalized meanwhile.
     #[test]
     fn only_heights_above_those_before_the_heal_count_as_recovery() {
-        let effect = Effect::Cut(CutFault { link_sets: Vec::new() });
-        let plan = PlannedFault { id: "f".to_owned(), at_ms: 0, lasts_ms: 1_000, effect };
-        let mut fault = FaultState::new(plan);
-        fault.requested_at_ms = Some(1_000);
-        fault.applied_at_ms = Some(1_000);
-        fault.heal(2_000);
-        let faults = [fault];
-        let mut recover = Recover::new(Duration::from_secs(5), 0, 1);
+        let mut recover = Recover::new(Duration::from_secs(5), 0, 2);
         recover.heal_requested(0, 20);
-        let nodes = Nodes::new(&["a", "b", "c"].map(String::from));
-        recover.see(&[Fresh { node: 0, height: 20, at_ms: 2_100 }], &faults, &nodes);
-        assert_eq!(recover.back_ms, [None], "catching up is not progress");
-        recover.see(&[Fresh { node: 0, height: 21, at_ms: 1_900 }], &faults, &nodes);
-        assert_eq!(recover.back_ms, [None], "a block from before the heal proves nothing");
-        recover.see(&[Fresh { node: 0, height: 22, at_ms: 2_200 }], &faults, &nodes);
-        recover.see(&[Fresh { node: 0, height: 23, at_ms: 2_300 }], &faults, &nodes);
-        assert_eq!(recover.back_ms, [Some(2_200)], "the first one counts");
+        let mut see = |node, height, at_ms| {
+            recover.see_blocks(&[Fresh { node, height, earliest_ms: at_ms, at_ms }], 2_000);
+            recover.back_ms[0]
+        };
+        assert_eq!(see(0, 20, 2_100), None, "catching up is not progress");
+        assert_eq!(see(0, 21, 2_150), Some(2_150));
+        assert_eq!(see(1, 21, 1_900), None, "that block turns out to be from before the heal");
+        assert_eq!(see(0, 22, 2_200), Some(2_200));
+        assert_eq!(see(0, 23, 2_300), Some(2_200), "the first one counts");
     }
 }

@@ -5,23 +5,39 @@ use std::time::Duration;
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::{Ruling, View};
+use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
-    faults::FaultState,
+    evidence::Need,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
     nodes::Fresh,
+    record::Record,
+    span::Span,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stall {
     within_ms: u64,
     fault: usize,
-    /// The first block after the limit: its node, height and time.
+    /// The first new block after the limit: its node, height and time.
     offence: Option<(usize, u64, u64)>,
     /// The last block before the stall.
     last_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    seen: Option<Seen>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Seen {
+    /// The highest block that was final on some node by the limit. A node that fetches it later adds nothing.
+    allowed_height: u64,
+    /// The highest block after the limit: its node, height and time.
+    highest: Option<(usize, u64, u64)>,
+    /// The highest block that may be from the time of the stall, but has no known time; and its node.
+    untimed: Option<(u64, usize)>,
+    /// For some time after the limit an honest node ran that other faults did not keep from making progress.
+    could_go_on: bool,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -30,58 +46,76 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
 
 impl Stall {
     pub fn new(within: Duration, fault: usize) -> Self {
-        Self { within_ms: within.as_millis() as u64, fault, offence: None, last_ms: None }
+        Self { within_ms: within.as_millis() as u64, fault, offence: None, last_ms: None, seen: None }
     }
 
-    pub fn see(&mut self, fresh: &[Fresh], faults: &[FaultState]) {
-        let fault = &faults[self.fault];
-        let Some(applied_ms) = fault.applied_at_ms else { return };
-        for block in fresh {
-            if fault.heal_requested_at_ms.is_some_and(|heal| block.at_ms >= heal) || block.at_ms < applied_ms
-            {
-                continue;
-            }
-            if block.at_ms > applied_ms.saturating_add(self.within_ms) {
-                let earlier = self.offence.is_some_and(|(_, _, at)| at <= block.at_ms);
-                if !earlier {
-                    self.offence = Some((block.node, block.height, block.at_ms));
-                }
-            } else {
+    pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
+        let fault = &record.faults[self.fault];
+        let seen = self.seen.get_or_insert_default();
+        let Some(applied_ms) = fault.applied_at_ms else {
+            seen.allowed_height = record.nodes.height;
+            return;
+        };
+        let limit_ms = applied_ms.saturating_add(self.within_ms);
+        let heal_ms = fault.heal_requested_at_ms.unwrap_or(u64::MAX);
+        for block in fresh.iter().filter(|block| block.at_ms <= limit_ms) {
+            if block.height >= seen.allowed_height && block.at_ms >= applied_ms {
                 self.last_ms = self.last_ms.max(Some(block.at_ms));
             }
+            seen.allowed_height = seen.allowed_height.max(block.height);
+        }
+        let is_new = |offence: &(usize, u64, u64)| offence.1 > seen.allowed_height;
+        self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
+        for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < heal_ms) {
+            let offence = (block.node, block.height, block.at_ms);
+            if block.earliest_ms <= limit_ms || block.at_ms >= heal_ms {
+                seen.untimed = seen.untimed.max(Some((block.height, block.node)));
+            } else if block.height > seen.allowed_height {
+                self.offence = self.offence.into_iter().chain([offence]).min_by_key(|(_, _, at_ms)| *at_ms);
+                seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|(_, height, _)| *height);
+            }
+        }
+        if !seen.could_go_on && record.now_ms > limit_ms && fault.has_effect() {
+            let excused = record.excused(self.fault);
+            seen.could_go_on = record.honest().any(|(node, _)| !excused[node] && !fault.holds(node));
         }
     }
 
-    pub fn judge(&self, view: &View<'_>) -> Option<Ruling> {
-        let fault = &view.faults[self.fault];
+    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
-        if let Some((node, height, at_ms)) = self.offence {
-            let after_ms = at_ms.saturating_sub(applied_ms);
-            let node = view.nodes.name(node);
-            let detail = format!(
-                "{node} still finalized height {height} {} after the fault's start",
-                seconds(after_ms)
-            );
-            let window = (applied_ms, at_ms);
-            return Some(Ruling::missed(view, window, Reason::NotStalled, detail, Some(after_ms)));
+        let unwatched = record.unwatched();
+        let heal_ms = fault.heal_requested_at_ms;
+        let is_given_up =
+            heal_ms.is_some_and(|heal_ms| record.now_ms >= heal_ms.saturating_add(UNWATCHED_MS));
+        // A node whose stream is disconnected may have had the block in time.
+        if let Some((node, height, at_ms)) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
+            let window = Span::new(applied_ms, at_ms);
+            let after = seconds(window.lasts_ms());
+            let node = record.nodes.name(node);
+            let detail = format!("{node} still finalized height {height} {after} after the fault's start");
+            return Some(Ruling::missed(record, window, Reason::NotStalled, detail, Some(window.lasts_ms())));
         }
-        let heal_ms = fault.heal_requested_at_ms?;
-        if view.now_ms < heal_ms.saturating_add(REPORT_GRACE_MS) {
-            return None;
-        }
+        let heal_ms = heal_ms.filter(|heal_ms| record.now_ms >= heal_ms.saturating_add(REPORT_GRACE_MS))?;
+        let seen = self.seen.as_ref()?;
         // Silence proves a stall only on nodes that run and report, and only if the fault is its one cause.
-        if fault.holds_all(view.nodes.list.len()) {
-            let detail = "the fault held every node: their silence proves no stall";
+        if !seen.could_go_on {
+            let detail = "faults held every node, or others left no quorum: the silence proves no stall";
             return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
         }
-        let held = |node| view.is_held(node);
-        if let Some(node) = view.nodes.exited_since(view.zero_ms, held) {
+        let has_exited = |at_ms: u64| (record.zero_ms..=heal_ms).contains(&at_ms);
+        if let Some(node) = record.nodes.list.iter().find(|node| node.exited_at_ms.is_some_and(has_exited)) {
             let detail = format!("{} exited, which may have stopped the chain", node.name);
             return Some(Ruling::invalid(Reason::NodeExited, detail));
         }
-        if let Some(node) = view.nodes.unwatched(held) {
-            let given_up = view.now_ms >= heal_ms.saturating_add(UNWATCHED_MS) || view.at_end;
-            return given_up.then(|| Ruling::unwatched(&node.name));
+        let evidence = match record.evidence(&[Need::Proof(self.fault), Need::Streams]) {
+            // A stream that was just connected again may still deliver blocks.
+            Ok(_) if record.has_backlog_before(heal_ms) && !is_given_up => return None,
+            Ok(evidence) => evidence,
+            Err(lack) => return is_given_up.then(|| Ruling::lacks(lack)),
+        };
+        if let Some((_, node)) = seen.untimed.filter(|(height, _)| *height > seen.allowed_height) {
+            return Some(Ruling::lacks(record.untimed(node)));
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
         let silent_ms = heal_ms.saturating_sub(self.last_ms.unwrap_or(applied_ms));
@@ -90,6 +124,6 @@ impl Stall {
             seconds(stopped_ms),
             seconds(silent_ms)
         );
-        Some(Ruling::passed(detail, Some(stopped_ms)))
+        Some(Ruling::passed(evidence, detail, Some(stopped_ms)))
     }
 }

@@ -1,26 +1,33 @@
 //! `throughput`: the chain finalizes at least so many of the load's transfers a second.
 
-use super::{Ruling, View};
-use crate::experiment::{Problem, Reason, log::seconds};
+use super::ruling::Ruling;
+use crate::experiment::{Reason, evidence::Need, log::seconds, record::Record};
+
+/// A chain keeps up with a load if it finalizes this share of it: some transfers are always on their way.
+const KEEPS_UP: f64 = 0.9;
 
 pub(super) fn text(at_least: u32) -> String {
     format!("throughput of at least {at_least}/s")
 }
 
-pub(super) fn judge(view: &View<'_>, at_least: u32) -> Option<Ruling> {
-    if !view.at_end {
+pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
+    if !record.at_end {
         return None;
     }
-    let window = match view.load.window() {
+    let window = match record.load.window() {
         Ok(window) => window,
-        Err(Problem { reason, text }) => return Some(Ruling::invalid(reason, text)),
+        Err(lack) => return Some(Ruling::lacks(lack)),
     };
-    let lasted = seconds(window.to_ms.saturating_sub(window.from_ms));
-    let detail =
-        format!("{:.1}/s: {} transfers finalized in {lasted}", window.per_second(), window.committed);
-    Some(if window.per_second() < f64::from(at_least) {
-        Ruling::missed(view, (window.from_ms, window.to_ms), Reason::ThroughputTooLow, detail, None)
+    let at_least = f64::from(at_least);
+    let rate = window.per_second(window.committed);
+    let offered = window.per_second(window.offered);
+    let lasted = seconds(window.span.lasts_ms());
+    let detail = format!("{rate:.1}/s: {} transfers finalized in {lasted}", window.committed);
+    Some(if rate >= at_least {
+        Ruling::passed_with(record, &[Need::Streams], detail, None)
+    } else if offered < at_least && rate >= KEEPS_UP * offered {
+        Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"))
     } else {
-        Ruling::passed(detail, None)
+        Ruling::missed(record, window.span, Reason::ThroughputTooLow, detail, None)
     })
 }

@@ -1,19 +1,19 @@
 //! `validity`: no two nodes ever compute different states after one block.
 
-use super::{Ruling, Sides, View};
-use crate::experiment::{Problem, Reason, agreement::Conflict, nodes::Nodes};
+use super::{Sides, ruling::Ruling};
+use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
 
-pub(super) fn judge(view: &View<'_>) -> Option<Ruling> {
-    let seen = view.validity?;
+pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
+    let seen = record.validity?;
     if let Some(conflict) = seen.conflict() {
-        return Some(Ruling::broken(Reason::StatesDiffer, states_text(conflict, view.nodes)));
+        return Some(Ruling::broken(Reason::StatesDiffer, states_text(conflict, record.nodes)));
     }
-    view.at_end.then(|| match seen.compared() {
+    record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
-            let detail = format!("{compared} states compared, to height {}", view.nodes.height);
-            Ruling::passed(detail, None)
+            let detail = format!("{compared} states compared, to height {}", record.nodes.height);
+            Ruling::passed_with(record, &[Need::Blocks], detail, None)
         }
-        Err(Problem { reason, text }) => Ruling::invalid(reason, text),
+        Err(lack) => Ruling::lacks(lack),
     })
 }
 

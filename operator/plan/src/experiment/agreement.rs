@@ -51,6 +51,16 @@ impl Agreement {
         }
     }
 
+    /// Compares a node's answer to an audit. `streamed` stands in for a height that is no longer kept here.
+    pub fn audit(&mut self, node: usize, height: u64, report: &str, streamed: Option<&str>) {
+        let kept = self.first.get(&height).map(|(known, first)| (known.as_str(), *first));
+        let Some((known, first)) = kept.or(streamed.map(|known| (known, node))) else { return };
+        if known != report {
+            let reports = (known.to_owned(), report.to_owned());
+            self.conflict.get_or_insert(Conflict { height, nodes: (first, node), reports });
+        }
+    }
+
     pub fn lost(&mut self, blocks: u64) {
         self.uncompared = self.uncompared.saturating_add(blocks);
     }

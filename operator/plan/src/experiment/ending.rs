@@ -2,9 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::limits::{PROOF_MS, REPORT_GRACE_MS};
+use super::evidence::{Evidence, Need};
+use super::limits::{CLOSING_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
+use super::nodes::{Exit, NodeState};
 use super::reason::{Problem, Reason};
+use super::span::Span;
 use super::validity::Validity;
 use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
 use crate::expectations::{Judge, fork_text, states_text};
@@ -22,6 +25,23 @@ pub(super) struct Ending {
     waited_ms: u64,
 }
 
+/// How a run ends.
+pub(super) enum End {
+    Passed(Evidence),
+    Failed(Vec<Problem>),
+    Invalid(Vec<Problem>),
+    Aborted(Problem),
+}
+
+/// What may end a run before its time.
+pub(super) struct Troubles {
+    /// The machine has done something after which nothing counts that nodes do.
+    pub spoiled: Option<Problem>,
+    /// Faults or links are not as configured.
+    pub invalid: Vec<Problem>,
+    pub abort: Option<Problem>,
+}
+
 impl State {
     /// The limit of `abort` that the chain has exceeded since the baseline.
     pub(super) fn exceeded_abort(&self, now_ms: u64) -> Option<Problem> {
@@ -36,25 +56,65 @@ impl State {
         })
     }
 
-    /// Ends the run at once if nodes differ, or if there is a problem.
-    pub(super) fn end_early(&mut self, log: &mut Log<'_>, invalid: Vec<Problem>, abort: Option<Problem>) {
-        let forked = matches!(&self.ending, Some(ending) if ending.phase == Phase::Failed);
-        if let Some(conflict) = self.conflict().filter(|_| !forked) {
-            let mut judges = std::mem::take(&mut self.expect);
-            let view = self.view(log.now_ms, false);
-            for judge in judges.iter_mut().filter(|judge| judge.is_of_safety()) {
-                judge.judge(&view);
+    /// Ends the run at once if nodes differ, if one has exited, or if there is a problem.
+    pub(super) fn end_early(&mut self, log: &mut Log<'_>, Troubles { spoiled, invalid, abort }: Troubles) {
+        if let Some(conflict) = self.conflict() {
+            self.end_by_conflict(log, conflict);
+        } else if self.ending.is_some() {
+            // The first end counts.
+        } else if let Some(abort) = abort {
+            self.end(End::Aborted(abort));
+        } else if let Some(spoiled) = spoiled {
+            self.end(End::Invalid([spoiled].into_iter().chain(invalid).collect()));
+        } else if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
+            // An exit also breaks the proofs of faults, which is then not what to report.
+            if log.now_ms >= first_ms + EXIT_GRACE_MS {
+                self.end(End::Failed(
+                    self.exits().map(|(node, exit)| self.exit_problem(node, exit)).collect(),
+                ));
             }
-            self.expect = judges;
-            log.note(TimelineKind::Fork, conflict.text.as_str());
-            self.end(Phase::Failed, vec![conflict]);
-        } else if self.ending.is_none() {
-            if let Some(abort) = abort {
-                self.end(Phase::Aborted, vec![abort]);
-            } else if !invalid.is_empty() {
-                self.end(Phase::Invalid, invalid);
-            }
+        } else if !invalid.is_empty() {
+            self.end(End::Invalid(invalid));
         }
+    }
+
+    /// A conflict replaces any other end, once.
+    fn end_by_conflict(&mut self, log: &mut Log<'_>, conflict: Problem) {
+        let is_reported =
+            |ending: &Ending| ending.reasons.iter().any(|reason| reason.contains(&conflict.text));
+        if self.ending.as_ref().is_some_and(is_reported) {
+            return;
+        }
+        log.note(TimelineKind::Fork, conflict.text.as_str());
+        // Miners that an overloaded host keeps apart fork as those that a split does.
+        let depth = u64::from(self.finality.depth);
+        let made =
+            Span::new(log.now_ms.saturating_sub(CLOSING_FINALITIES * depth * self.block_time_ms), log.now_ms);
+        let is_mined_fork = depth > 0 && conflict.reason == Reason::Fork;
+        if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
+            let text = format!("{overload}; {}", conflict.text);
+            self.end(End::Invalid(vec![Problem::new(Reason::HostOverloaded, text)]));
+            return;
+        }
+        self.with_judges(log.now_ms, false, |judge, record| {
+            if judge.is_of_safety() {
+                judge.judge(record);
+            }
+        });
+        self.end(End::Failed(vec![conflict]));
+    }
+
+    /// The exits that fail the run.
+    pub(super) fn exits(&self) -> impl Iterator<Item = (&NodeState, &Exit)> {
+        let counts = !(self.allow_exits || self.is_plain() || self.phase == Phase::Pending);
+        let honest = self.nodes.list.iter().filter(move |node| counts && node.is_honest());
+        honest.filter_map(|node| Some((node, node.exit.as_ref()?)))
+    }
+
+    fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {
+        let at = seconds(exit.at_ms.saturating_sub(self.started_ms));
+        let text = format!("{} exited during the run without a fault, at {at}: {}", node.name, exit.how);
+        Problem::new(Reason::NodeExited, text)
     }
 
     /// Two nodes with different blocks, or with different states.
@@ -67,7 +127,13 @@ impl State {
         Some(Problem::new(Reason::StatesDiffer, text))
     }
 
-    pub(super) fn end(&mut self, phase: Phase, problems: Vec<Problem>) {
+    pub(super) fn end(&mut self, end: End) {
+        let (phase, problems) = match end {
+            End::Passed(Evidence { .. }) => (Phase::Passed, Vec::new()),
+            End::Failed(problems) => (Phase::Failed, problems),
+            End::Invalid(problems) => (Phase::Invalid, problems),
+            End::Aborted(problem) => (Phase::Aborted, vec![problem]),
+        };
         let (reason_codes, reasons) =
             problems.into_iter().map(|problem| (problem.reason, problem.text)).unzip();
         self.ending = Some(Ending { phase, reasons, reason_codes, waited_ms: 0 });
@@ -83,7 +149,9 @@ impl State {
         let of = |outcome: Outcome| {
             results.iter().filter(|result| result.outcome == outcome).map(problem).collect::<Vec<_>>()
         };
-        let (failed, mut invalid) = (of(Outcome::Failed), of(Outcome::Invalid));
+        let mut failed = of(Outcome::Failed);
+        let mut invalid = of(Outcome::Invalid);
+        invalid.extend(of(Outcome::NotJudged));
         for node in self.nodes.list.iter().filter(|_| !self.is_plain()) {
             match node.attack_acts {
                 None => {}
@@ -96,14 +164,19 @@ impl State {
                 }
             }
         }
-        let phase = if !failed.is_empty() {
-            Phase::Failed
-        } else if invalid.is_empty() {
-            Phase::Passed
-        } else {
-            Phase::Invalid
+        let record = self.record(log.now_ms, true);
+        failed.extend(self.closing.lost_blocks(&record));
+        let mut needs: Vec<Need> =
+            (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n)]).collect();
+        // A fork fails every run with expectations, so each has to rule one out.
+        needs.extend((!self.is_plain()).then_some(Need::Blocks));
+        let end = match record.evidence(&needs) {
+            _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),
+            _ if !invalid.is_empty() => End::Invalid(invalid),
+            Ok(evidence) => End::Passed(evidence),
+            Err(lack) => End::Invalid(vec![lack]),
         };
-        self.end(phase, failed.into_iter().chain(invalid).collect());
+        self.end(end);
     }
 
     /// The verdict, once every fault is healed or [`PROOF_MS`] have passed.
@@ -121,13 +194,18 @@ impl State {
             reasons.push(format!("the heal of `{id}` was not confirmed: the fault ends with its lease"));
             reason_codes.push(Reason::FaultNotHealed);
         }
-        for node in self.nodes.list.iter().filter(|node| node.exited_at_ms.is_some()) {
-            reasons.push(format!("{} exited during the run without a fault", node.name));
-            reason_codes.push(Reason::NodeExited);
+        let phase = ending.phase;
+        for node in &self.nodes.list {
+            let Some(exit) = &node.exit else { continue };
+            let Problem { reason, text } = self.exit_problem(node, exit);
+            if !reasons.contains(&text) {
+                reasons.push(text);
+                reason_codes.push(reason);
+            }
         }
         let zero_ms = self.zero_ms.unwrap_or(self.started_ms);
         let verdict = Verdict {
-            phase: ending.phase,
+            phase,
             expectations: self.expect.iter().map(Judge::result).collect(),
             reasons,
             reason_codes,

@@ -8,6 +8,7 @@ use super::limits::{EARLY_MS, PROOF_MS, REPEAT_MS};
 use super::log::{Log, seconds};
 use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
+use super::span::Span;
 use super::verdict::TimelineKind;
 use crate::faults::{Kind, PlannedFault, ProcessFault, Words};
 
@@ -37,6 +38,9 @@ pub struct FaultState {
     given_at_ms: Option<u64>,
     /// Repeat the action at the next step: the caller has restarted.
     again: bool,
+    /// Those of its nodes on which it has had no effect so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unaffected: Vec<NodeIndex>,
 }
 
 impl FaultState {
@@ -53,12 +57,28 @@ impl FaultState {
             open_at_ms: None,
             given_at_ms: None,
             again: false,
+            unaffected: Vec::new(),
         }
     }
 
     /// Whether it was ever proven.
     pub fn was_proven(&self) -> bool {
         self.proven_at_ms.is_some()
+    }
+
+    /// A node on which it had no effect in its whole time, which leaves it unproven.
+    pub fn unaffected_node(&self) -> Option<NodeIndex> {
+        self.heal_requested_at_ms.and(self.unaffected.first().copied())
+    }
+
+    /// From its start until its heal, or until now.
+    pub(crate) fn span(&self, now_ms: u64) -> Option<Span> {
+        Some(Span::new(self.applied_at_ms?, self.healed_at_ms.unwrap_or(now_ms)))
+    }
+
+    /// Requested, and not seen to be over.
+    pub(crate) fn has_effect(&self) -> bool {
+        self.requested_at_ms.is_some() && self.open_at_ms.is_none()
     }
 
     fn kind(&self) -> &dyn Kind<NodeIndex> {
@@ -98,15 +118,10 @@ impl FaultState {
         self.requested_at_ms.is_some() && self.healed_at_ms.is_none()
     }
 
-    /// Whether it holds every node.
-    pub(crate) fn holds_all(&self, nodes: usize) -> bool {
-        self.process().is_some_and(|process| process.nodes.len() == nodes)
-    }
-
     /// It holds or held nodes that have not been seen running since. Its heal may be observed before it is
     /// requested.
     pub(crate) fn waits_for_nodes(&self) -> bool {
-        self.process().is_some() && self.requested_at_ms.is_some() && self.open_at_ms.is_none()
+        self.process().is_some() && self.has_effect()
     }
 
     /// Whether it holds this node now, as far as is known.
@@ -232,7 +247,11 @@ impl FaultState {
             self.given_at_ms = None;
             self.waited_ms = self.waited_ms.min(now_ms.saturating_sub(at_ms));
             log.note_at(at_ms, TimelineKind::FaultHealed, format!("{} healed", self.id()));
-            if self.proven_at_ms.is_none() && !seen.proven {
+            // It may have been proven while no operator watched.
+            if seen.proven {
+                self.proven_at_ms.get_or_insert(at_ms);
+            }
+            if self.proven_at_ms.is_none() {
                 let text = format!("fault `{}` ended before it was proven", self.id());
                 return Some(Problem::new(Reason::FaultNotProven, text));
             }
@@ -268,6 +287,7 @@ impl FaultState {
                 return;
             }
             self.requested_at_ms = Some(now_ms);
+            self.unaffected = self.kind().nodes().to_vec();
         }
         let over = |applied_at_ms: u64| now_ms >= applied_at_ms.saturating_add(self.plan.lasts_ms);
         if self.heal_requested_at_ms.is_none() && self.applied_at_ms.is_some_and(over) {

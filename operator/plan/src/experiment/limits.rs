@@ -26,13 +26,22 @@ pub const REPEAT_MS: u64 = 1_000;
 pub const REPORT_GRACE_MS: u64 = 1_000;
 /// A node whose block stream is disconnected for longer cannot be judged.
 pub const UNWATCHED_MS: u64 = 10_000;
+/// A stream that is disconnected for longer leaves a gap in the record. A node that has just been started needs
+/// less to be connected.
+pub const GAP_MS: u64 = 2_000;
+/// A node's exit fails the run after this time, unless the machine has turned out to be its cause.
+pub const EXIT_GRACE_MS: u64 = 2_000;
+/// The end of a run waits for blocks this many times the usual time to finality, and at least [`CLOSING_MS`].
+pub const CLOSING_FINALITIES: u64 = 3;
+pub const CLOSING_MS: u64 = 10_000;
 
 /// A longer pause between two steps counts as an overloaded host.
 pub const STEP_GAP_MS: u64 = 1_000;
 /// A 99th percentile of the scheduling lag above this counts as an overloaded host.
 pub const LAG_MS: f64 = 250.0;
-/// Shares of the time above which CPU pressure and steal count; they must last for [`BUSY_MS`] of the window.
+/// Shares of the time above which CPU pressure and steal count; they must last for [`BUSY_MS`].
 pub const CPU_PRESSURE: f64 = 0.8;
 pub const STEAL: f64 = 0.2;
-/// High pressure or steal excuses a missed expectation if it lasted so long in its window.
+/// High pressure or steal excuses a missed expectation if it lasted so long in its window. Of a window
+/// that is shorter than twice that, it must cover half.
 pub const BUSY_MS: u64 = 500;

@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::observed::LoadObserved;
 use super::reason::{Problem, Reason};
+use super::span::Span;
+
+/// The figures of a load may be this old when they are observed.
+const STALE_MS: u64 = 300;
 
 /// The ratio of two neighbouring buckets of a [`Spread`], and so its largest relative error.
 const WIDTH: f64 = 1.02;
@@ -16,14 +20,34 @@ pub struct Spread {
     counts: BTreeMap<u16, u64>,
 }
 
+fn bucket(latency_us: u64) -> u16 {
+    (latency_us.max(1) as f64).log(WIDTH).ceil() as u16
+}
+
 impl Spread {
     pub fn record(&mut self, latency_us: u64, count: u64) {
-        let bucket = (latency_us.max(1) as f64).log(WIDTH).ceil() as u16;
-        *self.counts.entry(bucket).or_default() += count;
+        *self.counts.entry(bucket(latency_us)).or_default() += count;
     }
 
     fn total(&self) -> u64 {
         self.counts.values().sum()
+    }
+
+    fn add(&mut self, other: &Self) {
+        for (bucket, count) in &other.counts {
+            *self.counts.entry(*bucket).or_default() += count;
+        }
+    }
+
+    /// Without the latencies below this one.
+    fn at_least_ms(&self, least_ms: u64) -> Self {
+        Self {
+            counts: self
+                .counts
+                .range(bucket(least_ms * 1_000)..)
+                .map(|(bucket, count)| (*bucket, *count))
+                .collect(),
+        }
     }
 
     /// What was added since `before`; `None` if `before` is not an earlier state of this histogram.
@@ -49,34 +73,72 @@ impl Spread {
     }
 }
 
-/// The first and the last observation of the load, from the baseline's end on.
+/// The first and the last observation of the load, from the baseline's end until the run begins to close.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LoadSeen {
     first: Option<(u64, LoadObserved)>,
     last: Option<(u64, LoadObserved)>,
     /// The load ended, or another one replaced it.
     is_broken: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stragglers: Option<Stragglers>,
+}
+
+/// The transfers that were sent, and not final, when the run began to close. A transfer's latency tells when
+/// it was sent, so later ones are left out: of those only the quick ones would be seen.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Stragglers {
+    /// The load's latencies at the last step.
+    seen: Spread,
+    finalized: Spread,
+    /// Their ages.
+    waiting: Spread,
+    /// The least age that one of them can have.
+    age_ms: u64,
 }
 
 /// A load over a time.
 pub(crate) struct Window {
-    pub from_ms: u64,
-    pub to_ms: u64,
+    pub span: Span,
     /// Finalized transfers.
     pub committed: u64,
+    /// The transfers that the chain got, or would have got had it finalized those before.
+    pub offered: u64,
+    /// Transfers that are not final yet. Each counts among the latencies, with its age.
+    pub waiting: u64,
     spread: Spread,
 }
 
 impl LoadSeen {
-    pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>) {
+    /// `closing_ms`: when the run began to close.
+    pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, closing_ms: Option<u64>) {
         let Some(seen) = seen else {
             self.is_broken |= self.first.is_some();
             return;
         };
-        let before = self.last.as_ref().map_or(0, |(_, last)| last.committed);
-        self.is_broken |= seen.committed < before;
-        self.first.get_or_insert_with(|| (now_ms, seen.clone()));
-        self.last = Some((now_ms, seen.clone()));
+        let before = self.last.as_ref().map(|(_, last)| last);
+        self.is_broken |= before.is_some_and(|before| seen.committed < before.committed);
+        let (Some(closing_ms), Some(before)) = (closing_ms, before) else {
+            self.first.get_or_insert_with(|| (now_ms, seen.clone()));
+            self.last = Some((now_ms, seen.clone()));
+            return;
+        };
+        let stragglers = self
+            .stragglers
+            .get_or_insert_with(|| Stragglers { seen: before.latencies.clone(), ..Stragglers::default() });
+        stragglers.age_ms = now_ms.saturating_sub(closing_ms).saturating_sub(STALE_MS);
+        match seen.latencies.since(&stragglers.seen) {
+            Some(new) => stragglers.finalized.add(&new.at_least_ms(stragglers.age_ms)),
+            None => self.is_broken = true,
+        }
+        stragglers.seen.clone_from(&seen.latencies);
+        stragglers.waiting = seen.waiting.at_least_ms(stragglers.age_ms);
+    }
+
+    /// Whether each measured transfer is final, or older than this.
+    pub fn is_settled(&self, limit_ms: u64) -> bool {
+        let is_settled = |left: &Stragglers| left.waiting.total() == 0 || left.age_ms > limit_ms;
+        self.is_broken || self.last.is_none() || self.stragglers.as_ref().is_some_and(is_settled)
     }
 
     /// What one load did between the first and the last observation.
@@ -85,17 +147,32 @@ impl LoadSeen {
             return Err(Problem::new(Reason::NoLoad, "no load ran"));
         };
         let spread = last.latencies.since(&first.latencies).filter(|_| !self.is_broken);
-        let spread = spread
+        let mut spread = spread
             .ok_or_else(|| Problem::new(Reason::LoadReplaced, "the load was replaced during the run"))?;
-        let committed = last.committed.saturating_sub(first.committed);
-        Ok(Window { from_ms: *from_ms, to_ms: *to_ms, committed, spread })
+        let waiting = self.stragglers.as_ref().map_or(&last.waiting, |stragglers| &stragglers.waiting);
+        spread.add(waiting);
+        if let Some(stragglers) = &self.stragglers {
+            spread.add(&stragglers.finalized);
+        }
+        let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
+        Ok(Window {
+            span: Span::new(*from_ms, *to_ms),
+            committed: last.committed.saturating_sub(first.committed),
+            offered: offered(last).saturating_sub(offered(first)),
+            waiting: waiting.total(),
+            spread,
+        })
     }
 }
 
 impl Window {
-    /// Finalized transfers a second.
-    pub fn per_second(&self) -> f64 {
-        self.committed as f64 * 1_000.0 / self.to_ms.saturating_sub(self.from_ms).max(1) as f64
+    pub fn per_second(&self, transfers: u64) -> f64 {
+        transfers as f64 * 1_000.0 / self.span.lasts_ms().max(1) as f64
+    }
+
+    /// The transfers whose latencies count.
+    pub fn measured(&self) -> u64 {
+        self.spread.total()
     }
 
     /// The quantile at `share`, in milliseconds.
@@ -127,16 +204,40 @@ mod tests {
             let mut latencies = Spread::default();
             latencies.record(10_000, 1_000);
             latencies.record(800_000, slow);
-            LoadObserved { committed, latencies }
+            LoadObserved { committed, latencies, ..LoadObserved::default() }
         };
         let mut load = LoadSeen::default();
         assert!(load.window().is_err());
-        load.see(1_000, Some(&seen(0, 1_000)));
-        load.see(11_000, Some(&seen(50, 1_050)));
+        load.see(1_000, Some(&seen(0, 1_000)), None);
+        load.see(11_000, Some(&seen(50, 1_050)), None);
         let window = load.window().unwrap();
-        assert_eq!((window.committed, window.per_second()), (50, 5.0));
+        assert_eq!((window.committed, window.per_second(window.committed)), (50, 5.0));
         assert!(window.latency_ms(0.5).unwrap() >= 800.0, "the fast ones came before");
-        load.see(12_000, Some(&seen(0, 10)));
+        load.see(12_000, Some(&seen(0, 10)), None);
         assert!(load.window().is_err(), "the load has restarted");
+    }
+
+    #[test]
+    fn transfers_that_wait_at_the_end_count_and_later_ones_do_not() {
+        let spread = |all: &[(u64, u64)]| {
+            let mut spread = Spread::default();
+            for (ms, count) in all {
+                spread.record(ms * 1_000, *count);
+            }
+            spread
+        };
+        let seen = |latencies: &[(u64, u64)], waiting: &[(u64, u64)]| LoadObserved {
+            latencies: spread(latencies),
+            waiting: spread(waiting),
+            ..LoadObserved::default()
+        };
+        let mut load = LoadSeen::default();
+        load.see(0, Some(&seen(&[], &[])), None);
+        load.see(10_000, Some(&seen(&[(100, 10)], &[(500, 10)])), None);
+        load.see(12_000, Some(&seen(&[(100, 90), (2_400, 4)], &[(2_500, 6), (50, 3)])), Some(10_000));
+        assert!(load.is_settled(1_000) && !load.is_settled(4_000));
+        let window = load.window().unwrap();
+        assert_eq!((window.measured(), window.waiting), (20, 6));
+        assert!(window.latency_ms(0.9).unwrap() >= 2_500.0);
     }
 }

@@ -29,8 +29,10 @@ impl<'a> Log<'a> {
         self.note_at(self.now_ms, kind, text);
     }
 
-    /// `at_ms` may be before the last event: some things are observed late.
+    /// For what was observed late. The timeline is printed as it grows, so no event is dated before the one
+    /// above it.
     pub fn note_at(&mut self, at_ms: u64, kind: TimelineKind, text: impl Into<String>) {
+        let at_ms = self.timeline.events.last().map_or(at_ms, |last| last.at_ms.max(at_ms));
         let event = TimelineEvent { at_ms, kind, text: text.into() };
         let events = &mut self.timeline.events;
         match events.len() {
@@ -49,4 +51,16 @@ impl<'a> Log<'a> {
 /// `12.3s`
 pub(crate) fn seconds(ms: u64) -> String {
     if ms < 10_000 { format!("{:.2}s", ms as f64 / 1_000.0) } else { format!("{:.1}s", ms as f64 / 1_000.0) }
+}
+
+/// `a, b and c`, or `a, b, c, d, e and 2 more`; empty without names.
+pub(crate) fn listed(names: impl Iterator<Item = String>) -> String {
+    const MOST: usize = 5;
+    let mut names: Vec<String> = names.collect();
+    if names.len() > MOST + 1 {
+        let more = names.split_off(MOST).len();
+        names.push(format!("{more} more"));
+    }
+    let last = names.pop().unwrap_or_default();
+    if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
 }

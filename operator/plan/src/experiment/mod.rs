@@ -1,6 +1,8 @@
 //! The experiment's state machine: `step(state, now, observed) -> (state, actions)`.
 //!
-//! `phases` has the plan of a run, `ending` how it ends:
+//! Each step adds its observations to one `record`, which all expectations read. `phases` has the plan of a
+//! run, `ending` how it ends:
+//! - Nothing passes without its `evidence`; too little of it is Invalid.
 //! - A fork is Failed, whatever else happened, and ends the run at once. So does one block that leads two
 //!   nodes to different states, where `validity` is expected.
 //! - A fault that was not applied, not proven or not healed within [`limits::PROOF_MS`], that was violated or
@@ -8,25 +10,30 @@
 //! - Links that differ from the testnet's `links`, and packets that the emulation lost or let pass unshaped,
 //!   are Invalid.
 //! - A run that the machine spoils, such as by a full disk, is Invalid, at once.
-//! - An expectation missed while the host was overloaded ([`limits`]) is Invalid, otherwise Failed.
-//! - Nothing is expected of a node that a fault takes down until the fault is healed and the node runs again.
-//! - A node that exits without a fault is always noted. It makes `stall` undecidable (Invalid), because its
-//!   exit may have stopped the chain. For `recover` it counts as a node that did not come back (Failed).
+//! - An expectation missed while the host was overloaded ([`limits`]) or no operator watched is Invalid,
+//!   otherwise Failed.
+//! - A node need not make progress while a fault holds it or cuts it off, and is judged afterwards.
+//! - An honest node that exits without a fault fails the run, unless exits are allowed.
 //! - A node whose block stream is disconnected is not judged by its silence (Invalid).
 //! - One Failed expectation outweighs Invalid ones: it was missed under good conditions.
 //!
 //! Every requested fault is healed before the verdict, which names each heal that was not confirmed.
 //!
 //! All times ending in `_ms` are on the caller's clock: milliseconds since an instant that outlives a restart
-//! of the caller and that the nodes' times of finality share (Unix time on one machine).
+//! of the caller (Unix time). The caller converts the nodes' times to it.
 //!
 //! The caller persists the state before it acts on the actions. Actions are repeated until their effect is
 //! observed, so each must be idempotent. After a restart, [`resume`] makes the next step repeat what was in
 //! flight.
 
+mod affected;
 pub(crate) mod agreement;
+mod closing;
 mod ending;
+pub(crate) mod evidence;
 pub(crate) mod faults;
+mod finality;
+mod gaps;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
@@ -35,30 +42,35 @@ mod observed;
 mod phases;
 pub(crate) mod pressure;
 mod reason;
+pub(crate) mod record;
+pub(crate) mod span;
 pub(crate) mod validity;
 mod verdict;
 
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Branches, ConductObserved, Downloaded, FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved,
-    NodeObserved, Observed, Speeds,
+    Audited, Branches, ConductObserved, Downloaded, FaultObserved, FinalBlock, Guesses, HostPressure,
+    LoadObserved, NodeObserved, Observed, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 
-use netsplit_spec::{Abort, Pick, ValidExpectation, ValidExperiment};
+use netsplit_spec::{Abort, Finality, Pick, ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
 use crate::expectations::Judge;
 use crate::faults::{Effect, PlannedFault};
 use agreement::Agreement;
-use ending::Ending;
-use limits::{FRESH_MS, PROOF_MS, REPORT_GRACE_MS, STEP_GAP_MS};
+use closing::Closing;
+use ending::{Ending, Troubles};
+use gaps::{Gap, Gaps};
+use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
 use log::{Log, Timeline, seconds};
-use nodes::{Fresh, Nodes};
+use nodes::{Books, Hold, Nodes};
 use pressure::Pressure;
+use span::Span;
 use validity::Validity;
 
 /// The state of a run. Opaque: persist it (serde), hand it back.
@@ -100,9 +112,25 @@ pub struct State {
     abort: Option<Abort>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     validators: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    allow_exits: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    finality: Finality,
+    #[serde(default, skip_serializing_if = "is_default")]
+    gaps: Gaps,
+    /// Another process has taken over since the last step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_resumed: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    closing: Closing,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
+}
+
+/// Such a field is not stored, so that a state of an earlier release is written as it was.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// What the caller must do. Each is idempotent.
@@ -147,6 +175,11 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         load: LoadSeen::default(),
         abort: experiment.abort,
         validators: Vec::new(),
+        allow_exits: experiment.allow_exits,
+        finality: experiment.finality.clone(),
+        gaps: Gaps::default(),
+        is_resumed: false,
+        closing: Closing::default(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),
@@ -160,10 +193,14 @@ fn picked(pick: &Pick, names: &[String]) -> String {
 }
 
 /// For a state that was read back after a restart of the caller: the next step repeats every action that may
-/// have been lost, and `ApplyFault` for every active fault, so that its lease is renewed.
+/// have been lost, and `ApplyFault` for every active fault, so that its lease is renewed. The time
+/// until that step is a gap in the record.
 #[must_use]
 pub fn resume(mut state: State) -> State {
     state.faults.iter_mut().for_each(FaultState::resume);
+    state.expect.iter_mut().for_each(Judge::resume);
+    state.closing.resume();
+    state.is_resumed = true;
     state
 }
 
@@ -234,6 +271,11 @@ impl State {
         }
     }
 
+    /// Whether the run waits for an [audit](Observed::audit).
+    pub fn is_closing(&self) -> bool {
+        self.closing.began_ms.is_some() && self.ending.is_none() && !self.is_plain()
+    }
+
     pub fn verdict(&self) -> Option<&Verdict> {
         self.verdict.as_ref()
     }
@@ -247,15 +289,17 @@ impl State {
         for text in std::mem::take(&mut self.notes) {
             log.note(TimelineKind::Note, text);
         }
-        if let Some(text) = self.pressure.record(self.last_step_ms, log.now_ms, &observed.host) {
-            log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));
-        }
+        self.see_host(log, observed);
         let watched_ms = log.now_ms.saturating_sub(self.last_step_ms).min(STEP_GAP_MS);
-        let mut invalid: Vec<Problem> = observed.spoiled.iter().cloned().collect();
+        let mut invalid = Vec::new();
         // As of the step before: the step that shows a node running again also shows the restart by its
         // fault.
-        let ended = |node| self.faults.iter().any(|fault| fault.ends(node));
-        let ended: Vec<bool> = (0..self.nodes.list.len()).map(ended).collect();
+        let hold = |node| Hold {
+            is_held: self.faults.iter().any(|fault| fault.holds(node)),
+            is_ended: self.faults.iter().any(|fault| fault.ends(node)),
+        };
+        let holds: Vec<Hold> = (0..self.nodes.list.len()).map(hold).collect();
+        let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
             let watched_ms = if self.awaits_its_node(n) { 0 } else { watched_ms };
@@ -271,23 +315,26 @@ impl State {
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(watched_ms, observed));
         }
-        let fresh = self.nodes.see(log, observed, &ended, &mut self.agreement, self.validity.as_mut());
-        for judge in &mut self.expect {
-            judge.see(&fresh, &self.faults, &self.nodes);
-        }
+        let books =
+            Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
+        let fresh = self.nodes.see(log, observed, &holds, books);
+        self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
-            self.load.see(log.now_ms, observed.load.as_ref());
-            for judge in &mut self.expect {
-                judge.watch(log.now_ms, observed, &self.faults, &self.nodes);
+            if had_faults {
+                self.closing.need(self.nodes.height.max(observed.branches.top));
             }
+            self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);
+            self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
         }
+        invalid.extend(self.without_effect());
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
-        self.end_early(log, invalid, abort);
+        self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() {
             self.move_on(log);
+            self.note_affected();
         }
         if self.ending.is_some() {
             self.faults.iter_mut().for_each(|fault| fault.heal(log.now_ms));
@@ -302,12 +349,27 @@ impl State {
     /// in a new pod, which may take longer to start than a proof may.
     fn awaits_its_node(&self, fault: usize) -> bool {
         let fault = &self.faults[fault];
-        let is_away = |node: &usize| !(self.nodes.list[*node].up && self.nodes.list[*node].following);
+        let is_away = |node: &usize| !self.nodes.list[*node].is_watched();
         self.is_plain()
             && fault.is_active()
             && fault.was_proven()
             && fault.plan.effect.process().is_none()
             && fault.plan.effect.kind().nodes().iter().any(is_away)
+    }
+
+    /// Notes why this step is late, if it is.
+    fn see_host(&mut self, log: &mut Log<'_>, observed: &Observed) {
+        let mut from_ms = self.last_step_ms;
+        if std::mem::take(&mut self.is_resumed) {
+            let span = Span::new(from_ms, log.now_ms);
+            self.gaps.add(Gap { node: None, span });
+            self.nodes.unwatched_since(from_ms, log.now_ms);
+            log.note(TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
+            from_ms = log.now_ms;
+        }
+        if let Some(text) = self.pressure.record(from_ms, log.now_ms, &observed.host) {
+            log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));
+        }
     }
 
     /// By node, whether it runs; `None` for a node that another fault holds. Empty for a fault that waits for
@@ -344,57 +406,6 @@ impl State {
             Problem::new(Reason::LinkNotAsConfigured, text)
         })
     }
-
-    fn note_election(&mut self, log: &mut Log<'_>, now: &[String]) {
-        if now.is_empty() || now == self.validators {
-            return;
-        }
-        let before = std::mem::replace(&mut self.validators, now.to_vec());
-        for (these, others, verb) in
-            [(now, &before[..], "is elected"), (&before[..], now, "is no longer elected")]
-        {
-            for node in these.iter().filter(|node| !others.is_empty() && !others.contains(node)) {
-                log.note(TimelineKind::Note, format!("{node} {verb}"));
-            }
-        }
-    }
-
-    /// Follows the chain's highest final height.
-    fn note_finality(&mut self, log: &mut Log<'_>, fresh: &[Fresh]) {
-        let mut blocks: Vec<&Fresh> = fresh.iter().collect();
-        blocks.sort_by_key(|block| (block.height, block.at_ms));
-        for block in blocks {
-            if block.height <= self.nodes.height {
-                continue;
-            }
-            self.nodes.height = block.height;
-            let before_ms = self.nodes.advanced_at_ms.max(self.zero_ms).unwrap_or(block.at_ms);
-            // Nodes may report blocks out of order; the time of the last one must not decrease.
-            let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
-            self.nodes.advanced_at_ms = Some(at_ms);
-            if matches!(self.phase, Phase::Running | Phase::Recovering) {
-                let pause_ms = at_ms.saturating_sub(before_ms);
-                self.expect.iter_mut().for_each(|judge| judge.advanced(pause_ms, at_ms));
-            }
-            if std::mem::take(&mut self.silent) {
-                log.note_at(
-                    at_ms,
-                    TimelineKind::FinalityResumed,
-                    format!("finality resumed at height {}", block.height),
-                );
-            }
-        }
-        let quiet_ms = FRESH_MS.max(4 * self.block_time_ms) + REPORT_GRACE_MS / 2;
-        let last_ms = self.nodes.advanced_at_ms.unwrap_or(u64::MAX);
-        if !self.silent && log.now_ms.saturating_sub(last_ms) > quiet_ms {
-            self.silent = true;
-            log.note_at(
-                last_ms,
-                TimelineKind::FinalityStopped,
-                format!("no block finalized after height {}", self.nodes.height),
-            );
-        }
-    }
 }
 
 #[cfg(test)]
@@ -414,6 +425,8 @@ mod tests {
             picks: Vec::new(),
             expect: Vec::new(),
             abort: None,
+            allow_exits: false,
+            finality: Finality::default(),
         };
         let (state, _) = step(&start(&experiment, 10_000), 4_000, &Observed::default());
         assert_eq!((state.last_step_ms, state.zero_ms()), (10_000, Some(10_000)));

@@ -3,8 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::agreement::Agreement;
+use super::gaps::{Gap, Gaps};
+use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
 use super::observed::{ConductObserved, NodeObserved, Observed};
+use super::span::Span;
 use super::validity::Validity;
 use super::verdict::TimelineKind;
 
@@ -14,6 +17,9 @@ pub(crate) struct Nodes {
     /// The highest final height on any node, and when a node first had it.
     pub height: u64,
     pub advanced_at_ms: Option<u64>,
+    /// How soon that can have been, if the time of that block is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advanced_earliest_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +38,52 @@ pub(crate) struct NodeState {
     /// Of a Byzantine node, of which nothing else is believed or expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attack_acts: Option<u64>,
+    /// What has ended its process, or is about to; `None` again once a new process runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ended: Option<Ended>,
+    /// Its first exit without a fault after the start, if the backend has confirmed one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit: Option<Exit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restarts_by_hand: Option<u32>,
+    /// Since when it runs, and its blocks are not observed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unwatched_since_ms: Option<u64>,
+    /// A report that arrives until the end of this time may be of a block from its beginning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog: Option<Span>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Ended {
+    /// A fault or a user has asked for its end. A paused node ends only when it is resumed.
+    Asked,
+    /// And it was seen to end.
+    AsAsked,
+    ByItself,
+}
+
+/// An exit without a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Exit {
+    pub at_ms: u64,
+    /// As the backend says it: `killed (9)`.
+    pub how: String,
+}
+
+/// What the run's own faults do to a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Hold {
+    pub is_held: bool,
+    /// It has no process then.
+    pub is_ended: bool,
+}
+
+/// What the nodes' reports are added to.
+pub(crate) struct Books<'a> {
+    pub agreement: &'a mut Agreement,
+    pub validity: Option<&'a mut Validity>,
+    pub gaps: &'a mut Gaps,
 }
 
 /// A block above every height that its node has reported before.
@@ -39,6 +91,8 @@ pub(crate) struct NodeState {
 pub(crate) struct Fresh {
     pub node: usize,
     pub height: u64,
+    /// It became final no sooner than this, which is `at_ms` unless its time is not known.
+    pub earliest_ms: u64,
     pub at_ms: u64,
 }
 
@@ -46,26 +100,43 @@ impl Nodes {
     pub fn new(names: &[String]) -> Self {
         let list =
             names.iter().map(|name| NodeState { name: name.clone(), ..NodeState::default() }).collect();
-        Self { list, height: 0, advanced_at_ms: None }
+        Self { list, height: 0, advanced_at_ms: None, advanced_earliest_ms: None }
     }
 
-    /// `ended`: by node, whether a fault ends it: its exit is then expected.
+    /// The earliest time at which the highest block can have become final.
+    pub fn advanced_earliest_ms(&self) -> Option<u64> {
+        self.advanced_earliest_ms.or(self.advanced_at_ms)
+    }
+
+    /// No node was watched from this time on.
+    pub fn unwatched_since(&mut self, from_ms: u64, now_ms: u64) {
+        for node in &mut self.list {
+            let from_ms = node.unwatched_since_ms.map_or(from_ms, |since_ms| since_ms.min(from_ms));
+            node.backlog = Some(Span::new(from_ms, now_ms + REPORT_GRACE_MS));
+        }
+    }
+
+    /// `holds` is by node.
     pub fn see(
         &mut self,
         log: &mut Log<'_>,
         observed: &Observed,
-        ended: &[bool],
-        agreement: &mut Agreement,
-        mut validity: Option<&mut Validity>,
+        holds: &[Hold],
+        books: Books<'_>,
     ) -> Vec<Fresh> {
+        let Books { agreement, mut validity, gaps } = books;
         let gone = NodeObserved::default();
         let mut fresh = Vec::new();
         for (index, node) in self.list.iter_mut().enumerate() {
             let seen = observed.nodes.iter().find(|seen| seen.name == node.name).unwrap_or(&gone);
-            node.see(log, seen, ended.get(index).copied().unwrap_or_default());
+            let hold = holds.get(index).copied().unwrap_or_default();
+            node.see(log, seen, hold.is_ended);
             if let ConductObserved::Byzantine(acts) = seen.conduct {
                 node.attack_acts = node.attack_acts.max(Some(acts));
                 continue;
+            }
+            if let Some(span) = node.see_stream(log.now_ms, hold.is_held) {
+                gaps.add(Gap { node: Some(index), span });
             }
             let mut skipped = 0;
             for block in &seen.new_blocks {
@@ -81,7 +152,10 @@ impl Nodes {
                     }
                     node.height = block.height;
                     node.last_final_at_ms = node.last_final_at_ms.max(Some(block.at_ms));
-                    fresh.push(Fresh { node: index, height: block.height, at_ms: block.at_ms });
+                    let at_ms = block.at_ms;
+                    let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
+                    let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
+                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -100,29 +174,13 @@ impl Nodes {
         fresh
     }
 
-    /// The first node that does not run or whose block stream is disconnected. Nodes that are `held` do not
-    /// count.
-    pub fn unwatched(&self, held: impl Fn(usize) -> bool) -> Option<&NodeState> {
-        self.free(held).find(|node| !node.up || !node.following)
-    }
-
-    fn free(&self, held: impl Fn(usize) -> bool) -> impl Iterator<Item = &NodeState> {
-        self.list.iter().enumerate().filter(move |(index, _)| !held(*index)).map(|(_, node)| node)
-    }
-
-    /// The first node that runs and whose block stream is disconnected. Nodes that are `held` do not count.
-    pub fn disconnected(&self, held: impl Fn(usize) -> bool) -> Option<&NodeState> {
-        self.free(held).find(|node| node.up && !node.following)
-    }
-
     pub fn name(&self, index: usize) -> &str {
         &self.list[index].name
     }
 
-    /// The first node that does not run, or that has exited since `from_ms`, without a fault.
-    pub fn exited_since(&self, from_ms: u64, held: impl Fn(usize) -> bool) -> Option<&NodeState> {
-        let exited = |node: &&NodeState| node.exited_at_ms.is_some_and(|at| at >= from_ms);
-        self.free(held).find(|node| !node.up).or_else(|| self.list.iter().find(exited))
+    /// What nodes did before the baseline does not count: their pods may still have been replaced.
+    pub fn forget_exits(&mut self) {
+        self.list.iter_mut().for_each(|node| node.exit = None);
     }
 }
 
@@ -131,25 +189,78 @@ impl NodeState {
         self.attack_acts.is_none()
     }
 
+    /// It runs, and reports its blocks.
+    pub fn is_watched(&self) -> bool {
+        self.up && self.following
+    }
+
+    /// Its process has ended. A node that is only not reported may still run.
+    pub fn is_known_down(&self) -> bool {
+        !self.up && matches!(self.ended, Some(Ended::AsAsked | Ended::ByItself))
+    }
+
+    /// It has no process because a fault or a user has ended it.
+    pub fn is_down_as_asked(&self) -> bool {
+        !self.up && self.ended == Some(Ended::AsAsked)
+    }
+
+    /// `is_ended`: by a fault of this run.
     fn see(&mut self, log: &mut Log<'_>, seen: &NodeObserved, is_ended: bool) {
-        let now_ms = log.now_ms;
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
-        if self.was_up && is_ended && went {
+        let by_hand = self.restarts_by_hand.replace(seen.restarts_by_hand);
+        let is_asked =
+            is_ended || seen.is_held_down || by_hand.is_some_and(|before| seen.restarts_by_hand > before);
+        if is_asked && self.ended.is_none() {
+            self.ended = Some(Ended::Asked);
+        }
+        let is_expected = matches!(self.ended, Some(Ended::Asked | Ended::AsAsked));
+        if is_expected && (restarted || !seen.up) {
+            self.ended = Some(Ended::AsAsked);
+        }
+        if self.was_up && (restarted || went) && !is_ended {
+            // The faults of this run are then not all that happened to the chain.
+            self.exited_at_ms = Some(log.now_ms);
+        }
+        if self.was_up && went && is_expected {
             log.note(TimelineKind::NodeDown, format!("{} is down by a fault", self.name));
-        } else if self.was_up && !is_ended && (restarted || went) {
-            self.exited_at_ms = Some(now_ms);
+        } else if self.was_up && (restarted || went) && !is_expected {
             let how = if restarted { "exited and was restarted" } else { "exited" };
             log.note(TimelineKind::NodeDown, format!("{} {how} without a fault", self.name));
         } else if self.was_up && !self.up && seen.up {
             log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
         }
+        let ending =
+            seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
+        if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {
+            self.ended = Some(Ended::ByItself);
+            self.exit.get_or_insert_with(|| Exit { at_ms: log.now_ms, how: how.to_owned() });
+        }
+        if seen.up && !is_asked && self.ended != Some(Ended::Asked) {
+            self.ended = None;
+        }
         self.up = seen.up;
         self.was_up |= seen.up;
         if seen.up {
-            self.restarts = Some(seen.restarts);
+            // A new operator counts some restarts only when their agent has reported.
+            self.restarts = self.restarts.max(Some(seen.restarts));
         }
         self.following = seen.following;
+    }
+
+    /// Returns a gap in its blocks that has just ended.
+    fn see_stream(&mut self, now_ms: u64, is_held: bool) -> Option<Span> {
+        if self.up && !self.following && !is_held {
+            self.unwatched_since_ms.get_or_insert(now_ms);
+            return None;
+        }
+        let Some(from_ms) = self.unwatched_since_ms.take() else {
+            self.backlog = self.backlog.filter(|backlog| now_ms <= backlog.to_ms);
+            return None;
+        };
+        let earliest_ms = self.backlog.map_or(from_ms, |backlog| backlog.from_ms.min(from_ms));
+        self.backlog = Some(Span::new(earliest_ms, now_ms + REPORT_GRACE_MS));
+        Some(Span::new(from_ms, now_ms)).filter(|gap| gap.lasts_ms() > GAP_MS)
     }
 }
 
@@ -171,13 +282,14 @@ mod tests {
                 height: *height,
                 id: height.to_string(),
                 at_ms: 900,
-                state_root: None,
+                ..FinalBlock::default()
             };
             let new_blocks = heights.iter().map(block).collect();
             let node =
                 NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
             let observed = Observed { nodes: vec![node], ..Observed::default() };
-            let fresh = nodes.see(&mut log, &observed, &[], &mut agreement, None).len();
+            let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
+            let fresh = nodes.see(&mut log, &observed, &[], books).len();
             (fresh, agreement.uncompared())
         };
         assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::is_default;
 use super::load::Spread;
 use super::reason::Problem;
 
@@ -30,6 +31,10 @@ pub struct Observed {
     /// Who validates now; empty if that is not known.
     #[serde(default)]
     pub validators: Vec<String>,
+    /// The answers of an audit that has ended since the last step. To be made, again and again, while
+    /// [`State::is_closing`](super::State::is_closing).
+    #[serde(default)]
+    pub audit: Option<Vec<Audited>>,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
@@ -39,12 +44,22 @@ pub struct Observed {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub struct NodeObserved {
     pub name: String,
     /// Its process runs, as the backend reports.
     pub up: bool,
     /// How often the backend or a user has restarted it.
     pub restarts: u32,
+    /// How its process has ended, if the backend knows that it has: `exited (1)`.
+    #[serde(default)]
+    pub ending: Option<String>,
+    /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
+    #[serde(default)]
+    pub is_held_down: bool,
+    /// How often a user has asked for its restart.
+    #[serde(default)]
+    pub restarts_by_hand: u32,
     /// Its block stream is connected: without new blocks, the node has finalized none.
     pub following: bool,
     /// Highest final height it reported, ever.
@@ -116,13 +131,27 @@ pub struct Guesses {
     pub right: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What a node has answered when it was asked anew, by another path than its block stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Audited {
+    pub name: String,
+    pub final_height: u64,
+    /// `None` before its first block.
+    pub final_id: Option<String>,
+    /// The one block that streams have shown at that height, also before the run.
+    pub streamed_id: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinalBlock {
     pub height: u64,
     /// The chain's own text for the block's id.
     pub id: String,
-    /// When this node finalized it.
+    /// When this node finalized it, by the observer's clock.
     pub at_ms: u64,
+    /// `at_ms` is when its report arrived, which after a break of the stream may be much later.
+    #[serde(default)]
+    pub is_timed_on_arrival: bool,
     /// The chain's own text for the state after it, as this node computed it; `None` if the node does not
     /// report it.
     #[serde(default)]
@@ -136,6 +165,16 @@ pub struct LoadObserved {
     pub committed: u64,
     /// From submit to finality.
     pub latencies: Spread,
+    /// The transfers that its rate has required.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub offered: u64,
+    /// Of these, those that were never sent though the chain may have taken them: their node did not answer,
+    /// or the sender was too slow.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub not_sent: u64,
+    /// The ages of the transfers that were sent and are not final.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub waiting: Spread,
 }
 
 /// The observed state of a fault.

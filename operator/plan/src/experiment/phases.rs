@@ -1,11 +1,15 @@
 //! The phases of a run: what each waits for, and what ends it.
 
+use super::ending::End;
+use super::evidence::Need;
 use super::faults::FaultState;
 use super::limits::{BASELINE_WAIT_MS, FRESH_MS, PENDING_MS};
 use super::log::{Log, seconds};
 use super::reason::{Problem, Reason};
-use super::{Phase, State, TimelineKind};
-use crate::expectations::View;
+use super::record::Record;
+use super::span::Span;
+use super::{Outcome, Phase, State, TimelineKind};
+use crate::expectations::Judge;
 
 impl State {
     fn enter(&mut self, log: &mut Log<'_>, phase: Phase, text: &str) {
@@ -33,15 +37,17 @@ impl State {
         if self.is_plain() {
             self.zero_ms = Some(now_ms);
             self.enter(log, Phase::Running, "no expectations; faults start at once");
-        } else if let Some(node) = self.nodes.unwatched(|_| false) {
+        } else if let Some(node) = self.nodes.list.iter().find(|node| !node.is_watched()) {
             if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
                 let what = if node.up { "answered" } else { "ran" };
                 let why = format!("{} never {what} within {}", node.name, seconds(PENDING_MS));
-                self.end(Phase::Invalid, vec![Problem::new(Reason::NodeNotReady, why)]);
+                self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
             }
         } else {
             self.zero_ms = Some(now_ms);
             self.baseline_heights = self.nodes.list.iter().map(|node| node.height).collect();
+            self.nodes.forget_exits();
+            self.closing.need(self.nodes.height + 1);
             self.enter(log, Phase::Baseline, "all nodes up; waiting for finalized blocks");
         }
     }
@@ -74,11 +80,11 @@ impl State {
                 "the chain was not making progress before the fault, so the run proves nothing: {node} after {}",
                 seconds(waited_ms)
             );
-            let problem = match self.pressure.excuse(began_ms, now_ms) {
-                Some(excuse) => Problem::new(Reason::HostOverloaded, format!("{excuse}; {why}")),
+            let problem = match self.record(now_ms, false).excuse(Span::new(began_ms, now_ms)) {
+                Some(excuse) => Problem::new(excuse.reason, format!("{}; {why}", excuse.text)),
                 None => Problem::new(Reason::NoProgressInBaseline, why),
             };
-            self.end(Phase::Invalid, vec![problem]);
+            self.end(End::Invalid(vec![problem]));
         }
     }
 
@@ -102,37 +108,74 @@ impl State {
         self.judge(log, false);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided {
-            self.judge(log, true);
-            self.conclude(log);
+            self.closing.begin(log.now_ms, &self.nodes);
+            if self.can_conclude(log.now_ms) {
+                self.judge(log, true);
+                self.conclude(log);
+            }
         }
     }
 
+    /// Whether the record has all that it will get.
+    fn can_conclude(&self, now_ms: u64) -> bool {
+        if self.is_plain() {
+            return self.without_effect().is_none();
+        }
+        // These end the run at a later step.
+        if self.exits().next().is_some() || self.without_effect().is_some() {
+            return false;
+        }
+        let record = self.record(now_ms, false);
+        // More blocks could not change the verdict.
+        let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
+        let has_blocks =
+            record.evidence(&[Need::Blocks]).is_ok() && self.closing.lost_blocks(&record).is_none();
+        let is_final = has_blocks
+            || (has_failed && self.closing.is_audited())
+            || self.closing.gives_up(&record, self.block_time_ms);
+        is_final && self.expect.iter().all(|judge| judge.can_end(&record))
+    }
+
     fn judge(&mut self, log: &mut Log<'_>, at_end: bool) {
-        let mut judges = std::mem::take(&mut self.expect);
-        let view = self.view(log.now_ms, at_end);
-        for judge in &mut judges {
-            if judge.judge(&view) {
+        self.with_judges(log.now_ms, at_end, |judge, record| {
+            if judge.judge(record) {
                 let result = judge.result();
                 log.note(
                     TimelineKind::Expectation,
                     format!("{}: {}, {}", result.text, result.outcome, result.detail),
                 );
             }
-        }
+        });
+    }
+
+    /// Hands the record to each expectation that is not decided.
+    pub(super) fn with_judges(
+        &mut self,
+        now_ms: u64,
+        at_end: bool,
+        mut each: impl FnMut(&mut Judge, &Record<'_>),
+    ) {
+        let mut judges = std::mem::take(&mut self.expect);
+        let record = self.record(now_ms, at_end);
+        judges.iter_mut().filter(|judge| judge.result.is_none()).for_each(|judge| each(judge, &record));
         self.expect = judges;
     }
 
-    pub(super) fn view(&self, now_ms: u64, at_end: bool) -> View<'_> {
-        View {
+    pub(super) fn record(&self, now_ms: u64, at_end: bool) -> Record<'_> {
+        Record {
             now_ms,
+            started_ms: self.started_ms,
+            zero_ms: self.zero_ms.unwrap_or(now_ms),
+            at_end,
+            finality: &self.finality,
             nodes: &self.nodes,
             faults: &self.faults,
             pressure: &self.pressure,
+            gaps: &self.gaps,
             agreement: &self.agreement,
             validity: self.validity.as_ref(),
             load: &self.load,
-            zero_ms: self.zero_ms.unwrap_or(now_ms),
-            at_end,
+            closing: &self.closing,
         }
     }
 }

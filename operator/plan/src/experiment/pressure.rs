@@ -76,7 +76,9 @@ impl Pressure {
         let short = || {
             let periods = || self.busy.iter().filter(overlaps).filter(|busy| busy.kind == Kind::Short);
             let total: u64 = periods().map(overlap).sum();
-            periods().next().filter(|_| total >= BUSY_MS)
+            // No overload can fill so much of a short window, so one that has lasted may reach beyond it.
+            let covers_half = 2 * total >= to_ms.saturating_sub(from_ms);
+            periods().find(|busy| total >= BUSY_MS || (covers_half && busy.is_overload()))
         };
         late.or_else(short).map(|busy| format!("host overloaded: {}", busy.text))
     }
@@ -132,6 +134,16 @@ mod tests {
         seen.record(400, 500, &pressure(0.95));
         assert!(seen.excuse(0, 10_000).is_some());
         assert!(seen.excuse(300, 10_000).is_none(), "only what lies in the window counts");
+    }
+
+    #[test]
+    fn an_overload_excuses_a_window_that_is_shorter_than_itself() {
+        let mut seen = Pressure::default();
+        seen.record(1_000, 1_400, &pressure(0.95));
+        assert!(seen.excuse(1_100, 1_300).is_none(), "a burst is no overload");
+        seen.record(1_400, 2_000, &pressure(0.95));
+        assert!(seen.excuse(1_100, 1_300).is_some());
+        assert!(seen.excuse(1_950, 2_150).is_none(), "it ended early in the window");
     }
 
     /// Steps of 50 ms, as in a run.

@@ -59,7 +59,12 @@ mod tests {
     use super::*;
 
     fn block(height: u64, root: Option<&str>) -> FinalBlock {
-        FinalBlock { height, id: "a".to_owned(), at_ms: 0, state_root: root.map(str::to_owned) }
+        FinalBlock {
+            height,
+            id: "a".to_owned(),
+            state_root: root.map(str::to_owned),
+            ..FinalBlock::default()
+        }
     }
 
     #[test]

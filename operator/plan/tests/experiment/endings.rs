@@ -74,8 +74,8 @@ fn a_good_run_passes_with_its_measurements() {
     assert_eq!(measured[1], Some(21_000 + 5 - 20_205), "{verdict:#?}");
     assert!(measured[0].is_some_and(|ms| ms <= world.in_flight), "{verdict:#?}");
     assert_eq!(measured[2], None);
-    // Two seconds of settling after the heal.
-    assert_eq!((run.ended_at, verdict.lasted_ms), (22_300, 22_200));
+    // Two seconds of settling after the heal, and a step for the audit.
+    assert_eq!((run.ended_at, verdict.lasted_ms), (22_400, 22_300));
     let kinds: Vec<TimelineKind> = run.state.timeline().iter().map(|event| event.kind).collect();
     for kind in [
         TimelineKind::FaultApplied,
@@ -317,8 +317,8 @@ fn an_overloaded_host_excuses_a_miss_and_only_a_miss() {
 }
 
 #[test]
-fn an_exit_without_a_fault_makes_a_stall_undecidable() {
-    let w = World::default;
+fn an_exit_that_is_allowed_makes_a_stall_undecidable() {
+    let w = || World { allows_exits: true, ..World::default() };
     let exits = |node: usize, from: u64, to: u64| -> Box<dyn Fn(usize, u64) -> bool> {
         Box::new(move |index, now| index != node || !(from..to).contains(&now))
     };
@@ -334,8 +334,12 @@ fn an_exit_without_a_fault_makes_a_stall_undecidable() {
 }
 
 #[test]
-fn a_node_that_exits_after_the_heal_fails_the_recovery() {
-    let mut world = World { up: Box::new(|index, now| index != 1 || now < 20_300), ..World::default() };
+fn a_node_that_may_exit_still_has_to_recover() {
+    let mut world = World {
+        up: Box::new(|index, now| index != 1 || now < 20_300),
+        allows_exits: true,
+        ..World::default()
+    };
     let run = split_brain(&mut world);
     assert_eq!(run.verdict.phase, Phase::Failed, "{:#?}", run.verdict);
     assert!(run.verdict.expectations[1].detail.contains("validator-1 (not running)"), "{:#?}", run.verdict);
@@ -366,7 +370,7 @@ fn the_silence_of_a_node_without_a_block_stream_proves_nothing() {
         "for good",
         World { following: away(2, 12_000, u64::MAX), ..w() },
         Phase::Invalid,
-        [I, I, P],
+        [I, I, I],
         "the block stream of validator-2 was disconnected",
     );
     ends(
@@ -430,10 +434,13 @@ fn progress_allows_no_long_pause() {
     assert_eq!(pause.phase, Phase::Failed, "{pause:#?}");
     let for_good = run(World { dead: after(7_000), ..World::default() });
     assert_eq!(for_good.phase, Phase::Failed, "{for_good:#?}");
-    assert!(for_good.expectations[0].detail.starts_with("no block finalized for 4."), "{for_good:#?}");
+    assert!(
+        for_good.expectations[0].detail.starts_with("no block finalized for 5.90s from 6.50s on"),
+        "{for_good:#?}"
+    );
     let no_faults = World::default().run(&experiment("expect: [progress, agreement]"), &|_| false).verdict;
     assert_eq!(no_faults.phase, Phase::Passed, "{no_faults:#?}");
-    assert_eq!(no_faults.lasted_ms, 7_000);
+    assert_eq!(no_faults.lasted_ms, 7_100);
 }
 
 #[test]

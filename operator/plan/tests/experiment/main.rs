@@ -3,6 +3,7 @@
 mod clocks;
 mod disks;
 mod endings;
+mod evidence;
 mod forks;
 mod links;
 mod node_faults;

@@ -61,7 +61,7 @@ fn an_exit_beside_a_killed_node_is_reported() {
 #[test]
 fn a_killed_node_that_makes_no_blocks_has_not_recovered() {
     let run = run(&mut World { lost_node: Some(1), ..World::default() }, KILL, EXPECT);
-    assert_eq!(outcomes(&run), [Outcome::Passed, Outcome::Failed, Outcome::Passed], "{:?}", run.verdict);
+    assert_eq!(outcomes(&run), [Outcome::Passed, Outcome::Failed, Outcome::Invalid], "{:?}", run.verdict);
     assert!(run.verdict.reasons[0].contains("validator-1"), "{:?}", run.verdict.reasons);
 }
 
@@ -135,13 +135,15 @@ fn an_unproven_kill_is_invalid() {
 }
 
 #[test]
-fn nothing_is_expected_of_a_node_that_another_fault_holds() {
+fn a_node_that_another_fault_holds_is_judged_after_that_one() {
     let faults = "faults: [{name: away, at: 5s, for: 20s, kill: [full-1]}, {name: crash, at: 6s, for: 5s, kill: [validator-1]}]";
     let expect = "expect: [{recover: {within: 5s, after: crash}}, {recover: {within: 5s, after: away}}]";
+    let stuck = run(&mut World { lost_node: Some(5), ..World::default() }, faults, expect);
+    assert_eq!(outcomes(&stuck), [Outcome::Failed, Outcome::Failed], "{:?}", stuck.verdict);
     let run = run(&mut World::default(), faults, expect);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:?}", run.verdict);
     let detail = &run.verdict.expectations[0].detail;
-    assert!(detail.starts_with("every node that no other fault held"), "{detail}");
+    assert!(detail.ends_with("or after the other faults that held it"), "{detail}");
 }
 
 #[test]

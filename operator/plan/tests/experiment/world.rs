@@ -1,8 +1,8 @@
 //! A chain, its links and a caller of the state machine, all on a simulated clock.
 
 use netsplit_plan::experiment::{
-    Action, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved, NodeObserved,
-    Observed, Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
+    Action, Audited, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved,
+    NodeObserved, Observed, Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, ProcessFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
@@ -47,6 +47,8 @@ pub struct World {
     /// Whether a node runs, and whether its stream is connected.
     pub up: Box<dyn Fn(usize, u64) -> bool>,
     pub following: Box<dyn Fn(usize, u64) -> bool>,
+    /// In the split-brain experiment.
+    pub allows_exits: bool,
     pub abort_at: Option<u64>,
     /// When the disk is full.
     pub full_at: Option<u64>,
@@ -58,6 +60,11 @@ pub struct World {
     pub asleep: When,
     pub loses_blocks: u64,
     pub branches: Branches,
+    /// From then on they are counted anew.
+    pub forgets_branches_at: Option<u64>,
+    /// What every node answers to the closing audit, in place of its own height and of no block.
+    pub audited_height: Option<u64>,
+    pub audited_id: Option<&'static str>,
     /// That of node 2.
     pub conduct: ConductObserved,
     /// A load of ten transfers a block, each of which takes so long to become final.
@@ -145,6 +152,7 @@ impl Default for World {
             }),
             up: Box::new(|_, _| true),
             following: Box::new(|_, _| true),
+            allows_exits: false,
             abort_at: None,
             full_at: None,
             links_off: Box::new(|_| false),
@@ -152,6 +160,9 @@ impl Default for World {
             asleep: Box::new(|_| false),
             loses_blocks: 0,
             branches: Branches::default(),
+            forgets_branches_at: None,
+            audited_height: None,
+            audited_id: None,
             conduct: ConductObserved::Honest,
             load_latency_ms: None,
             reports_earlier_fault: false,
@@ -180,7 +191,7 @@ metadata: {{name: quickstart}}
 spec:
   consensus: {{{consensus}: {{blockTime: 500ms}}}}
   nodes: [{{name: validator, role: {role}, count: 4}}, {{name: full, role: full, count: 2}}]
-  load: {{transfersPerSecond: 20}}
+  load: {{transfersPerSecond: 25}}
 ---
 apiVersion: netsplit.dev/v1alpha1
 kind: Experiment
@@ -209,7 +220,7 @@ pub fn split_brain_experiment() -> ValidExperiment {
 }
 
 pub fn split_brain(world: &mut World) -> Run {
-    world.run(&split_brain_experiment(), &|_| false)
+    world.run(&ValidExperiment { allow_exits: world.allows_exits, ..split_brain_experiment() }, &|_| false)
 }
 
 pub fn after(ms: u64) -> When {
@@ -235,7 +246,8 @@ impl World {
             if (self.asleep)(now) {
                 continue;
             }
-            let observed = self.observe(now);
+            let mut observed = self.observe(now);
+            observed.audit = state.is_closing().then(|| self.audit(&observed));
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;
             if self.thorough || crashes(tick) {
@@ -333,7 +345,8 @@ impl World {
                 let forked = index == NODES - 1 && self.forks_at.is_some_and(|at| height >= at);
                 let id = format!("{}{height:04}", if forked { "b" } else { "a" });
                 let state_root = (self.state_root)(index, height);
-                node.pending.push(FinalBlock { height, id, at_ms: EPOCH + now + index as u64, state_root });
+                let at_ms = EPOCH + now + index as u64;
+                node.pending.push(FinalBlock { height, id, at_ms, is_timed_on_arrival: false, state_root });
             }
             node.height = self.now.height;
         }
@@ -341,6 +354,16 @@ impl World {
 
     fn is_held(&self, node: NodeIndex, now: u64) -> bool {
         self.now.faults.iter().any(|fault| fault.is_on(now) && fault.holds(node))
+    }
+
+    fn audit(&self, observed: &Observed) -> Vec<Audited> {
+        let answer = |node: &NodeObserved| Audited {
+            name: node.name.clone(),
+            final_height: self.audited_height.unwrap_or(node.final_height),
+            final_id: self.audited_id.map(str::to_owned),
+            streamed_id: None,
+        };
+        observed.nodes.iter().filter(|node| node.following).map(answer).collect()
     }
 
     fn observe(&mut self, now: u64) -> Observed {
@@ -360,6 +383,7 @@ impl World {
                     },
                     up,
                     restarts,
+                    ending: (!up).then(|| "killed (9)".to_owned()),
                     following: up && following,
                     final_height: node.height,
                     new_blocks,
@@ -399,7 +423,7 @@ impl World {
             let committed = 10 * (self.now.height - 10);
             let mut latencies = Spread::default();
             latencies.record(ms * 1_000, committed);
-            LoadObserved { committed, latencies }
+            LoadObserved { committed, latencies, offered: now / 40, ..LoadObserved::default() }
         });
         let link_problem = (self.links_off)(now)
             .then(|| "packets from full-0 to full-1 take 7.00 ms, not 73.00 ms".to_owned());
@@ -413,7 +437,11 @@ impl World {
             emulation_faults,
             load,
             host: (self.host)(now),
-            branches: self.branches,
+            branches: if self.forgets_branches_at.is_some_and(|at| now >= at) {
+                Branches::default()
+            } else {
+                self.branches
+            },
             abort,
             spoiled,
             ..Observed::default()

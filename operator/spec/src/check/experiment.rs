@@ -39,8 +39,8 @@ pub(crate) struct TestnetContext<'a> {
     pub chain: Chain,
     /// Whether links can be broken.
     pub faults: bool,
-    /// Whether it has a load.
-    pub load: bool,
+    /// The transfers a second of its load, if it has one.
+    pub load: Option<u32>,
 }
 
 /// `None` if there was a problem, or if `context` is `None`.
@@ -115,6 +115,8 @@ pub(crate) fn check(
         picks,
         expect,
         abort: experiment.abort,
+        allow_exits: experiment.allow_exits,
+        finality: context.table.finality.clone(),
     })
 }
 
@@ -302,7 +304,7 @@ fn expectation_of(
     match draft.word {
         "agreement" => Some(vec![ValidExpectation::Agreement]),
         "validity" => Some(vec![ValidExpectation::Validity]),
-        "latency" | "throughput" | "anonymity" if context.is_some_and(|context| !context.load) => {
+        "latency" | "throughput" | "anonymity" if context.is_some_and(|context| context.load.is_none()) => {
             report.problem(&path, format!("`{}` needs a load: add `load` to the testnet", draft.word));
             None
         }
@@ -313,7 +315,16 @@ fn expectation_of(
             }
             Some(vec![ValidExpectation::Latency(draft.latency)])
         }
-        "throughput" => Some(vec![ValidExpectation::Throughput { at_least: draft.at_least? }]),
+        "throughput" => {
+            let at_least = draft.at_least?;
+            if let Some(rate) = context.and_then(|context| context.load).filter(|rate| at_least > *rate) {
+                let message = format!(
+                    "{at_least}/s is more than the testnet's load of {rate}/s: lower it, or raise `load.transfersPerSecond`"
+                );
+                report.problem(&format!("{path}.atLeast"), message);
+            }
+            Some(vec![ValidExpectation::Throughput { at_least }])
+        }
         "honestPeer" => {
             let mut selection = NodeSelector::new(context?.table, &experiment.name);
             let of = fault::selected(report, &format!("{path}.of"), draft.of.as_ref()?, &mut selection)?;
@@ -349,7 +360,7 @@ fn expectation_of(
             Some(vec![ValidExpectation::Download(draft.download?)])
         }
         "forks" => {
-            if !context?.table.is_mined {
+            if !context?.table.is_mined() {
                 report.problem(&path, "only miners make forks that heal: write `agreement: {}`");
             }
             Some(vec![ValidExpectation::Forks(draft.forks)])

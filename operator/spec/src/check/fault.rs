@@ -86,7 +86,7 @@ fn disk_of(
             format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.as_str());
         report.problem(&path, message);
     }
-    if selection.table.is_mined {
+    if selection.table.is_mined() {
         report.problem(&path, "nodes of `pow` write no log, which this fault acts on: remove it");
     }
     let nodes = selected(report, &path, disk, selection).filter(|_| can_be_set)?;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::Standing;
 use crate::attack::Attack;
+use crate::consensus::Consensus;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
 use crate::units::clip;
-use crate::valid::NodeIndex;
+use crate::valid::{Finality, NodeIndex};
 
 pub(crate) struct NodeTable {
     nodes: Vec<String>,
@@ -21,13 +22,27 @@ pub(crate) struct NodeTable {
     /// The testnet's.
     pub seed: u64,
     pub standing: Standing,
-    pub is_mined: bool,
+    pub finality: Finality,
 }
 
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
 const WORDS: [&str; 3] = ["role", "region", "random"];
 
+fn finality(consensus: Consensus, roles: &[Role]) -> Finality {
+    let makes_blocks = |node: &NodeIndex| matches!(roles[*node], Role::Validator | Role::Miner);
+    let makers: Vec<NodeIndex> = (0..roles.len()).filter(makes_blocks).collect();
+    match consensus {
+        Consensus::Bft { .. } => Finality { quorum: Some(makers.len() * 2 / 3 + 1), makers, depth: 0 },
+        Consensus::Dpos { .. } => Finality { makers, quorum: None, depth: 0 },
+        Consensus::Pow { final_depth, .. } => Finality { makers, quorum: None, depth: final_depth },
+    }
+}
+
 impl NodeTable {
+    pub fn is_mined(&self) -> bool {
+        self.finality.depth > 0
+    }
+
     /// The size of the testnet must have been checked.
     pub fn of(testnet: &Testnet) -> Self {
         let nodes = crate::node_names(testnet);
@@ -50,6 +65,7 @@ impl NodeTable {
             groups.insert(group.name.clone(), first..roles.len());
         }
         Self {
+            finality: finality(testnet.consensus, &roles),
             nodes,
             by_name,
             groups,
@@ -58,7 +74,6 @@ impl NodeTable {
             regions,
             seed: testnet.seed(),
             standing: Standing::assumed(testnet),
-            is_mined: testnet.consensus.is_pow(),
         }
     }
 

@@ -27,7 +27,8 @@ pub(super) const RULES: &[Rule] = &[
          && has(self.spec.settle) == has(oldSelf.spec.settle) \
          && (!has(self.spec.settle) || self.spec.settle == oldSelf.spec.settle) \
          && has(self.spec.abort) == has(oldSelf.spec.abort) \
-         && (!has(self.spec.abort) || self.spec.abort == oldSelf.spec.abort))",
+         && (!has(self.spec.abort) || self.spec.abort == oldSelf.spec.abort) \
+         && (has(self.spec.allowExits) && self.spec.allowExits) == (has(oldSelf.spec.allowExits) && oldSelf.spec.allowExits))",
         "an experiment that has started cannot be changed: make another one, or delete it with its verdict and apply it again",
     ),
 ];
@@ -82,6 +83,9 @@ pub struct ExperimentSpec {
     /// Limits that end the run early, as Aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<AbortSpec>,
+    /// Whether an honest node may exit without a fault; by default that fails the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_exits: Option<bool>,
     /// Seconds from the end of the run until the object is deleted; never by default. Can be changed at any
     /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -13,7 +13,7 @@ use crate::tree::{Node, Value};
 use crate::units::{self, Share, clip};
 
 pub(crate) const FIELDS: &[&str] =
-    &["testnet", "faults", "expect", "baseline", "settle", "abort", "ttlSecondsAfterFinished"];
+    &["testnet", "faults", "expect", "baseline", "settle", "abort", "allowExits", "ttlSecondsAfterFinished"];
 
 /// The fields that could be read. `None` was reported, unless the field is optional and absent.
 #[derive(Default)]
@@ -25,6 +25,7 @@ pub(crate) struct Draft {
     pub baseline: Option<Duration>,
     pub settle: Option<Duration>,
     pub abort: Option<Abort>,
+    pub allow_exits: bool,
     pub ttl_seconds_after_finished: Option<u32>,
     /// Every field could be read, so rules about several fields can be checked.
     pub whole: bool,
@@ -79,6 +80,7 @@ impl From<&Experiment> for Draft {
             baseline: experiment.baseline,
             settle: experiment.settle,
             abort: experiment.abort,
+            allow_exits: experiment.allow_exits,
             ttl_seconds_after_finished: experiment.ttl_seconds_after_finished,
             whole: true,
         }
@@ -171,6 +173,7 @@ impl Draft {
             baseline: self.baseline,
             settle: self.settle,
             abort: self.abort,
+            allow_exits: self.allow_exits,
             ttl_seconds_after_finished: self.ttl_seconds_after_finished,
             origin,
         })
@@ -190,6 +193,8 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String) -> Dr
     draft.baseline = spec.get("baseline").and_then(|node| duration(report, node, "spec.baseline"));
     draft.settle = spec.get("settle").and_then(|node| duration(report, node, "spec.settle"));
     draft.abort = spec.get("abort").and_then(|node| read_abort(report, node));
+    draft.allow_exits =
+        spec.get("allowExits").and_then(|node| boolean(report, node, "spec.allowExits")).unwrap_or(false);
     draft.ttl_seconds_after_finished = spec
         .get("ttlSecondsAfterFinished")
         .and_then(|node| count(report, node, &spec.path("ttlSecondsAfterFinished")));

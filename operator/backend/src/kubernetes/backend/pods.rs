@@ -114,6 +114,15 @@ impl Pods {
         config.node_names().find_map(|node| Trouble::of(self.by_name.get(&config.pod_name(&node))?))
     }
 
+    /// By node, the UID of its pod. One that is being deleted is left out: that is known before its node exits.
+    pub(super) fn staying(&self, config: &KubernetesConfig) -> BTreeMap<String, String> {
+        let uid = |node: String| {
+            let pod = self.by_name.get(&config.pod_name(&node))?;
+            Some((node, pod.uid().filter(|_| pod.metadata.deletion_timestamp.is_none())?))
+        };
+        config.node_names().filter_map(uid).collect()
+    }
+
     /// The first node without a pod.
     pub(super) fn missing(&self, config: &KubernetesConfig) -> Option<String> {
         let has_none = |node: &String| !self.by_name.contains_key(&config.pod_name(node));

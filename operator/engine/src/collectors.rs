@@ -1,0 +1,144 @@
+//! What a run observes beside its nodes' blocks and its faults: one collector for each kind.
+
+use std::sync::Arc;
+
+use netsplit_chains::LoadReport;
+use netsplit_observe::NodeView;
+use netsplit_plan::experiment::{LoadObserved, Observed, Phase, State};
+use netsplit_spec::{ValidExpectation, ValidExperiment};
+
+use crate::{
+    Session,
+    audit::Auditor,
+    cost::Meter,
+    download::Trial,
+    forks::{FINALS, Tree},
+    graph::Graph,
+    outcome::RunOutcome,
+    standing::Aim,
+};
+
+/// One look at the testnet, for all collectors.
+pub(crate) struct Look<'a> {
+    pub session: &'a Arc<Session>,
+    pub valid: &'a ValidExperiment,
+    /// In the order of the plan's nodes.
+    pub views: Vec<NodeView>,
+    /// That of the testnet's own load.
+    pub load: Option<LoadReport>,
+}
+
+impl Look<'_> {
+    /// The honest nodes whose blocks are observed.
+    pub fn honest(&self) -> Vec<&NodeView> {
+        let nodes = self.views.iter().zip(&self.session.plan.nodes);
+        nodes.filter(|(view, node)| view.following && node.is_honest()).map(|(view, _)| view).collect()
+    }
+}
+
+pub(crate) trait Collector: Send {
+    /// Before each step.
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed);
+
+    /// Adds what only a report shows.
+    fn report(&self, _session: &Session, _outcome: &mut RunOutcome) {}
+}
+
+/// The collectors of a run.
+pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
+    vec![
+        Box::new(Load),
+        Box::new(Aim::new(session, valid)),
+        Box::new(Tree::default()),
+        Box::new(Meter::default()),
+        Box::new(Download::default()),
+        Box::new(Audit::default()),
+        Box::new(BeforeFaults::default()),
+    ]
+}
+
+struct Load;
+
+impl Collector for Load {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+        let is_about_load = |expected: &ValidExpectation| {
+            matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
+        };
+        // Its histograms are stored with the state.
+        let load = look.load.as_ref().filter(|_| look.valid.expect.iter().any(is_about_load));
+        observed.load = load.map(|load| LoadObserved {
+            committed: load.committed,
+            latencies: load.latencies.clone(),
+            offered: load.offered,
+            not_sent: load.not_sent(),
+            waiting: load.waiting.clone(),
+        });
+    }
+}
+
+impl Collector for Aim<'_> {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        self.take(&look.honest(), state, observed);
+    }
+}
+
+impl Collector for Tree {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+        let chain = look.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
+        observed.branches = self.see(&look.honest(), &chain.blocks);
+    }
+
+    fn report(&self, session: &Session, outcome: &mut RunOutcome) {
+        outcome.mining = self.outcome(&session.plan, &session.identities);
+    }
+}
+
+impl Collector for Meter {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
+        self.see(&look.views);
+    }
+
+    fn report(&self, _: &Session, outcome: &mut RunOutcome) {
+        outcome.cost = self.cost();
+    }
+}
+
+/// It begins after the baseline.
+#[derive(Default)]
+struct Download(Option<Trial>);
+
+impl Collector for Download {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        if matches!(state.phase(), Phase::Running | Phase::Recovering) {
+            observed.downloaded =
+                self.0.get_or_insert_with(|| Trial::start(look.session, look.valid)).ending();
+        }
+    }
+}
+
+#[derive(Default)]
+struct Audit(Option<Auditor>);
+
+impl Collector for Audit {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        if state.is_closing() {
+            observed.audit = self.0.get_or_insert_with(|| Auditor::start(look.session)).answers();
+        }
+    }
+}
+
+/// The nodes as they were before the first fault.
+#[derive(Default)]
+struct BeforeFaults(Option<Vec<NodeView>>);
+
+impl Collector for BeforeFaults {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, _: &mut Observed) {
+        if state.faults().next().is_none() {
+            self.0 = Some(look.views.clone());
+        }
+    }
+
+    fn report(&self, session: &Session, outcome: &mut RunOutcome) {
+        outcome.graph = self.0.as_ref().map(|views| Graph::of(&session.plan, views));
+    }
+}

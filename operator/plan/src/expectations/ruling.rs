@@ -1,0 +1,72 @@
+//! The judgement of one expectation. Its fields are private, so that one is met only with [`Evidence`].
+
+use crate::experiment::{
+    ExpectationResult, Outcome, Problem, Reason,
+    evidence::{Evidence, Need},
+    record::Record,
+    span::Span,
+};
+
+pub(super) struct Ruling {
+    outcome: Outcome,
+    /// `None` if the expectation is met.
+    reason: Option<Reason>,
+    detail: String,
+    measured_ms: Option<u64>,
+}
+
+impl Ruling {
+    pub fn passed(_: Evidence, detail: impl Into<String>, measured_ms: Option<u64>) -> Self {
+        Self { outcome: Outcome::Passed, reason: None, detail: detail.into(), measured_ms }
+    }
+
+    /// Passed, or Invalid if the record lacks one of these.
+    pub fn passed_with(
+        record: &Record<'_>,
+        needs: &[Need],
+        detail: String,
+        measured_ms: Option<u64>,
+    ) -> Self {
+        record
+            .evidence(needs)
+            .map_or_else(Self::lacks, |evidence| Self::passed(evidence, detail, measured_ms))
+    }
+
+    pub fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
+        Self { outcome: Outcome::Invalid, reason: Some(reason), detail: detail.into(), measured_ms: None }
+    }
+
+    pub fn lacks(Problem { reason, text }: Problem) -> Self {
+        Self::invalid(reason, text)
+    }
+
+    /// Failed on any host.
+    pub fn broken(reason: Reason, detail: String) -> Self {
+        Self { outcome: Outcome::Failed, reason: Some(reason), detail, measured_ms: None }
+    }
+
+    /// Failed, or Invalid if the record has an excuse for the window.
+    pub fn missed(
+        record: &Record<'_>,
+        window: Span,
+        reason: Reason,
+        detail: String,
+        measured_ms: Option<u64>,
+    ) -> Self {
+        let ruling = match record.excuse(window) {
+            Some(excuse) => Self::invalid(excuse.reason, format!("{}; {detail}", excuse.text)),
+            None => Self::broken(reason, detail),
+        };
+        Self { measured_ms, ..ruling }
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.outcome == Outcome::Failed
+    }
+
+    /// The result of the expectation with this text.
+    pub fn of(self, text: &str) -> ExpectationResult {
+        let Self { outcome, reason, detail, measured_ms } = self;
+        ExpectationResult { text: text.to_owned(), outcome, reason, detail, measured_ms }
+    }
+}

@@ -1,0 +1,97 @@
+//! The end of a run: it waits for the blocks from the time of its faults, and asks every node anew.
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    agreement::Agreement,
+    limits::{CLOSING_FINALITIES, CLOSING_MS},
+    nodes::Nodes,
+    observed::Audited,
+    reason::{Problem, Reason},
+    record::Record,
+};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Closing {
+    /// The highest block, final or not, that was made before the last heal; at least one of this run.
+    pub needed_height: u64,
+    /// When `settle` was over, and every expectation with a limit of its own was decided.
+    pub began_ms: Option<u64>,
+    /// The highest final block at that time.
+    final_height: u64,
+    /// How long it has waited since, without the time in which no operator observed.
+    waited_ms: u64,
+    /// By node, its final height in the newest audit if it has answered; empty before the first audit.
+    audited: Vec<Option<u64>>,
+}
+
+impl Closing {
+    pub fn need(&mut self, height: u64) {
+        self.needed_height = self.needed_height.max(height);
+    }
+
+    pub fn begin(&mut self, now_ms: u64, nodes: &Nodes) {
+        if self.began_ms.is_none() {
+            self.began_ms = Some(now_ms);
+            self.final_height = nodes.height;
+        }
+    }
+
+    /// An audit that another operator made is not one of the end.
+    pub fn resume(&mut self) {
+        self.audited.clear();
+    }
+
+    /// A block's id covers all blocks before it, so a node whose newest final block is in the chain that the
+    /// streams have shown has a prefix of that chain.
+    pub fn see(
+        &mut self,
+        watched_ms: u64,
+        audit: Option<&[Audited]>,
+        nodes: &Nodes,
+        agreement: &mut Agreement,
+    ) {
+        if self.began_ms.is_none() {
+            return;
+        }
+        self.waited_ms += watched_ms;
+        let Some(audit) = audit else { return };
+        self.audited.clear();
+        for (index, node) in nodes.list.iter().enumerate() {
+            let answer = audit.iter().find(|answer| answer.name == node.name).filter(|_| node.is_honest());
+            if let Some(Audited { final_height, final_id: Some(id), streamed_id, .. }) = answer {
+                agreement.audit(index, *final_height, id, streamed_id.as_deref());
+            }
+            self.audited.push(answer.map(|answer| answer.final_height));
+        }
+    }
+
+    pub fn is_audited(&self) -> bool {
+        !self.audited.is_empty()
+    }
+
+    pub fn audited_height(&self, node: NodeIndex) -> Option<u64> {
+        self.audited.get(node).copied().flatten()
+    }
+
+    /// Whether the blocks that are still missing will not come. A node that fetches blocks which are final on
+    /// others has time for as long as it advances.
+    pub fn gives_up(&self, record: &Record<'_>, block_time_ms: u64) -> bool {
+        let finality_ms = block_time_ms * (u64::from(record.finality.depth) + 1);
+        let catches_up = record.nodes.height >= self.needed_height
+            && record.honest().any(|(_, node)| {
+                let has_advanced = node.last_final_at_ms.is_some_and(|at| at + CLOSING_MS > record.now_ms);
+                node.height < self.needed_height && has_advanced
+            });
+        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * finality_ms) && !catches_up
+    }
+
+    /// Every honest node has come back lower than a block that was final.
+    pub fn lost_blocks(&self, record: &Record<'_>) -> Option<Problem> {
+        let heights: Option<Vec<u64>> = record.honest().map(|(node, _)| self.audited_height(node)).collect();
+        let highest = heights?.into_iter().max().filter(|highest| *highest < self.final_height)?;
+        let text = format!("block {} was final, but no node has more than {highest} now", self.final_height);
+        Some(Problem::new(Reason::FinalBlocksLost, text))
+    }
+}

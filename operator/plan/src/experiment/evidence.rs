@@ -1,0 +1,84 @@
+//! What has to be in the record before anything passes. docs/verdicts.md has a table of what each expectation needs.
+
+use super::{
+    log::listed,
+    reason::{Problem, Reason},
+    record::Record,
+};
+
+/// The record has what was needed. Only [`Record::evidence`] makes one, and nothing passes without one.
+#[derive(Debug)]
+pub(crate) struct Evidence(());
+
+/// One thing that the record must have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Need {
+    /// This fault was proven.
+    Proof(usize),
+    /// Its links were seen open again, or its nodes running: only that shows that the heal took effect.
+    Heal(usize),
+    /// The block stream of each honest node that may run is connected, so it has reported all that it has.
+    Streams,
+    /// No time without an operator was longer than this: what is sampled cannot be read again.
+    Driven { longest_gap_ms: u64 },
+    /// Each honest node has reported the blocks from the time of the faults, and has confirmed its chain in
+    /// the closing audit.
+    Blocks,
+}
+
+impl Record<'_> {
+    /// Fails with the first thing that is missing.
+    pub fn evidence(&self, needs: &[Need]) -> Result<Evidence, Problem> {
+        needs.iter().find_map(|need| self.lack(*need)).map_or(Ok(Evidence(())), Err)
+    }
+
+    fn lack(&self, need: Need) -> Option<Problem> {
+        let id = |fault: usize| &self.faults[fault].plan.id;
+        match need {
+            Need::Proof(fault) => (!self.faults[fault].was_proven()).then(|| {
+                Problem::new(Reason::FaultNotProven, format!("fault `{}` was not proven", id(fault)))
+            }),
+            Need::Heal(fault) => (!self.faults[fault].is_over()).then(|| {
+                Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
+            }),
+            Need::Streams => self.unwatched().map(|node| disconnected(&node.name)),
+            Need::Driven { longest_gap_ms } => {
+                let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
+                Some(self.not_driven(gap))
+            }
+            Need::Blocks => self.lack(Need::Streams).or_else(|| self.lack_of_blocks()),
+        }
+    }
+
+    fn lack_of_blocks(&self) -> Option<Problem> {
+        let needed = self.closing.needed_height;
+        // An exit fails the run unless it is allowed, and then the node makes no more blocks.
+        let running = || self.honest().filter(|(_, node)| !node.is_known_down());
+        if running().next().is_none() {
+            return Some(Problem::new(Reason::NodeExited, "no honest node runs"));
+        }
+        let silent = running().filter(|(index, _)| self.closing.audited_height(*index).is_none());
+        let silent = listed(silent.map(|(_, node)| node.name.clone()));
+        if !silent.is_empty() {
+            return Some(Problem::new(
+                Reason::NodeNotWatched,
+                format!("{silent} did not answer the closing audit"),
+            ));
+        }
+        let behind = running().filter_map(|(index, node)| {
+            let height = self.closing.audited_height(index)?.min(node.height);
+            (height < needed).then(|| format!("{} at {height}", node.name))
+        });
+        let behind = listed(behind);
+        (!behind.is_empty()).then(|| {
+            let text = format!(
+                "blocks up to height {needed} had to be compared, but the final ones end on {behind}"
+            );
+            Problem::new(Reason::BlocksNotCompared, text)
+        })
+    }
+}
+
+pub(crate) fn disconnected(nodes: &str) -> Problem {
+    Problem::new(Reason::NodeNotWatched, format!("the block stream of {nodes} was disconnected"))
+}

@@ -1,0 +1,189 @@
+//! The record of a run, as every expectation reads it. Which node is held, cut off or watched is decided here
+//! and nowhere else.
+
+use netsplit_spec::{Finality, NodeIndex};
+
+use super::{
+    agreement::Agreement,
+    closing::Closing,
+    faults::FaultState,
+    gaps::Gaps,
+    limits::STEP_GAP_MS,
+    load::LoadSeen,
+    log::{listed, seconds},
+    nodes::{NodeState, Nodes},
+    pressure::Pressure,
+    reason::{Problem, Reason},
+    span::Span,
+    validity::Validity,
+};
+
+pub(crate) struct Record<'a> {
+    pub now_ms: u64,
+    /// The zero of the timeline.
+    pub started_ms: u64,
+    /// When the run's clock was zero.
+    pub zero_ms: u64,
+    /// The run is over: judge now.
+    pub at_end: bool,
+    pub finality: &'a Finality,
+    pub nodes: &'a Nodes,
+    pub faults: &'a [FaultState],
+    pub pressure: &'a Pressure,
+    pub gaps: &'a Gaps,
+    pub agreement: &'a Agreement,
+    pub validity: Option<&'a Validity>,
+    pub load: &'a LoadSeen,
+    pub closing: &'a Closing,
+}
+
+impl Record<'_> {
+    /// From the beginning of the baseline until now.
+    pub fn so_far(&self) -> Span {
+        Span::new(self.zero_ms, self.now_ms)
+    }
+
+    /// The nodes that a verdict is about.
+    pub fn honest(&self) -> impl Iterator<Item = (NodeIndex, &NodeState)> {
+        self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest())
+    }
+
+    pub fn is_held(&self, node: NodeIndex) -> bool {
+        self.faults.iter().any(|fault| fault.holds(node))
+    }
+
+    /// The first honest node that may run, and finalize blocks, without being observed.
+    pub fn unwatched(&self) -> Option<&NodeState> {
+        let is_unwatched = |(index, node): &(NodeIndex, &NodeState)| {
+            !(self.is_held(*index) || node.is_watched() || node.is_known_down())
+        };
+        self.honest().find(is_unwatched).map(|(_, node)| node)
+    }
+
+    /// Whether a stream that was connected again may not have delivered its blocks from before this time yet.
+    pub fn has_backlog_before(&self, to_ms: u64) -> bool {
+        self.honest().any(|(_, node)| node.backlog.is_some_and(|backlog| backlog.from_ms < to_ms))
+    }
+
+    /// By node, whether faults other than this one keep it from making progress now: they hold it, or cut it
+    /// off from the nodes that can make blocks. Where they leave no such nodes, all are excused.
+    pub fn excused(&self, except: usize) -> Vec<bool> {
+        let count = self.nodes.list.len();
+        let others = self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.has_effect());
+        let others: Vec<&FaultState> = others.map(|(_, fault)| fault).collect();
+        if others.is_empty() {
+            return vec![false; count];
+        }
+        let sides = sides(count, &others);
+        let mut makers = vec![0_usize; count];
+        for side in self.finality.makers.iter().filter_map(|node| sides[*node]) {
+            makers[side] += 1;
+        }
+        let most = makers.iter().copied().max().unwrap_or_default();
+        let is_alone = makers.iter().filter(|makers| **makers == most).count() == 1;
+        let goes_on = |side: usize| match self.finality.quorum {
+            Some(quorum) => makers[side] >= quorum,
+            // A state of an earlier release names no makers.
+            None => self.finality.makers.is_empty() || (makers[side] == most && most > 0 && is_alone),
+        };
+        sides.iter().map(|side| !side.is_some_and(goes_on)).collect()
+    }
+
+    /// Why a miss in this time says nothing about the chain.
+    pub fn excuse(&self, window: Span) -> Option<Problem> {
+        // Also when the blocks have their times: no fault began or ended at its time.
+        if let Some(gap) = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS) {
+            return Some(self.not_driven(gap));
+        }
+        let overload = self.pressure.excuse(window.from_ms, window.to_ms)?;
+        Some(Problem::new(Reason::HostOverloaded, overload))
+    }
+
+    pub fn not_driven(&self, gap: Span) -> Problem {
+        Problem::new(Reason::RunNotWatched, format!("no operator watched the run {}", self.during(gap)))
+    }
+
+    /// A result depends on the time of a block that this node has reported late, and without a time.
+    pub fn untimed(&self, node: NodeIndex) -> Problem {
+        let name = self.nodes.name(node);
+        let text =
+            format!("the time of a block is not known: {name} reported it after it had not been watched");
+        Problem::new(Reason::NodeNotWatched, text)
+    }
+
+    /// `for 7.10s from 6.00s on`, in the times of the timeline.
+    pub fn during(&self, span: Span) -> String {
+        let from = seconds(span.from_ms.saturating_sub(self.started_ms));
+        format!("for {} from {from} on", seconds(span.lasts_ms()))
+    }
+
+    /// What the faults did in the middle of this time.
+    pub fn causes(&self, window: Span) -> String {
+        let middle_ms = window.from_ms + window.lasts_ms() / 2;
+        let during = |span: Span| {
+            let overlaps =
+                move |fault: &&FaultState| fault.span(self.now_ms).is_some_and(|own| own.overlaps(span));
+            self.faults.iter().filter(overlaps)
+        };
+        let (holding, others): (Vec<&FaultState>, Vec<&FaultState>) =
+            during(Span::new(middle_ms, middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
+        let mut parts = Vec::new();
+        if !holding.is_empty() {
+            parts.push(format!("{} held {}", names(&holding), self.held_by(&holding)));
+        }
+        if !others.is_empty() {
+            parts.push(format!(
+                "{} {} in force",
+                names(&others),
+                if others.len() == 1 { "was" } else { "were" }
+            ));
+        }
+        if !parts.is_empty() {
+            return parts.join("; ");
+        }
+        match during(window).collect::<Vec<_>>().as_slice() {
+            [] => "no fault was in force".to_owned(),
+            some => format!("for a part of that time: {}", names(some)),
+        }
+    }
+
+    /// `2 of 4 validators, and a block needs 3`.
+    fn held_by(&self, faults: &[&FaultState]) -> String {
+        let is_held =
+            |node: &NodeIndex| faults.iter().any(|fault| fault.plan.effect.kind().nodes().contains(node));
+        let Finality { makers, quorum, .. } = self.finality;
+        let held = makers.iter().filter(|node| is_held(node)).count();
+        if let Some(quorum) = quorum.filter(|_| held > 0) {
+            return format!("{held} of {} validators, and a block needs {quorum}", makers.len());
+        }
+        listed((0..self.nodes.list.len()).filter(is_held).map(|node| self.nodes.name(node).to_owned()))
+    }
+}
+
+fn names(faults: &[&FaultState]) -> String {
+    listed(faults.iter().map(|fault| format!("`{}`", fault.plan.id)))
+}
+
+/// By node, the lowest node that it reaches over links that work both ways; `None` for one that is held.
+/// Every pair counts as linked, whatever the topology. Takes N * N steps while a cut is among the faults.
+fn sides(count: usize, faults: &[&FaultState]) -> Vec<Option<usize>> {
+    let mut left: Vec<NodeIndex> = (0..count).rev().collect();
+    left.retain(|node| !faults.iter().any(|fault| fault.holds(*node)));
+    let mut is_cut = Vec::new();
+    for link_set in faults.iter().filter_map(|fault| fault.plan.effect.cut()).flat_map(|cut| &cut.link_sets) {
+        is_cut.resize(count * count, false);
+        for (from, to) in link_set.from.iter().flat_map(|from| link_set.to.iter().map(move |to| (from, to))) {
+            is_cut[from * count + to] = true;
+            is_cut[to * count + from] = true;
+        }
+    }
+    let mut sides = vec![None; count];
+    while let Some(first) = left.pop() {
+        let mut reached = vec![first];
+        while let Some(node) = reached.pop() {
+            sides[node] = Some(first);
+            reached.extend(left.extract_if(.., |other| is_cut.get(node * count + *other) != Some(&true)));
+        }
+    }
+    sides
+}

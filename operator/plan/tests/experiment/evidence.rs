@@ -1,0 +1,137 @@
+//! What a run needs in order to pass, and what its verdict says when it does not.
+
+use netsplit_plan::experiment::{Branches, ConductObserved, HostPressure, Phase, Reason, Verdict};
+
+use crate::world::{Run, STEP, World, experiment, experiment_with, split_brain};
+
+const SPLIT: &str = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]";
+
+fn verdict(mut world: World, fields: &str) -> Verdict {
+    world.run(&experiment(fields), &|_| false).verdict
+}
+
+#[track_caller]
+fn ends(verdict: &Verdict, phase: Phase, reason: &Reason, part: &str) {
+    assert_eq!((verdict.phase, verdict.reason_codes.first()), (phase, Some(reason)), "{verdict:#?}");
+    assert!(verdict.reasons[0].contains(part), "{verdict:#?}");
+}
+
+#[test]
+fn an_exit_fails_the_run_unless_it_is_allowed_or_that_of_an_attacker() {
+    let exits = || World { up: Box::new(|node, now| node != 2 || now < 6_900), ..World::default() };
+    let expect = "expect: [progress, agreement]";
+    let said = "validator-2 exited during the run without a fault, at 6.90s: killed (9)";
+    ends(&verdict(exits(), expect), Phase::Failed, &Reason::NodeExited, said);
+    ends(
+        &verdict(exits(), &format!("allowExits: true\n  {expect}")),
+        Phase::Passed,
+        &Reason::NodeExited,
+        said,
+    );
+    let attacker = World { conduct: ConductObserved::Byzantine(1), ..exits() };
+    assert_eq!(verdict(attacker, expect).phase, Phase::Passed);
+    let full_disk = World { full_at: Some(8_000), ..exits() };
+    ends(&verdict(full_disk, expect), Phase::Invalid, &Reason::StateNotWritten, "the disk is full");
+}
+
+#[test]
+fn the_closing_audit_finds_what_no_stream_shows() {
+    let rewritten = World { audited_id: Some("other"), ..World::default() };
+    ends(&verdict(rewritten, "expect: [progress]"), Phase::Failed, &Reason::Fork, "finalized other");
+    let lower = World { audited_height: Some(12), ..World::default() };
+    ends(&verdict(lower, "expect: [progress]"), Phase::Failed, &Reason::FinalBlocksLost, "more than 12 now");
+}
+
+#[test]
+fn a_node_without_the_blocks_of_the_fault_leaves_the_run_invalid() {
+    let fields = "faults: [{at: 5s, for: 5s, kill: [full-0]}]\n  expect: [agreement]";
+    let stuck = verdict(World { lost_node: Some(4), ..World::default() }, fields);
+    ends(&stuck, Phase::Invalid, &Reason::BlocksNotCompared, "full-0 at 20");
+}
+
+#[test]
+fn a_mined_chain_is_judged_when_the_blocks_of_the_fault_are_final() {
+    let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [agreement]");
+    let run = |top, forks_at| {
+        let branches = Branches { top, ..Branches::default() };
+        let mut world = World { branches, forks_at, ignores_cuts: true, ..World::default() };
+        world.run(&experiment_with(("pow", "miner"), &fields), &|_| false).verdict
+    };
+    assert_eq!(run(45, None).phase, Phase::Passed);
+    ends(&run(45, Some(44)), Phase::Failed, &Reason::Fork, "at height 44");
+    ends(&run(200, None), Phase::Invalid, &Reason::BlocksNotCompared, "up to height 200");
+}
+
+#[test]
+fn an_overloaded_host_excuses_a_fork_of_miners_only() {
+    let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
+    let mut world = World { forks_at: Some(15), host: Box::new(move |_| busy), ..World::default() };
+    let Run { verdict, .. } =
+        world.run(&experiment_with(("pow", "miner"), "expect: [agreement]"), &|_| false);
+    ends(&verdict, Phase::Invalid, &Reason::HostOverloaded, "fork: at height 15");
+}
+
+#[test]
+fn a_fault_on_a_node_that_is_dead_for_its_whole_time_is_not_proven() {
+    let both = |second: &str| {
+        let faults = format!("[{{at: 5s, for: 8s, kill: [full-0]}}, {{name: second, at: 7s, {second}}}]");
+        verdict(World::default(), &format!("faults: {faults}\n  expect: [agreement]"))
+    };
+    for kind in ["kill: [full]", "pause: [full-0]", "join: [full-0]", "clock: [full-0], offset: 2s"] {
+        let verdict = both(&format!("for: 3s, {kind}"));
+        ends(&verdict, Phase::Invalid, &Reason::FaultNotProven, "`second` had no effect on full-0");
+    }
+    assert_eq!(both("for: 9s, kill: [full-0]").phase, Phase::Passed, "it keeps the node down for longer");
+}
+
+#[test]
+fn a_chain_that_another_fault_stops_proves_no_stall_and_misses_no_recovery() {
+    let faults = "faults: [{at: 2s, for: 20s, kill: [validator-0, validator-1]}, \
+                  {name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";
+    for word in ["stall", "recover", "converge"] {
+        let fields = format!("{faults}\n  expect: [{{{word}: {{within: 2s, after: cut}}}}]");
+        ends(&verdict(World::default(), &fields), Phase::Invalid, &Reason::AllNodesHeld, "no quorum");
+    }
+}
+
+#[test]
+fn a_missed_progress_names_the_whole_pause_and_its_cause() {
+    let faults = "faults: [{name: crash, at: 5s, for: 7s, kill: [validator-0]}, \
+                  {name: hang, at: 5s, for: 7s, pause: [validator-1]}]";
+    let verdict = verdict(World::default(), &format!("{faults}\n  expect: [{{progress: {{within: 3s}}}}]"));
+    let said = "no block finalized for 7.30s from 5.00s on; `crash` and `hang` held 2 of 4 validators, and a block needs 3";
+    ends(&verdict, Phase::Failed, &Reason::NoBlockFinalized, said);
+}
+
+#[test]
+fn time_without_an_operator_is_a_gap_and_no_overload() {
+    let away = |now: u64| (21_000..27_000).contains(&now);
+    let mut world = World { asleep: Box::new(away), recovers_after: Some(5_500), ..World::default() };
+    let valid = crate::world::split_brain_experiment();
+    let run = world.run(&valid, &|tick| tick * STEP == 20_900);
+    ends(
+        &run.verdict,
+        Phase::Invalid,
+        &Reason::RunNotWatched,
+        "no operator watched the run for 6.10s from 20.9s on",
+    );
+    assert!(!run.state.timeline().iter().any(|event| event.text.contains("overloaded")));
+}
+
+#[test]
+fn forks_that_one_operator_has_counted_count_under_the_next() {
+    let valid = experiment_with(("pow", "miner"), "expect: [{forks: {deepest: 2}}]");
+    let run = |deepest| {
+        let branches = Branches { mined: 10, deepest, ..Branches::default() };
+        let mut world = World { branches, forgets_branches_at: Some(6_100), ..World::default() };
+        world.run(&valid, &|tick| tick * STEP == 6_000).verdict
+    };
+    ends(&run(3), Phase::Failed, &Reason::ForkTooDeep, "at most 3 in a row");
+    ends(&run(2), Phase::Invalid, &Reason::RunNotWatched, "no operator watched");
+}
+
+#[test]
+fn the_timeline_is_in_order_of_time() {
+    let run = split_brain(&mut World::default());
+    assert!(run.state.timeline().is_sorted_by_key(|event| event.at_ms), "{:#?}", run.state.timeline());
+}
