@@ -119,6 +119,7 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 
 soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
+	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
 ifneq ($(SOAK_ONLY),kubernetes)
 	$(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))

@@ -1,0 +1,179 @@
+//! Which verdicts are right, by the model's history.
+
+use std::collections::BTreeMap;
+
+use netsplit_plan::experiment::State;
+
+use crate::{
+    model::{History, can_go_on},
+    world::{BASELINE_MS, Defect, Expect, NODES, PROGRESS_MS, RECOVER_MS, STALL_MS, STEP_MS, What, World},
+};
+
+/// Within this of a limit, either verdict is right.
+const SLACK_MS: i64 = STEP_MS.cast_signed();
+
+#[derive(Debug)]
+pub struct Truth {
+    /// What has surely happened that no run may pass with.
+    pub must_not_pass: Vec<String>,
+    pub may_fail: bool,
+    /// The evidence was not whole, or a fault was not sound.
+    pub may_be_invalid: bool,
+}
+
+struct Past<'a> {
+    world: &'a World,
+    history: &'a History,
+    /// When the baseline ended.
+    from_ms: u64,
+    /// By height, when the first node finalized it.
+    firsts: BTreeMap<u64, u64>,
+}
+
+impl Truth {
+    /// Of the judge's state it reads only when the run began.
+    pub fn of(world: &World, history: &History, state: &State) -> Self {
+        let mut firsts: BTreeMap<u64, u64> = BTreeMap::new();
+        for (height, at_ms) in history.finals.iter().flatten() {
+            firsts
+                .entry(*height)
+                .and_modify(|first_ms| *first_ms = (*first_ms).min(*at_ms))
+                .or_insert(*at_ms);
+        }
+        let past =
+            Past { world, history, from_ms: state.zero_ms().unwrap_or_default() + BASELINE_MS, firsts };
+        let violated = |slack_ms| {
+            let past = &past;
+            world.expect.iter().filter(move |expect| past.is_violated(**expect, slack_ms))
+        };
+        let mut must_not_pass: Vec<String> = violated(SLACK_MS).map(|expect| format!("{expect:?}")).collect();
+        let facts = [
+            (history.crashed_ms.is_some(), "a node has crashed"),
+            (past.has_forked(), "the chain has forked"),
+            (past.has_forked_under_faults(), "the chain has forked while faults were in force"),
+            (history.has_leaked, "a split has leaked"),
+        ];
+        must_not_pass.extend(facts.iter().filter(|(holds, _)| *holds).map(|(_, fact)| (*fact).to_owned()));
+        Self {
+            must_not_pass,
+            may_fail: violated(-SLACK_MS).next().is_some()
+                || history.crashed_ms.is_some()
+                || past.has_forked(),
+            may_be_invalid: past.lacks_evidence() || history.has_leaked || past.has_void_fault(),
+        }
+    }
+}
+
+impl Past<'_> {
+    /// By more than the slack; a negative one counts what is nearly a violation.
+    fn is_violated(&self, expect: Expect, slack_ms: i64) -> bool {
+        let limit = |limit_ms: u64| limit_ms.saturating_add_signed(slack_ms);
+        match expect {
+            Expect::Agreement => self.has_forked(),
+            Expect::Progress => {
+                let times: Vec<u64> = self.firsts.values().copied().chain([self.history.end_ms]).collect();
+                times.windows(2).any(|pair| pair[1] > self.from_ms && pair[1] - pair[0] > limit(PROGRESS_MS))
+            }
+            Expect::Stall(fault) => {
+                let Some(applied_ms) = self.history.applied_ms[fault] else { return false };
+                let healed_ms = self.history.healed_ms[fault].unwrap_or(self.history.end_ms);
+                let is_late =
+                    |at_ms: &u64| *at_ms > applied_ms + limit(STALL_MS) && limit(*at_ms) < healed_ms;
+                self.firsts.values().any(is_late)
+            }
+            Expect::Recover(fault) => {
+                (0..NODES).any(|node| self.has_not_recovered(fault, node, limit(RECOVER_MS)))
+            }
+        }
+    }
+
+    /// It had no new block, though no fault kept it from getting one for longer than the limit.
+    fn has_not_recovered(&self, fault: usize, node: usize, limit_ms: u64) -> bool {
+        let Some(healed_ms) = self.history.healed_ms[fault] else { return false };
+        let before =
+            self.firsts.iter().filter(|(_, at_ms)| **at_ms < healed_ms).map(|(height, _)| *height).max();
+        let back = self.history.finals[node].iter().find(|(height, _)| Some(*height) > before);
+        let mut free_since_ms = healed_ms;
+        for at_ms in
+            (healed_ms..=back.map_or(self.history.end_ms, |(_, at_ms)| at_ms + 1)).step_by(STEP_MS as usize)
+        {
+            if !self.could_go_on(at_ms, None)[node] {
+                free_since_ms = at_ms + STEP_MS;
+            } else if at_ms > free_since_ms + limit_ms {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn could_go_on(&self, at_ms: u64, except: Option<usize>) -> [bool; NODES] {
+        can_go_on(&self.history.in_force(self.world, at_ms, except), |_| false)
+    }
+
+    fn has_forked(&self) -> bool {
+        let (Some(Defect::Fork { node, .. }), Some((_, from))) = (&self.world.defect, self.history.fork)
+        else {
+            return false;
+        };
+        let has_it =
+            |node: usize| self.history.finals[node].last().is_some_and(|(height, _)| *height >= from);
+        has_it(*node) && (0..NODES).any(|other| other != *node && has_it(other))
+    }
+
+    /// Those blocks need not be final yet.
+    fn has_forked_under_faults(&self) -> bool {
+        let healed_ms = self.history.healed_ms.iter().flatten().max();
+        self.history.fork.is_some_and(|(made_ms, _)| Some(&made_ms) < healed_ms)
+    }
+
+    /// Something was not watched, or blocks that a verdict needs never came.
+    fn lacks_evidence(&self) -> bool {
+        let began = |from_ms: u64| from_ms <= self.history.end_ms;
+        let misses_blocks = match &self.world.defect {
+            Some(Defect::Stuck { at_ms, .. }) => began(*at_ms),
+            Some(Defect::Stall(during)) => during.end == u64::MAX && self.world.depth > 0,
+            _ => false,
+        };
+        misses_blocks
+            || self.world.takeover.as_ref().is_some_and(|away| began(away.start))
+            || self.world.stream_break.as_ref().is_some_and(|it| began(it.during.start))
+    }
+
+    /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
+    /// to show.
+    fn has_void_fault(&self) -> bool {
+        let void_expectation = |expect: &Expect| match *expect {
+            Expect::Stall(fault) => self.during(fault, STALL_MS + STEP_MS).all(|at_ms| {
+                let goes_on = self.could_go_on(at_ms, Some(fault));
+                (0..NODES).all(|node| !goes_on[node] || holds(&self.world.faults[fault].what, node))
+            }),
+            Expect::Recover(fault) => self.history.healed_ms[fault].is_some_and(|healed_ms| {
+                let mut window = (healed_ms..=healed_ms + RECOVER_MS).step_by(STEP_MS as usize);
+                let at_heal = self.could_go_on(healed_ms, None);
+                let is_taken =
+                    |at_ms| (0..NODES).any(|node| at_heal[node] && !self.could_go_on(at_ms, None)[node]);
+                window.clone().any(is_taken)
+                    || window
+                        .all(|at_ms| !self.could_go_on(healed_ms.max(at_ms - STEP_MS), None).contains(&true))
+            }),
+            Expect::Progress | Expect::Agreement => false,
+        };
+        let is_covered = |fault: usize, node: usize| {
+            let others = |at_ms| self.history.in_force(self.world, at_ms, Some(fault));
+            holds(&self.world.faults[fault].what, node)
+                && self.during(fault, 0).all(|at_ms| others(at_ms).iter().any(|what| holds(what, node)))
+        };
+        self.world.expect.iter().any(void_expectation)
+            || (0..self.world.faults.len()).any(|fault| (0..NODES).any(|node| is_covered(fault, node)))
+    }
+
+    /// The steps of a fault, from some time after its start.
+    fn during(&self, fault: usize, after_ms: u64) -> impl Iterator<Item = u64> {
+        let from_ms = self.history.applied_ms[fault].unwrap_or_default() + after_ms;
+        (from_ms..self.history.healed_ms[fault].unwrap_or(self.history.end_ms)).step_by(STEP_MS as usize)
+    }
+}
+
+fn holds(what: &What, node: usize) -> bool {
+    matches!(what, What::Kill(held) | What::Pause(held) if held.contains(&node))
+}
