@@ -24,7 +24,7 @@ pub fn is_brought_up_once(place: &impl Place) -> Status {
     let up = lab.ok(&["up", "-f", &file, "--detach"]);
     assert!(up.contains("hand is up: first block final after"), "{up}");
     assert!(
-        up.contains("next: netsplit load -t hand"),
+        up.lines().any(|line| line.starts_with("next: netsplit ") && line.contains(" load -t hand")),
         "the next command must not start another testnet: {up}"
     );
     let again = lab.run(&["up", "-f", &file, "--detach"]);
