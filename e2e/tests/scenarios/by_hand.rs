@@ -2,7 +2,7 @@
 
 use std::{fs, net::TcpStream, time::Duration};
 
-use netsplit_e2e::{Experiment, Kind, Lab, Testnet, exit, shape_differences, until_some};
+use netsplit_e2e::{Experiment, Kind, Lab, Testnet, shape_differences, until_some};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -61,9 +61,10 @@ fn json_has_the_keys_of_shapes_txt(lab: &Lab) {
     "cut: {from: [validator-0], to: [validator-1]}\n    - {at: 2s, for: 2s, pause: [validator-3]}"
         .clone_into(&mut experiment.fault);
     let file = lab.write("shapes.yaml", &experiment.yaml());
-    let run = until_some("a run that the machine did not spoil", 4 * MOMENT, || {
+    // It is Failed, or Invalid on a busy machine: both have the same keys.
+    let run = until_some("a run that saw the chain go on", 4 * MOMENT, || {
         let ended = lab.run(&["run", &file, "--json", "--report", "report"]);
-        (ended.code == Some(exit::FAILED)).then_some(ended)
+        ended.stdout.contains("still finalized height").then_some(ended)
     });
     printed.extend([("run FILE --json", run.stdout), ("report.json", lab.report("report.json"))]);
     printed.push(read("load --for 1s --json"));

@@ -57,7 +57,11 @@ impl Ruling {
             Some(excuse) => Self::invalid(excuse.reason, format!("{}; {detail}", excuse.text)),
             None => Self::broken(reason, detail),
         };
-        Self { measured_ms, ..ruling }
+        ruling.measured(measured_ms)
+    }
+
+    pub fn measured(self, measured_ms: Option<u64>) -> Self {
+        Self { measured_ms, ..self }
     }
 
     pub fn has_failed(&self) -> bool {

@@ -9,7 +9,8 @@ use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
     evidence::Need,
-    limits::{REPORT_GRACE_MS, UNWATCHED_MS},
+    faults::FaultState,
+    limits::{IN_FLIGHT_HEIGHTS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
     nodes::Fresh,
     record::Record,
@@ -38,6 +39,9 @@ struct Seen {
     untimed: Option<(u64, usize)>,
     /// For some time after the limit an honest node ran that other faults did not keep from making progress.
     could_go_on: bool,
+    /// The highest block that was final on some node before both the limit and the fault's proof had come.
+    #[serde(default)]
+    proven_height: u64,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -64,6 +68,9 @@ impl Stall {
             }
             seen.allowed_height = seen.allowed_height.max(block.height);
         }
+        let proven_ms = fault.proven_at_ms().map_or(u64::MAX, |proven_ms| proven_ms.max(limit_ms));
+        let before_proof = fresh.iter().filter(|block| block.earliest_ms <= proven_ms);
+        seen.proven_height = before_proof.map(|block| block.height).fold(seen.proven_height, u64::max);
         let is_new = |offence: &(usize, u64, u64)| offence.1 > seen.allowed_height;
         self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
         for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < heal_ms) {
@@ -81,6 +88,14 @@ impl Stall {
         }
     }
 
+    /// The chain made more blocks under the proven fault than a slow host can have held back.
+    fn went_on(&self, fault: &FaultState) -> Option<(usize, u64, u64)> {
+        let seen = self.seen.as_ref()?;
+        let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
+        let held_back = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
+        seen.highest.filter(|(_, height, at_ms)| *height > held_back && *at_ms > from_ms + REPORT_GRACE_MS)
+    }
+
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
@@ -88,15 +103,27 @@ impl Stall {
         let heal_ms = fault.heal_requested_at_ms;
         let is_given_up =
             heal_ms.is_some_and(|heal_ms| record.now_ms >= heal_ms.saturating_add(UNWATCHED_MS));
+        // The heal, once the blocks from before it have had their time to arrive.
+        let reported_ms = heal_ms.filter(|heal_ms| record.now_ms >= heal_ms.saturating_add(REPORT_GRACE_MS));
         // A node whose stream is disconnected may have had the block in time.
-        if let Some((node, height, at_ms)) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
-            let window = Span::new(applied_ms, at_ms);
-            let after = seconds(window.lasts_ms());
-            let node = record.nodes.name(node);
-            let detail = format!("{node} still finalized height {height} {after} after the fault's start");
-            return Some(Ruling::missed(record, window, Reason::NotStalled, detail, Some(window.lasts_ms())));
+        if let Some(offence) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
+            let detail = |(node, height, at_ms): (usize, u64, u64)| {
+                let after = seconds(at_ms.saturating_sub(applied_ms));
+                let node = record.nodes.name(node);
+                format!("{node} still finalized height {height} {after} after the fault's start")
+            };
+            let window = Span::new(applied_ms, offence.2);
+            let measured_ms = Some(window.lasts_ms());
+            // A slow host delays a few blocks. Whether more follow shows by the end of the fault.
+            if record.excuse(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded) {
+                if let Some(later) = self.went_on(fault) {
+                    return Some(Ruling::broken(Reason::NotStalled, detail(later)).measured(measured_ms));
+                }
+                reported_ms?;
+            }
+            return Some(Ruling::missed(record, window, Reason::NotStalled, detail(offence), measured_ms));
         }
-        let heal_ms = heal_ms.filter(|heal_ms| record.now_ms >= heal_ms.saturating_add(REPORT_GRACE_MS))?;
+        let heal_ms = reported_ms?;
         let seen = self.seen.as_ref()?;
         // Silence proves a stall only on nodes that run and report, and only if the fault is its one cause.
         if !seen.could_go_on {

@@ -61,6 +61,11 @@ impl FaultState {
         }
     }
 
+    /// When it was first proven.
+    pub fn proven_at_ms(&self) -> Option<u64> {
+        self.proven_at_ms
+    }
+
     /// Whether it was ever proven.
     pub fn was_proven(&self) -> bool {
         self.proven_at_ms.is_some()

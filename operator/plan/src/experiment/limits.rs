@@ -24,6 +24,8 @@ pub const CLOCK_MS: u64 = 250;
 pub const REPEAT_MS: u64 = 1_000;
 /// A block that was final before a deadline may be reported this long after it.
 pub const REPORT_GRACE_MS: u64 = 1_000;
+/// Messages that were sent before a fault can finalize so many more heights, however slowly they are read.
+pub const IN_FLIGHT_HEIGHTS: u64 = 2;
 /// A node whose block stream is disconnected for longer cannot be judged.
 pub const UNWATCHED_MS: u64 = 10_000;
 /// A stream that is disconnected for longer leaves a gap in the record. A node that has just been started needs

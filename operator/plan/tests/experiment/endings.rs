@@ -288,7 +288,7 @@ fn an_overloaded_host_excuses_a_miss_and_only_a_miss() {
     );
     ends(
         "stall missed",
-        World { ignores_cuts: true, host: cpu(0.97), ..w() },
+        World { in_flight: 5_800, host: cpu(0.97), ..w() },
         Phase::Invalid,
         [I, P, P],
         "host overloaded",

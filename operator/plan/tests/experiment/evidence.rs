@@ -72,6 +72,17 @@ fn an_overloaded_host_excuses_a_fork_of_miners_only() {
 }
 
 #[test]
+fn an_overloaded_host_excuses_a_late_block_but_not_a_chain_that_goes_on() {
+    let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
+    let fields = "faults: [{at: 5s, for: 8s, partition: [[validator-0, validator-1], [validator-2, validator-3, full]]}]\n  \
+                  expect: [{stall: {within: 100ms}}]";
+    let slow = World { in_flight: 900, host: Box::new(move |_| busy), ..World::default() };
+    ends(&verdict(slow, fields), Phase::Invalid, &Reason::HostOverloaded, "still finalized");
+    let unharmed = World { ignores_cuts: true, host: Box::new(move |_| busy), ..World::default() };
+    ends(&verdict(unharmed, fields), Phase::Failed, &Reason::NotStalled, "still finalized");
+}
+
+#[test]
 fn a_fault_on_a_node_that_is_dead_for_its_whole_time_is_not_proven() {
     let both = |second: &str| {
         let faults = format!("[{{at: 5s, for: 8s, kill: [full-0]}}, {{name: second, at: 7s, {second}}}]");

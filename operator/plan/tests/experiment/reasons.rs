@@ -25,7 +25,7 @@ fn a_missed_expectation_gives_its_code_to_the_verdict() {
     let stalls_not = World { ignores_cuts: true, ..World::default() };
     ends(stalls_not, &[Some(Reason::NotStalled), None, None], &[Reason::NotStalled]);
     let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
-    let overloaded = World { ignores_cuts: true, host: Box::new(move |_| busy), ..World::default() };
+    let overloaded = World { in_flight: 5_800, host: Box::new(move |_| busy), ..World::default() };
     ends(overloaded, &[Some(Reason::HostOverloaded), None, None], &[Reason::HostOverloaded]);
     let forks = World { forks_at: Some(15), ..World::default() };
     let [stall, recover, _] = NOT_JUDGED;
