@@ -24,11 +24,20 @@ pub(crate) struct Look<'a> {
     pub valid: &'a ValidExperiment,
     /// In the order of the plan's nodes.
     pub views: Vec<NodeView>,
-    /// That of the testnet's own load.
+    /// That of the testnet's own load, if an expectation is about it.
     pub load: Option<LoadReport>,
 }
 
-impl Look<'_> {
+impl<'a> Look<'a> {
+    pub async fn take(session: &'a Arc<Session>, valid: &'a ValidExperiment) -> Self {
+        let is_about_load = |expected: &ValidExpectation| {
+            matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
+        };
+        // A report walks all waiting transfers, and its histograms are stored with the state.
+        let load = if valid.expect.iter().any(is_about_load) { session.load.report().await } else { None };
+        Self { session, valid, load, views: session.views() }
+    }
+
     /// The honest nodes whose blocks are observed.
     pub fn honest(&self) -> Vec<&NodeView> {
         let nodes = self.views.iter().zip(&self.session.plan.nodes);
@@ -61,12 +70,7 @@ struct Load;
 
 impl Collector for Load {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
-        let is_about_load = |expected: &ValidExpectation| {
-            matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
-        };
-        // Its histograms are stored with the state.
-        let load = look.load.as_ref().filter(|_| look.valid.expect.iter().any(is_about_load));
-        observed.load = load.map(|load| LoadObserved {
+        observed.load = look.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             latencies: load.latencies.clone(),
             offered: load.offered,

@@ -120,7 +120,7 @@ async fn drive(
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let look = Look { session, valid, load: session.load.report().await, views: session.views() };
+        let look = Look::take(session, valid).await;
         let mut observed = session.observe(&mut watch, &valid.name).await;
         journal.add_to(&mut observed);
         for collector in &mut collectors {
@@ -131,7 +131,8 @@ async fn drive(
         }
         let at_ms = unix_ms().saturating_sub(started_ms);
         if recorder.is_due(at_ms) {
-            recorder.look(at_ms, &look.views, look.load.as_ref());
+            let load = session.load.report().await;
+            recorder.look(at_ms, &look.views, load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
