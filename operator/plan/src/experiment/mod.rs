@@ -345,16 +345,20 @@ impl State {
         self.finish(log, watched_ms)
     }
 
-    /// Whether a plain fault that was proven has set something in a node that does not answer now. It also holds
-    /// in a new pod, which may take longer to start than a proof may.
+    /// Whether a plain fault that was proven concerns a node that does not answer now. It also holds in a new
+    /// pod, which may take longer to start than a proof may.
     fn awaits_its_node(&self, fault: usize) -> bool {
         let fault = &self.faults[fault];
+        let kind = fault.plan.effect.kind();
         let is_away = |node: &usize| !self.nodes.list[*node].is_watched();
+        // The pod of a node that a fault has ended is still there, and proves its links.
+        let has_no_pod = |node: &usize| is_away(node) && !self.nodes.list[*node].is_down_as_asked();
+        let mut ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
         self.is_plain()
             && fault.is_active()
             && fault.was_proven()
             && fault.plan.effect.process().is_none()
-            && fault.plan.effect.kind().nodes().iter().any(is_away)
+            && (kind.nodes().iter().any(is_away) || ends.any(has_no_pod))
     }
 
     /// Notes why this step is late, if it is.

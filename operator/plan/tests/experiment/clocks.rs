@@ -57,20 +57,6 @@ fn a_clock_that_was_not_seen_off_or_right_again_is_invalid() {
 
 /// As while the node's pod is replaced.
 #[test]
-fn a_plain_fault_waits_for_a_node_that_is_away() {
-    let plain = experiment("faults: [{at: 0, for: 30s, clock: [validator-1], offset: -2s}]");
-    let is_away = |now| (5_000..15_000).contains(&now);
-    for (away_node, phase) in [(1, Phase::Passed), (2, Phase::Invalid)] {
-        let mut world = World {
-            up: Box::new(move |node, now| node != away_node || !is_away(now)),
-            proves: Box::new(move |now| !is_away(now)),
-            ..World::default()
-        };
-        assert_eq!(world.run(&plain, &|_| false).verdict.phase, phase);
-    }
-}
-
-#[test]
 fn a_node_with_a_wrong_clock_must_recover_like_the_others() {
     let run = run(&mut World { lost_node: Some(1), ..World::default() });
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);

@@ -177,3 +177,20 @@ fn a_violated_kill_is_invalid() {
     let run = run(&mut World { violated: after(7_000), ..World::default() }, KILL, EXPECT);
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
 }
+
+/// As when a pod is evicted, and the next one is slow to start.
+#[test]
+fn a_plain_fault_waits_for_a_node_that_is_away() {
+    for fault in ["clock: [validator-1], offset: -2s", "cut: {from: [validator-0], to: [validator-1]}"] {
+        let plain = experiment(&format!("faults: [{{at: 0, for: 30s, {fault}}}]"));
+        let is_away = |now| (5_000..15_000).contains(&now);
+        for (away_node, phase) in [(1, Phase::Passed), (2, Phase::Invalid)] {
+            let mut world = World {
+                up: Box::new(move |node, now| node != away_node || !is_away(now)),
+                proves: Box::new(move |now| !is_away(now)),
+                ..World::default()
+            };
+            assert_eq!(world.run(&plain, &|_| false).verdict.phase, phase, "{fault}");
+        }
+    }
+}
