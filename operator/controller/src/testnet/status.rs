@@ -43,7 +43,9 @@ const LINKS_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::fro
 /// After a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The most bytes of a spec that the status repeats: both have to fit into one object of 1.5 MiB.
-const MAX_ACCEPTED: usize = 256 << 10;
+const MAX_ACCEPTED: usize = 512 << 10;
+/// Older definitions drop the accepted spec. It is written this often until they have been replaced.
+const ACCEPTED_EVERY: Duration = Duration::from_secs(1);
 
 /// The object whose status is written.
 pub struct Subject {
@@ -106,7 +108,13 @@ pub async fn publish(
             links: if figures_alone { last.links.clone() } else { status.links.clone() },
             ..status.clone()
         };
-        let wait = if status.links == last.links { HEIGHTS_EVERY } else { LINKS_EVERY.1 };
+        let wait = if status.accepted.is_some() && known.stored.accepted.is_none() {
+            ACCEPTED_EVERY
+        } else if status.links == last.links {
+            HEIGHTS_EVERY
+        } else {
+            LINKS_EVERY.1
+        };
         // Each stored status counts once: the watch shows this task's own writes late.
         let is_overwritten = !Arc::ptr_eq(&compared, &known.stored) && !same_words(&known.stored, &last);
         if no_news == last && written.elapsed() < wait && !is_overwritten {

@@ -47,16 +47,10 @@ pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
     read(testnet)
 }
 
-/// The object with a spec that it had before. None if that is not of an earlier generation, as in a status
-/// that was restored from a backup, or if this release does not accept it.
+/// The object with a spec that it [had before](Testnet::earlier), if this release accepts that.
 pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus) -> Option<Valid> {
-    let asked = meta.generation.filter(|asked| accepted.generation < *asked)?;
-    let testnet = Testnet {
-        metadata: ObjectMeta { generation: Some(accepted.generation), ..meta.clone() },
-        spec: serde_json::from_str(&accepted.spec).ok()?,
-        status: Some(status),
-    };
-    Some(Valid { asked: Some(asked), ..read(&testnet).ok()? })
+    let testnet = Testnet { status: Some(status), ..Testnet::earlier(meta, accepted)? };
+    Some(Valid { asked: meta.generation, ..read(&testnet).ok()? })
 }
 
 fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {

@@ -1,5 +1,6 @@
 //! The `Testnet` resource.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::pods::PodFieldsSpec;
 use super::schema::{self, Rule, TextOrNumber};
 use super::status::{Condition, ConditionStatus};
-use super::testnet_status::TestnetStatus;
+use super::testnet_status::{AcceptedSpec, TestnetStatus};
 use crate::attack::Attack;
 use crate::discovery::DiscoveryMethod;
 use crate::problem::Problems;
@@ -451,10 +452,19 @@ impl Testnet {
     /// The testnet that runs: while the operator refuses the object's spec, the one that it accepted before.
     pub fn running(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.refusal().and(self.status.as_ref()).and_then(|status| status.accepted.as_ref());
-        match accepted.and_then(|accepted| serde_json::from_str(&accepted.spec).ok()) {
-            Some(spec) => Self { metadata: self.metadata.clone(), spec, status: None }.read(),
-            None => self.read(),
-        }
+        let earlier = accepted.and_then(|accepted| Self::earlier(&self.metadata, accepted));
+        earlier.as_ref().unwrap_or(self).read()
+    }
+
+    /// The object with a spec that it had before, and without a status. None if that spec is not of an earlier
+    /// generation, as in a status that was restored from a backup, or if this release cannot read it.
+    pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec) -> Option<Self> {
+        meta.generation.filter(|newest| accepted.generation < *newest)?;
+        Some(Self {
+            metadata: ObjectMeta { generation: Some(accepted.generation), ..meta.clone() },
+            spec: serde_json::from_str(&accepted.spec).ok()?,
+            status: None,
+        })
     }
 
     /// Why the operator refuses the object's newest spec.
