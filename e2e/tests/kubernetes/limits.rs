@@ -5,7 +5,11 @@ use netsplit_e2e::{Cluster, Lab};
 use netsplit_spec::crd;
 use serde_json::{Value, json};
 
-use crate::{admission::install_definitions, alone, installed::demand};
+use crate::{
+    admission::install_definitions,
+    alone,
+    installed::{Installed, demand, testnet},
+};
 
 fn document(kind: &str, name: &str, spec: &Value) -> Value {
     json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
@@ -97,4 +101,17 @@ pub fn accepts_documents_at_their_limits(cluster: &Cluster) {
         let stored: crd::Experiment = serde_json::from_value(next()).expect("it is an Experiment");
         assert_eq!(stored.read().map(netsplit_spec::Document::Experiment).ok(), Some(experiment));
     }
+}
+
+/// The genesis is shared by two nodes, and is one of the own files of a single node.
+#[test]
+fn nodes_start_from_files_that_outgrow_one_object() {
+    let here = Installed::new("large-files");
+    let load = "  load: {transfersPerSecond: 1, accounts: 9000}\n";
+    here.namespace.apply(&testnet("pair", 2, load));
+    here.namespace.apply(&testnet("single", 1, load));
+    here.wait_for("testnet/pair", "condition=Ready");
+    here.wait_for("testnet/single", "condition=Ready");
+    let secrets = here.namespace.ok(&["get", "secrets", "--output=name"]);
+    assert!(secrets.contains("pair.shared-1") && secrets.contains("single-validator.own-1"), "{secrets}");
 }

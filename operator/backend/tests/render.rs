@@ -288,8 +288,32 @@ fn invalid_objects_are_refused() {
     ));
     let error = refused(|_, nodes| {
         for node in nodes {
-            node.files[0].contents = vec![b' '; 1_100_000];
+            node.files[0].contents = vec![b' '; 33_000_000];
         }
     });
-    assert!(error.to_string().starts_with("the files of the ConfigMap golden have 1100014 bytes"), "{error}");
+    assert!(error.to_string().starts_with("the files of all nodes have 33000000 bytes"), "{error}");
+}
+
+#[test]
+fn large_files_come_in_parts_that_a_pod_joins_first() {
+    let config = config();
+    let mut nodes = nodes(&config);
+    for node in &mut nodes {
+        node.files[0].contents = vec![b' '; 1_100_000];
+    }
+    for validator in &mut nodes[..2] {
+        validator.files[1].contents.resize(600_000, b' ');
+    }
+    let objects = render(&config, &nodes).unwrap();
+    let secrets: Vec<_> =
+        objects.secrets.iter().filter_map(|secret| secret.metadata.name.as_deref()).collect();
+    let parts = ["golden.shared-0", "golden.shared-1", "golden-validator.own-0", "golden-validator.own-1"];
+    assert_eq!(secrets, [&parts[..], &["golden-full"]].concat());
+    assert!(!objects.config_map.data.unwrap().contains_key("genesis.json"));
+    let first = |set: usize| {
+        let pod = objects.stateful_sets[set].spec.template.spec.clone().unwrap();
+        pod.init_containers.unwrap().into_iter().map(|container| container.name).collect::<Vec<_>>()
+    };
+    assert_eq!(first(0), ["join-shared", "join-own", "agent"]);
+    assert_eq!(first(1), ["join-shared", "agent"]);
 }

@@ -159,6 +159,9 @@ pub enum Command {
     /// The link agent of a pod (started by Kubernetes)
     #[command(name = netsplit_backend::kubernetes::agent::COMMAND, hide = true)]
     PodAgent(crate::pod_agent::PodAgentArgs),
+    /// Joins the files of a pod that come in parts (started by Kubernetes)
+    #[command(name = netsplit_backend::kubernetes::parts::COMMAND, hide = true)]
+    JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },
 }
 
 /// Which testnet is meant.

@@ -66,6 +66,9 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
             log_to_stderr();
             runtime()?.block_on(pod_agent::run(args))?;
         }
+        Command::JoinFiles { from, to, prefix } => {
+            netsplit_backend::kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
+        }
         Command::Init(args) => {
             begin_command()?;
             commands::init::run(&args)?;
@@ -134,6 +137,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Operator(_)
         | Command::Init(_)
         | Command::PodAgent(_)
+        | Command::JoinFiles { .. }
         | Command::Supervisor { .. }
         | Command::Sandbox
         | Command::Agent

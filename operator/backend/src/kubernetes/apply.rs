@@ -23,7 +23,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use self::holder::{Holder, find, holder};
 pub use self::holder::{Names, names};
 use super::{
-    config::{GROUP_LABEL, KubernetesConfig, MANAGER, TESTNET_LABEL},
+    config::{KubernetesConfig, MANAGER, TESTNET_LABEL},
     render::Objects,
     versions::{Version, Versions, version_of},
 };
@@ -143,7 +143,7 @@ fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
     ))
 }
 
-/// Deletes this testnet's objects that have a group's label and are not in `kept`.
+/// Deletes this testnet's objects that are not in `kept`.
 async fn delete_others<K>(
     api: &Api<K>,
     owner: &OwnerReference,
@@ -153,7 +153,7 @@ where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
     let kept: BTreeSet<String> = kept.iter().map(kube::ResourceExt::name_any).collect();
-    let ours = format!("{TESTNET_LABEL}={},{GROUP_LABEL}", owner.name);
+    let ours = format!("{TESTNET_LABEL}={}", owner.name);
     delete_ours(api, owner, &ours, &kept).await
 }
 

@@ -6,12 +6,14 @@
 //! * [`TableHub`] serves link tables to the agents of all testnets, and merges their reports into evidence.
 //! * [`KubernetesBackend`] implements [`Backend`](crate::Backend) with both.
 //! * [`agent`] is the link agent in the pods.
+//! * [`parts`] carries files that are too large for one object.
 
 pub mod agent;
 mod apply;
 mod backend;
 mod config;
 mod dry_run;
+pub mod parts;
 mod render;
 pub mod tables;
 mod tls;

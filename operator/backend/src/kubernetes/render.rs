@@ -1,13 +1,13 @@
 //! Renders names and files to Kubernetes objects. Pure: the same input gives the same objects, byte for byte.
 
 mod budget;
+mod files;
 mod names;
 mod pod;
 
 use std::{collections::BTreeMap, path::Path};
 
 use k8s_openapi::{
-    ByteString,
     api::{
         apps::v1::{
             StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
@@ -24,15 +24,18 @@ use k8s_openapi::{
         apis::meta::v1::{LabelSelector, ObjectMeta},
     },
 };
+use kube::ResourceExt as _;
 
-use self::names::{check_names, key_of};
-use super::config::{APP, APP_LABEL, GROUP_LABEL, GroupSpec, KubernetesConfig, MANAGER, TESTNET_LABEL};
+use self::{
+    files::PartNames,
+    names::{check_names, key_of},
+};
+use super::{
+    config::{APP, APP_LABEL, GROUP_LABEL, GroupSpec, KubernetesConfig, MANAGER, TESTNET_LABEL},
+    parts::Files,
+};
 use crate::backend::{NodeArtifacts, NodeFile};
 
-/// The API server's size limit of a ConfigMap or Secret, less room for names and encoding.
-const MAX_OBJECT: usize = 1_000_000;
-/// The key of the table server's authority in the shared ConfigMap.
-const CA_KEY: &str = "netsplit-tables-ca.pem";
 /// The mode bit of files that all users may read: only these may be in a ConfigMap.
 const PUBLIC: u32 = 0o004;
 
@@ -60,9 +63,9 @@ pub enum RenderError {
     #[error("the file {path:?} of node {node:?} cannot be a key of a Secret")]
     FileName { node: String, path: String },
     #[error(
-        "the files of {object} have {bytes} bytes, but at most {limit} are allowed: use fewer nodes in a group, or fewer load accounts"
+        "the files of {whose} have {bytes} bytes, but at most {limit} are allowed: use fewer nodes in a group, or a topology with fewer neighbours"
     )]
-    TooLarge { object: String, bytes: usize, limit: usize },
+    TooLarge { whose: String, bytes: usize, limit: usize },
 }
 
 /// All objects of a testnet, in the order in which they must be applied.
@@ -71,7 +74,7 @@ pub struct Objects {
     pub service: Service,
     /// Files that all nodes share, such as the genesis, and the certificate authority of the table server.
     pub config_map: ConfigMap,
-    /// One per group, with the files of each of its nodes.
+    /// One per group, with the files of each of its nodes; and the parts of files that are too large for that.
     pub secrets: Vec<Secret>,
     /// One for all validators together.
     pub budget: PodDisruptionBudget,
@@ -107,10 +110,14 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
         .map(|name| by_name.get(name.as_str()).copied().ok_or(RenderError::Missing { node: name }))
         .collect::<Result<Vec<_>, _>>()?;
     let shared = shared_files(&all)?;
+    let shared_parts = files::in_parts(config, None, &shared)?;
+    let whole = if shared_parts.is_empty() { &shared } else { &Files::new() };
+    let names = |parts: &[Secret]| parts.iter().map(Secret::name_any).collect::<Vec<_>>();
+    let shared_names = names(&shared_parts);
     let mut objects = Objects {
         service: service(config),
-        config_map: config_map(config, &shared)?,
-        secrets: Vec::new(),
+        config_map: files::config_map(config, whole),
+        secrets: shared_parts,
         budget: budget::budget(config),
         stateful_sets: Vec::new(),
     };
@@ -119,26 +126,37 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
             .filter_map(|n| by_name.get(format!("{}-{n}", group.name).as_str()).copied())
             .collect();
         let Some(files) = group_files(&members, &shared, config.discovery)? else { continue };
-        objects.secrets.push(secret(config, group, &members, &files)?);
-        objects.stateful_sets.push(stateful_set(config, group, &files));
+        let own = own_files(config, &members, &files)?;
+        let own_parts = files::in_parts(config, Some(group), &own)?;
+        let parts = PartNames { shared: shared_names.clone(), own: names(&own_parts) };
+        if own_parts.is_empty() {
+            objects.secrets.push(files::secret(config, config.set_name(&group.name), Some(group), &own));
+        }
+        objects.secrets.extend(own_parts);
+        objects.stateful_sets.push(stateful_set(config, group, &files, &parts));
     }
     Ok(objects)
 }
 
 /// The public files that are the same for every node.
-fn shared_files<'a>(nodes: &[&'a NodeArtifacts]) -> Result<BTreeMap<String, &'a NodeFile>, RenderError> {
+fn shared_files<'a>(nodes: &[&'a NodeArtifacts]) -> Result<Files<'a>, RenderError> {
     let Some((first, others)) = nodes.split_first() else { return Ok(BTreeMap::new()) };
     // With a single node, shared and own files cannot be told apart: all go into its Secret.
     let alike = |file: &&NodeFile| {
         !others.is_empty() && file.mode & PUBLIC != 0 && others.iter().all(|node| node.files.contains(file))
     };
-    first.files.iter().filter(alike).map(|file| Ok((key_of(first, file)?, file))).collect()
+    first
+        .files
+        .iter()
+        .filter(alike)
+        .map(|file| Ok((key_of(first, file)?, file.contents.as_slice())))
+        .collect()
 }
 
 /// Splits the files of a group into shared and own; `None` for a group without nodes.
 fn group_files<'a>(
     members: &[&'a NodeArtifacts],
-    shared: &BTreeMap<String, &NodeFile>,
+    shared: &Files<'_>,
     discovery: bool,
 ) -> Result<Option<GroupFiles<'a>>, RenderError> {
     let Some((first, others)) = members.split_first() else { return Ok(None) };
@@ -251,67 +269,30 @@ fn service(config: &KubernetesConfig) -> Service {
     }
 }
 
-fn config_map(
+/// The files of a group that are not shared, each under the name of its pod.
+fn own_files<'a>(
     config: &KubernetesConfig,
-    shared: &BTreeMap<String, &NodeFile>,
-) -> Result<ConfigMap, RenderError> {
-    let mut text = BTreeMap::new();
-    let mut binary = BTreeMap::new();
-    for (key, file) in shared {
-        match String::from_utf8(file.contents.clone()) {
-            Ok(contents) => drop(text.insert(key.clone(), contents)),
-            Err(error) => drop(binary.insert(key.clone(), ByteString(error.into_bytes()))),
-        }
-    }
-    if config.faults {
-        text.insert(CA_KEY.to_owned(), config.tables.ca_pem.clone());
-    }
-    fits(
-        || format!("the ConfigMap {}", config.testnet),
-        text.values().map(String::len).sum::<usize>()
-            + binary.values().map(|bytes| bytes.0.len()).sum::<usize>(),
-    )?;
-    Ok(ConfigMap {
-        metadata: meta(config, config.testnet.clone(), None),
-        data: Some(text),
-        binary_data: (!binary.is_empty()).then_some(binary),
-        immutable: None,
-    })
-}
-
-fn secret(
-    config: &KubernetesConfig,
-    group: &GroupSpec,
-    members: &[&NodeArtifacts],
+    members: &[&'a NodeArtifacts],
     files: &GroupFiles<'_>,
-) -> Result<Secret, RenderError> {
-    let mut data = BTreeMap::new();
+) -> Result<Files<'a>, RenderError> {
+    let mut own = Files::new();
     for node in members {
         let pod = config.pod_name(&node.node);
         for (path, key) in &files.own {
             let file = node.files.iter().find(|file| file.path == *path);
             let file = file.ok_or_else(|| RenderError::Missing { node: node.node.clone() })?;
-            data.insert(format!("{pod}.{key}"), ByteString(file.contents.clone()));
+            own.insert(format!("{pod}.{key}"), &file.contents);
         }
     }
-    let name = config.set_name(&group.name);
-    fits(|| format!("the Secret {name}"), data.values().map(|bytes| bytes.0.len()).sum())?;
-    Ok(Secret {
-        metadata: meta(config, name, Some(group)),
-        data: Some(data),
-        type_: Some("Opaque".to_owned()),
-        ..Secret::default()
-    })
+    Ok(own)
 }
 
-fn fits(object: impl Fn() -> String, bytes: usize) -> Result<(), RenderError> {
-    if bytes > MAX_OBJECT {
-        return Err(RenderError::TooLarge { object: object(), bytes, limit: MAX_OBJECT });
-    }
-    Ok(())
-}
-
-fn stateful_set(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -> StatefulSet {
+fn stateful_set(
+    config: &KubernetesConfig,
+    group: &GroupSpec,
+    files: &GroupFiles<'_>,
+    parts: &PartNames,
+) -> StatefulSet {
     let claim = |quantity: &String| PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(pod::DATA_VOLUME.to_owned()),
@@ -345,7 +326,7 @@ fn stateful_set(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles
                 match_labels: Some(selector(config, Some(group))),
                 ..LabelSelector::default()
             },
-            template: pod::template(config, group, files),
+            template: pod::template(config, group, files, parts),
             volume_claim_templates: config.storage.as_ref().map(|quantity| vec![claim(quantity)]),
             // The data is deleted with the testnet, but kept when nodes are scaled down.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {

@@ -116,7 +116,7 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
     };
     // Before its nodes are followed: those of an earlier testnet have the same names.
     if !apply::is_current(context, valid) {
-        let refusal = match names(&context.client, &built.config).await {
+        let refusal = match names(&context.client, &built.config, &built.objects).await {
             Ok(Names::Free) => None,
             Ok(Names::Awaited(why)) => {
                 if exists_now(context, object).await {

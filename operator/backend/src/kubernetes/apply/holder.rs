@@ -12,13 +12,16 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kube::{Api, Client, Resource, api::ListParams};
+use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
 use serde::de::DeserializeOwned;
 
 use super::api_error;
 use crate::{
     backend::BackendError,
-    kubernetes::config::{APP, APP_LABEL, KubernetesConfig, MANAGER, TESTNET_LABEL},
+    kubernetes::{
+        config::{APP, APP_LABEL, KubernetesConfig, MANAGER, TESTNET_LABEL},
+        render::Objects,
+    },
 };
 
 /// Objects per page of a listing: a namespace may have very many other pods.
@@ -206,14 +209,19 @@ fn first_few(names: &[String]) -> String {
 
 /// Checks every name that is derived from the testnet's. Must be called before the testnet is watched and
 /// applied.
-pub async fn names(client: &Client, config: &KubernetesConfig) -> Result<Names, BackendError> {
+pub async fn names(
+    client: &Client,
+    config: &KubernetesConfig,
+    objects: &Objects,
+) -> Result<Names, BackendError> {
     let own = [config.testnet.clone()];
     let of_groups: Vec<String> = config.groups.iter().map(|group| config.set_name(&group.name)).collect();
     let mut survey = Survey::default();
     add_holders::<Service>(client, config, &own, &mut survey).await?;
     add_holders::<ConfigMap>(client, config, &own, &mut survey).await?;
     add_holders::<PodDisruptionBudget>(client, config, &own, &mut survey).await?;
-    add_holders::<Secret>(client, config, &of_groups, &mut survey).await?;
+    let secrets: Vec<String> = objects.secrets.iter().map(Secret::name_any).collect();
+    add_holders::<Secret>(client, config, &secrets, &mut survey).await?;
     add_holders::<StatefulSet>(client, config, &of_groups, &mut survey).await?;
 
     // Includes groups that are about to be removed: their pods are the testnet's.

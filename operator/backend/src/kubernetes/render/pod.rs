@@ -1,5 +1,7 @@
 //! The pod of a node: the link agent, which starts first and installs the shim, and the node, which the
-//! shim starts.
+//! shim starts. Files that come in parts are joined before both.
+
+mod joining;
 
 use std::collections::BTreeMap;
 
@@ -18,7 +20,12 @@ use k8s_openapi::{
     },
 };
 
-use super::{CA_KEY, GroupFiles, labels, selector};
+use self::joining::Joining;
+use super::{
+    GroupFiles,
+    files::{CA_KEY, PartNames},
+    labels, selector,
+};
 use crate::kubernetes::config::{
     AGENT_CONTAINER, AGENT_PORT, GroupSpec, KubernetesConfig, NODE_CONTAINER, SHIM_FOLDER, SHIM_PROGRAM,
     SHIM_SOCKET, TOKEN_AUDIENCE,
@@ -57,6 +64,7 @@ pub(super) fn template(
     config: &KubernetesConfig,
     group: &GroupSpec,
     files: &GroupFiles<'_>,
+    parts: &PartNames,
 ) -> PodTemplateSpec {
     let PodTemplateSpec { metadata, spec } = group.pod.clone();
     let (metadata, mut spec) = (metadata.unwrap_or_default(), spec.unwrap_or_default());
@@ -79,6 +87,13 @@ pub(super) fn template(
             ..LabelSelector::default()
         });
     }
+    let mut volumes = volumes(config, group);
+    let mut first = Vec::new();
+    for joining in Joining::all(parts) {
+        joining.replace_volume(&mut volumes);
+        first.push(joining.container(config, group));
+    }
+    first.extend(config.faults.then(|| agent(config, group, files)));
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(all_labels),
@@ -86,9 +101,9 @@ pub(super) fn template(
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            init_containers: config.faults.then(|| vec![agent(config, group, files)]),
+            init_containers: (!first.is_empty()).then_some(first),
             containers: vec![node(config, group, files)],
-            volumes: Some(volumes(config, group)),
+            volumes: Some(volumes),
             // An empty list would change the template, and replace all pods.
             image_pull_secrets: (!pull_secrets.is_empty()).then_some(pull_secrets),
             security_context: Some(PodSecurityContext {
@@ -235,13 +250,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
             ..Probe::default()
         }),
         resources: Some(node_resources(&group.resources)),
-        // Satisfies the restricted Pod Security Standard.
-        security_context: Some(SecurityContext {
-            run_as_non_root: Some(true),
-            run_as_user: Some(NONROOT),
-            run_as_group: Some(NONROOT),
-            ..confined(&[])
-        }),
+        security_context: Some(restricted()),
         ..Container::default()
     }
 }
@@ -268,10 +277,6 @@ fn shim_command(program: &str) -> Vec<String> {
 /// A sidecar: starts before the node, and runs beside it.
 fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -> Container {
     let text = |text: &str| text.to_owned();
-    // A quota of limits refuses pods with a container without limits, so the agent gets the node's, except
-    // devices.
-    let limits = group.resources.limits.iter().flatten().filter(|(name, _)| LIMITED.contains(&name.as_str()));
-    let limits: BTreeMap<_, _> = limits.map(|(name, most)| (name.clone(), most.clone())).collect();
     let admin = files.admin_socket.map(|socket| [text("--admin"), socket.display().to_string()]);
     let args = [
         text(crate::kubernetes::agent::COMMAND),
@@ -322,14 +327,32 @@ fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -
             failure_threshold: i32::try_from(config.fault_lease.as_secs() + STARTUP_SLACK_SECONDS).ok(),
             ..Probe::default()
         }),
-        resources: Some(ResourceRequirements {
-            requests: Some(config.agent_requests.iter().map(quantity).collect()),
-            limits: (!limits.is_empty()).then_some(limits),
-            ..ResourceRequirements::default()
-        }),
+        resources: Some(helper_resources(config, group)),
         // Only root has effective capabilities.
         security_context: Some(SecurityContext { run_as_user: Some(0), ..confined(&["NET_ADMIN"]) }),
         ..Container::default()
+    }
+}
+
+/// The resources of a container beside the node's.
+fn helper_resources(config: &KubernetesConfig, group: &GroupSpec) -> ResourceRequirements {
+    // A quota of limits refuses pods with a container without limits, so it gets the node's, except devices.
+    let limits = group.resources.limits.iter().flatten().filter(|(name, _)| LIMITED.contains(&name.as_str()));
+    let limits: BTreeMap<_, _> = limits.map(|(name, most)| (name.clone(), most.clone())).collect();
+    ResourceRequirements {
+        requests: Some(config.agent_requests.iter().map(quantity).collect()),
+        limits: (!limits.is_empty()).then_some(limits),
+        ..ResourceRequirements::default()
+    }
+}
+
+/// Satisfies the restricted Pod Security Standard.
+fn restricted() -> SecurityContext {
+    SecurityContext {
+        run_as_non_root: Some(true),
+        run_as_user: Some(NONROOT),
+        run_as_group: Some(NONROOT),
+        ..confined(&[])
     }
 }
 
