@@ -1,9 +1,6 @@
 //! Drives one experiment: observe, step the pure state machine, persist, act.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -11,7 +8,10 @@ use netsplit_chains::LoadReport;
 use netsplit_observe::{NodeView, Watch};
 use netsplit_plan::experiment::{self, Action, FaultState, Observed, Phase, State, TimelineEvent, Verdict};
 use netsplit_spec::ValidExperiment;
-use tokio::sync::{MutexGuard, mpsc};
+use tokio::{
+    sync::{MutexGuard, mpsc},
+    time::Instant,
+};
 
 use crate::{
     RunView, Session,

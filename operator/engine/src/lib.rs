@@ -10,7 +10,6 @@
 mod actions;
 mod audit;
 pub mod changes;
-mod clock;
 mod collectors;
 pub mod cost;
 mod download;
@@ -32,8 +31,8 @@ mod spies;
 mod standing;
 pub mod table;
 
-pub use clock::unix_ms;
 pub use load::{LoadProgress, LoadSlot};
+pub use netsplit_observe::now_ms as unix_ms;
 pub use run_view::RunView;
 pub use session::{Phase, Session, State, family, for_backend};
 pub use shutdown::Shutdown;

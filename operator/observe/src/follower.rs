@@ -7,8 +7,9 @@ use futures::StreamExt;
 use netsplit_chains::{BlocksQuery, ChainClient, ClientError, Id, StartAt};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
+use crate::clock::now_ms;
 use crate::node::Node;
-use crate::observer::{Shared, now_ms};
+use crate::observer::Shared;
 use crate::timeline::{NodeEvent, NodeEventKind};
 
 /// The longest wait for a block that the node has.

@@ -8,6 +8,7 @@
 //! Buffers are bounded, and the observation counts what did not fit.
 
 mod chain;
+mod clock;
 mod follower;
 pub mod host;
 mod node;
@@ -17,7 +18,8 @@ mod ring;
 pub mod timeline;
 
 pub use chain::{ChainBlock, ChainView};
+pub use clock::{now_ms, use_virtual_time};
 pub use host::{HostCursor, HostSampler};
 pub use node::{NodeView, ToldTime};
-pub use observer::{EventCursor, Observer, ObserverConfig, ProcessState, Watch, now_ms};
+pub use observer::{EventCursor, Observer, ObserverConfig, ProcessState, Watch};
 pub use timeline::{NodeEvent, NodeEventKind};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use netsplit_chains::{ChainClient, Id};
 use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observed};
@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::chain::{ChainLog, ChainView};
+use crate::clock;
 use crate::follower::{follow, poll};
 use crate::host::{HostCursor, HostSampler};
 use crate::node::{Final, Node, NodeCursor, NodeView};
@@ -82,7 +83,8 @@ impl Shared {
 /// Follows all nodes of a testnet until it is dropped.
 pub struct Observer {
     shared: Arc<Shared>,
-    host: Arc<HostSampler>,
+    /// `None` under virtual time.
+    host: Option<Arc<HostSampler>>,
     /// Ends its tasks when dropped.
     _tasks: JoinSet<()>,
 }
@@ -114,7 +116,7 @@ impl Observer {
             tasks.spawn(follow(Arc::clone(&shared), Arc::clone(node), name, Arc::clone(&client)));
             tasks.spawn(poll(Arc::clone(&shared), Arc::clone(node), client));
         }
-        Self { shared, host: Arc::new(HostSampler::start()), _tasks: tasks }
+        Self { shared, host: (!clock::is_virtual()).then(|| Arc::new(HostSampler::start())), _tasks: tasks }
     }
 
     /// All nodes as of now, in the order given.
@@ -160,8 +162,7 @@ impl Observer {
         Watch {
             shared: Arc::clone(&self.shared),
             cursors: self.shared.nodes.iter().map(|node| node.cursor()).collect(),
-            host_cursor: self.host.cursor(),
-            host: Arc::clone(&self.host),
+            host: self.host.clone().map(|sampler| HostWatch { cursor: sampler.cursor(), sampler }),
         }
     }
 
@@ -200,8 +201,12 @@ impl Default for EventCursor {
 pub struct Watch {
     shared: Arc<Shared>,
     cursors: Vec<NodeCursor>,
-    host: Arc<HostSampler>,
-    host_cursor: HostCursor,
+    host: Option<HostWatch>,
+}
+
+struct HostWatch {
+    sampler: Arc<HostSampler>,
+    cursor: HostCursor,
 }
 
 impl fmt::Debug for Watch {
@@ -235,7 +240,7 @@ impl Watch {
         Observed {
             nodes: nodes.collect(),
             faults,
-            host: self.host.pressure(&mut self.host_cursor),
+            host: self.host.as_mut().map(|host| host.sampler.pressure(&mut host.cursor)).unwrap_or_default(),
             ..Observed::default()
         }
     }
@@ -245,10 +250,4 @@ fn final_block(block: &Final) -> FinalBlock {
     let state_root = block.state_root.as_deref().map(str::to_owned);
     let Final { height, id, at_ms, is_timed_on_arrival, .. } = *block;
     FinalBlock { height, id: id.to_string(), at_ms, is_timed_on_arrival, state_root }
-}
-
-/// The clock of all times here: Unix milliseconds. It is the system's wall clock, which the nodes' own times
-/// follow, too.
-pub fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }

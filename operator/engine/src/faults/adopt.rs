@@ -1,8 +1,9 @@
 //! Adopting faults that another process applied.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use netsplit_plan::{Effect, LinkFault};
+use tokio::time::Instant;
 
 use super::{Fault, RENEWALS};
 

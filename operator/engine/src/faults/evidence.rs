@@ -1,9 +1,8 @@
 //! Updates faults with the evidence that backends report.
 
-use std::time::Instant;
-
 use netsplit_backend::{BackendError, CutEvidence, CutState, LinksEvidence, ProbeTotals, Proof};
 use netsplit_plan::LinkFault;
+use tokio::time::Instant;
 
 use super::{Entries, Fault, FaultTable, LinksSeen, changes};
 use crate::links::{Review, emulation_fault};

@@ -1,10 +1,11 @@
 //! One fault and its evidence.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use netsplit_backend::{CutEvidence, CutState, ProbeTotals, Proof};
 use netsplit_plan::{Effect, LinkFault, LinkSet, experiment::FaultObserved};
 use netsplit_spec::Links;
+use tokio::time::Instant;
 
 use super::{Shape, unix_ms};
 

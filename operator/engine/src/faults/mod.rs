@@ -14,7 +14,7 @@ mod shape;
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, PoisonError, RwLock},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 pub use adopt::Adopted;
@@ -24,7 +24,10 @@ use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence, Obs
 use netsplit_observe::{NodeView, Observer};
 use netsplit_plan::{CutFault, Effect, LinkFault, experiment::FaultObserved};
 pub use shape::Shape;
-use tokio::sync::{Mutex, watch};
+use tokio::{
+    sync::{Mutex, watch},
+    time::Instant,
+};
 
 use self::{evidence::take_cuts, nodes::take_nodes};
 use crate::{

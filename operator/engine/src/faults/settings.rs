@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
@@ -14,6 +14,7 @@ use netsplit_backend::{
 };
 use netsplit_observe::NodeView;
 use netsplit_plan::{ClockFault, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
+use tokio::time::Instant;
 
 use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence};
 use crate::unix_ms;
