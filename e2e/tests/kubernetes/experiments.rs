@@ -14,7 +14,7 @@ use crate::installed::{
 
 /// How much longer than configured a fault may last when its operator is killed a second before its end. With
 /// Chaos Mesh 2.8.3 it was 19 to 30 s.
-const LATE: Duration = Duration::from_secs(15);
+const LATE: Duration = Duration::from_secs(3);
 /// Long enough to act while the split is proven, and for `stall` to see four block times.
 const SHORT_SPLIT: Duration = Duration::from_secs(6);
 

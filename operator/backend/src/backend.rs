@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
-    desired::{Desired, Observed},
+    desired::{Desired, Ends, Observed},
     local::Refusal,
 };
 
@@ -346,6 +346,13 @@ pub trait Backend: Send + Sync + fmt::Debug {
 
     /// Renews the leases of all faults in force. The error names those that had expired.
     async fn renew(&self) -> Result<(), BackendError>;
+
+    /// From now on no lease outlasts these ends, so that faults end in time while this process is away. Ends
+    /// that move to later take effect with the next change. A backend whose testnet ends with this process may
+    /// ignore them.
+    fn end_at(&self, _ends: Ends) -> Result<(), BackendError> {
+        Ok(())
+    }
 
     /// The observed state of all faults except shaped links.
     async fn observe(&self) -> Observed;

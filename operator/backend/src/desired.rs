@@ -1,6 +1,9 @@
 //! The whole desired state of a testnet's faults, and the order in which its parts are applied.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
@@ -27,6 +30,27 @@ impl Desired {
     pub(crate) fn is_empty(&self) -> bool {
         let Self { cuts, links, holds, settings, .. } = self;
         cuts.is_empty() && links.is_empty() && holds.is_empty() && settings.is_empty()
+    }
+}
+
+/// When parts of the desired state end at the latest. A part that is left out lasts as long as its lease.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ends {
+    /// By the cut's id.
+    pub cuts: BTreeMap<String, Instant>,
+    /// Of all faulted links.
+    pub links: Option<Instant>,
+    /// Of its hold and its setting, by node.
+    pub nodes: BTreeMap<String, Instant>,
+}
+
+impl Ends {
+    /// Whether some part ends sooner than it did `before`.
+    pub(crate) fn shortens(&self, before: &Self) -> bool {
+        let is_sooner = |end: &Instant, before: Option<&Instant>| before.is_none_or(|before| end < before);
+        self.cuts.iter().any(|(id, end)| is_sooner(end, before.cuts.get(id)))
+            || self.nodes.iter().any(|(node, end)| is_sooner(end, before.nodes.get(node)))
+            || self.links.is_some_and(|end| is_sooner(&end, before.links.as_ref()))
     }
 }
 

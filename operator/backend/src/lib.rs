@@ -15,4 +15,4 @@ pub use backend::{
     NodeArtifacts, NodeFile, NodeHold, NodePlace, NodeReport, NodeSignal, NodeState, NodeStatus, NodeStream,
     ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
-pub use desired::{Desired, Observed, Parts};
+pub use desired::{Desired, Ends, Observed, Parts};

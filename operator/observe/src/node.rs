@@ -108,6 +108,8 @@ struct Inner {
     doubted: bool,
     /// Of its clock; `None` until it has told its time.
     offset: Option<Offset>,
+    /// Its final height at its first answer. Until the stream has reached it, silence says nothing.
+    backlog_height: Option<u64>,
 }
 
 /// Shared by the tasks that follow the node and by readers. It is locked briefly, never across an await.
@@ -127,6 +129,8 @@ pub(crate) struct News {
     pub view: NodeView,
     pub blocks: Vec<Final>,
     pub lost: u64,
+    /// The stream still delivers blocks from before the observer's start.
+    pub has_backlog: bool,
 }
 
 impl Node {
@@ -139,6 +143,7 @@ impl Node {
                 skipped: 0,
                 doubted: false,
                 offset: None,
+                backlog_height: None,
             }),
         }
     }
@@ -171,6 +176,7 @@ impl Node {
             blocks: blocks.cloned().collect(),
             lost: overflown + (inner.skipped - cursor.skipped),
             view: inner.view.clone(),
+            has_backlog: inner.backlog_height > Some(inner.view.final_height),
         };
         cursor.skipped = inner.skipped;
         news
@@ -204,6 +210,7 @@ impl Node {
             let newest = Offset::of(requested_at_ms, reported_ms, now_ms);
             inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
         }
+        inner.backlog_height = Some(inner.backlog_height.unwrap_or(u64::MAX).min(state.final_height));
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
         view.identity = state.identity;

@@ -227,7 +227,7 @@ impl Watch {
             NodeObserved {
                 up: process.is_some_and(|process| process.up),
                 restarts: process.map_or(0, |process| process.restarts),
-                following: news.view.following,
+                following: news.view.following && !news.has_backlog,
                 final_height: news.view.final_height,
                 new_blocks: news.blocks.iter().map(final_block).collect(),
                 lost_blocks: news.lost,

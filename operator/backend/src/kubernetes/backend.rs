@@ -39,7 +39,7 @@ use crate::{
         Backend, BackendError, ExecExit, ExecStdio, LinksEvidence, NodeArtifacts, NodePlace, NodeSignal,
         NodeStatus, NodeStream, SettingsSeen,
     },
-    desired::{Applier, Desired, Observed},
+    desired::{Applier, Desired, Ends, Observed},
 };
 
 /// The folder with a node's files.
@@ -271,6 +271,10 @@ impl Backend for KubernetesBackend {
 
     async fn renew(&self) -> Result<(), BackendError> {
         self.links()?.renew()
+    }
+
+    fn end_at(&self, ends: Ends) -> Result<(), BackendError> {
+        self.links.as_ref().map_or(Ok(()), |links| links.end_at(ends))
     }
 
     async fn exec(

@@ -223,6 +223,11 @@ impl TestnetLinks {
         Err(BackendError::Failed(format!("not renewed, the lease had ended: {}", ended.join(", "))))
     }
 
+    /// See [`Backend::end_at`](crate::Backend::end_at).
+    pub fn end_at(&self, ends: crate::Ends) -> Result<(), BackendError> {
+        self.with(|testnet| testnet.end_at(ends, Instant::now()))
+    }
+
     /// One entry per active cut, and per cut that ended recently.
     pub fn evidence(&self) -> Result<Vec<CutEvidence>, BackendError> {
         self.with(|testnet| testnet.evidence(Instant::now()))

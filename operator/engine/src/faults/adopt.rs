@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use netsplit_plan::{Effect, LinkFault};
+use netsplit_plan::Effect;
 use tokio::time::Instant;
 
-use super::{Fault, RENEWALS};
+use super::{
+    Fault, RENEWALS,
+    ends::{end_of, ends},
+};
 
 /// A fault of an experiment that another process applied.
 #[derive(Clone, Debug)]
@@ -23,43 +26,58 @@ pub struct Adopted {
     pub healed_at_ms: Option<u64>,
 }
 
-impl Adopted {
-    /// The time without renewal, if the lease may have expired: applying the fault again would hide the gap.
-    fn unrenewed(&self, lease: Duration, now_ms: u64) -> Option<Duration> {
-        let unrenewed = Duration::from_millis(now_ms.saturating_sub(self.kept_at_ms));
-        // The state may have been stored just before a renewal was due.
-        (!self.is_over && unrenewed + lease / RENEWALS >= lease).then_some(unrenewed)
-    }
+/// Each as an active fault, or as a healed one if it is over.
+pub(super) fn faults(left: &[Adopted], lease: Duration, now_ms: u64) -> Vec<Fault> {
+    // Times before now may have no instant. So the faults are laid out from the first one's start, as if that
+    // were now.
+    let first_ms = left.iter().filter_map(|one| one.applied_at_ms).min().unwrap_or(now_ms);
+    let first = Instant::now();
+    let in_force = left.iter().filter(|one| !one.is_over);
+    let ends = ends(&in_force.map(|one| one.in_force(first, first_ms)).collect::<Vec<_>>());
+    let fault = |one: &Adopted| {
+        let fault = one.in_force(first, now_ms);
+        let end_ms = end_of(&fault, &ends).map(|end| first_ms + (end - first).as_millis() as u64);
+        one.as_of(fault, end_ms, lease, now_ms)
+    };
+    left.iter().map(fault).collect()
+}
 
-    /// Converts it to an active fault, or to a healed one if it is over. `change` has nodes by index.
-    pub(super) fn into_fault(self, change: Option<LinkFault>, lease: Duration, now_ms: u64) -> Fault {
-        let expired = self.unrenewed(lease, now_ms);
+impl Adopted {
+    /// The fault as the other process had it, if `now` is at `now_ms`.
+    fn in_force(&self, now: Instant, now_ms: u64) -> Fault {
         let since_ms = self.applied_at_ms.unwrap_or(now_ms);
-        let ends_ms = since_ms + self.lasts.as_millis() as u64;
-        let ends_at = Instant::now() + Duration::from_millis(ends_ms.saturating_sub(now_ms));
-        let is_over = self.is_over || expired.is_some();
-        let healed_at_ms = match expired {
-            Some(_) => now_ms.min(self.kept_at_ms + lease.as_millis() as u64),
-            None => self.healed_at_ms.unwrap_or(now_ms),
-        };
-        let mut fault = Fault {
+        let until_ms = since_ms + self.lasts.as_millis() as u64;
+        Fault {
             since_ms,
-            until: Some((ends_at, ends_ms)),
+            until: Some((now + Duration::from_millis(until_ms.saturating_sub(now_ms)), until_ms)),
             applied_at_ms: self.applied_at_ms,
-            healed_at_ms: is_over.then_some(healed_at_ms),
             was_proven: self.proven,
             proof: "proven before another operator took over".to_owned(),
-            adopted_open: is_over,
-            change,
-            ..Fault::new(&self.owner, &self.name, self.effect, Some(self.lasts))
-        };
-        if let Some(unrenewed) = expired {
+            ..Fault::new(&self.owner, &self.name, self.effect.clone(), Some(self.lasts))
+        }
+    }
+
+    /// Adds what has become of it. `end_ms`: when it ends by itself, whatever its lease.
+    fn as_of(&self, mut fault: Fault, end_ms: Option<u64>, lease: Duration, now_ms: u64) -> Fault {
+        let until_ms = fault.until.map_or(u64::MAX, |(_, until_ms)| until_ms);
+        let lease_ms = lease.as_millis() as u64;
+        // The state may have been stored just before a renewal was due.
+        let surely_leased_ms = self.kept_at_ms + lease_ms - lease_ms / u64::from(RENEWALS);
+        let ended_ms = now_ms.min(self.kept_at_ms + lease_ms).min(end_ms.unwrap_or(u64::MAX));
+        if self.is_over {
+            fault.healed_at_ms = Some(self.healed_at_ms.unwrap_or(now_ms));
+        } else if now_ms.min(until_ms) >= surely_leased_ms {
+            // To apply it again would hide the gap.
+            fault.healed_at_ms = Some(ended_ms);
             fault.violate(format!(
                 "no operator renewed it for {:.1} s (was the API server unreachable?): its lease of {} s expired",
-                unrenewed.as_secs_f64(),
+                now_ms.saturating_sub(self.kept_at_ms) as f64 / 1_000.0,
                 lease.as_secs()
             ));
+        } else if now_ms >= until_ms {
+            fault.healed_at_ms = Some(ended_ms);
         }
+        fault.has_ended_by_itself = fault.healed_at_ms.is_some();
         fault
     }
 }
@@ -89,10 +107,21 @@ mod tests {
         }
     }
 
+    fn adopt(one: Adopted, now_ms: u64) -> Fault {
+        faults(&[one], LEASE, now_ms).remove(0)
+    }
+
+    #[test]
+    fn a_fault_whose_time_was_over_within_its_lease_has_ended_by_itself() {
+        let fault = adopt(left(1_590_000), 1_700_000);
+        assert_eq!((fault.state(), fault.healed_at_ms, fault.was_proven), ("open", Some(1_601_000), true));
+        assert_eq!(adopt(left(1_590_000), 1_600_400).healed_at_ms, Some(1_600_400));
+    }
+
     #[test]
     fn an_adopted_fault_keeps_its_planned_end() {
         let before = Instant::now();
-        let fault = left(1_100_000).into_fault(None, LEASE, 1_123_999);
+        let fault = adopt(left(1_100_000), 1_123_999);
         assert_eq!((fault.state(), fault.healed_at_ms, fault.was_proven), ("applying", None, true));
         let (ends, ends_ms) = fault.until.unwrap();
         assert_eq!(ends_ms, 1_600_000);
@@ -103,9 +132,9 @@ mod tests {
     #[test]
     fn a_fault_whose_lease_may_have_expired_is_not_applied_again() {
         // A renewal was due within six seconds of the stored state.
-        let fault = left(1_100_000).into_fault(None, LEASE, 1_124_000);
+        let fault = adopt(left(1_100_000), 1_124_000);
         assert_eq!((fault.state(), fault.healed_at_ms), ("violated", Some(1_124_000)));
-        let fault = left(1_100_000).into_fault(None, LEASE, 1_162_000);
+        let fault = adopt(left(1_100_000), 1_162_000);
         assert_eq!((fault.is_open(), fault.healed_at_ms), (true, Some(1_130_000)));
         assert!(
             fault.violations[0].starts_with("no operator renewed it for 62.0 s"),
@@ -117,7 +146,7 @@ mod tests {
     #[test]
     fn a_fault_that_was_healed_before_its_adoption_is_not_violated() {
         let over = Adopted { is_over: true, healed_at_ms: Some(1_099_000), ..left(1_100_000) };
-        let fault = over.into_fault(None, LEASE, 1_162_000);
+        let fault = adopt(over, 1_162_000);
         assert_eq!((fault.state(), fault.healed_at_ms), ("open", Some(1_099_000)));
     }
 
@@ -126,7 +155,7 @@ mod tests {
     fn a_heal_does_not_prove_a_fault() {
         let over = |proven| {
             let over = Adopted { proven, is_over: true, ..left(1_100_000) };
-            let mut fault = over.into_fault(None, LEASE, 1_123_999);
+            let mut fault = adopt(over, 1_123_999);
             fault.evidence = Some(evidence(&fault, CutState::Open, Proof::Proven));
             (fault.is_open(), fault.observed().proven)
         };

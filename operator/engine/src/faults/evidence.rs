@@ -24,10 +24,12 @@ pub(super) fn take_cuts(entries: &mut Entries, all: Vec<CutEvidence>) -> Vec<Str
                 CutState::Healing | CutState::Open => continue,
             }
             fault.take(evidence);
-        } else if let Some(fault) = entries.healed.iter_mut().rev().find(|fault| fault.id == evidence.id)
-            && matches!(evidence.state, CutState::Healing | CutState::Open)
-        {
-            fault.evidence = Some(evidence);
+        } else if let Some(fault) = entries.healed.iter_mut().rev().find(|fault| fault.id == evidence.id) {
+            match evidence.state {
+                CutState::Healing | CutState::Open => fault.evidence = Some(evidence),
+                CutState::LeaseEnded => fault.has_ended_by_itself = true,
+                CutState::Active => {}
+            }
         }
     }
     expired

@@ -46,8 +46,8 @@ pub struct Fault {
     pub was_proven: bool,
     /// The evidence that proved it, kept after its heal.
     pub(super) proof: String,
-    /// It was healed before this process adopted it. No agent has a rule of it, so its links are open.
-    pub(super) adopted_open: bool,
+    /// It ended before this process adopted or healed it. No agent has a rule of it, so its links are open.
+    pub(super) has_ended_by_itself: bool,
 }
 
 impl Fault {
@@ -73,7 +73,7 @@ impl Fault {
             measured_at: None,
             was_proven: false,
             proof: String::new(),
-            adopted_open: false,
+            has_ended_by_itself: false,
         }
     }
 
@@ -149,7 +149,7 @@ impl Fault {
 
     pub fn is_open(&self) -> bool {
         let seen_open = self.evidence.as_ref().is_some_and(|evidence| evidence.state == CutState::Open);
-        self.healed_at_ms.is_some() && (seen_open || self.adopted_open)
+        self.healed_at_ms.is_some() && (seen_open || self.has_ended_by_itself)
     }
 
     /// The evidence as one sentence.

@@ -1,10 +1,12 @@
 //! All faults of a testnet: their owners, their ends, and the evidence that proves them.
 //!
 //! The table is the desired state. The backend gets all of it each time, so that faults compose and none
-//! overwrites another. Only this process renews leases: when it dies or hangs, every fault expires.
+//! overwrites another. Only this process renews leases: when it dies or hangs, every fault expires, at its
+//! planned end or with its lease.
 
 mod adopt;
 mod by_hand;
+mod ends;
 mod evidence;
 mod fault;
 mod nodes;
@@ -178,17 +180,16 @@ impl FaultTable {
         self.apply(&mut entries, wanted.into_iter().map(new).collect()).await
     }
 
-    /// Adopts, all at once, the faults that another process applied. One whose lease may have expired
-    /// meanwhile is over. To be called before any other change, also without faults: until then the backend
-    /// leaves all faults in force.
-    pub async fn adopt(&self, faults: Vec<Adopted>) -> Result<()> {
+    /// Adopts, all at once, the faults that another process applied. One whose time is over, or whose lease may
+    /// have expired meanwhile, is over. To be called before any other change, also without faults: until then
+    /// the backend leaves all faults in force.
+    pub async fn adopt(&self, left: Vec<Adopted>) -> Result<()> {
         let mut entries = self.entries.lock().await;
-        let now = unix_ms();
-        self.doubt(faults.iter().filter_map(|fault| fault.effect.clock()))?;
-        for fault in faults {
-            let change = self.change(&fault.effect)?;
-            let mut fault = fault.into_fault(change, self.lease, now);
-            fault.grow(now);
+        let now_ms = unix_ms();
+        self.doubt(left.iter().filter_map(|fault| fault.effect.clock()))?;
+        for mut fault in adopt::faults(&left, self.lease, now_ms) {
+            fault.change = self.change(&fault.effect)?;
+            fault.grow(now_ms);
             if fault.healed_at_ms.is_some() { entries.healed.push(fault) } else { entries.active.push(fault) }
         }
         self.apply_all(&mut entries).await?;
@@ -197,7 +198,7 @@ impl FaultTable {
             fault.applied_at_ms = fault.applied_at_ms.or(applied);
         }
         self.publish(&entries);
-        Ok(())
+        self.tell_ends(&entries)
     }
 
     /// Begins all of these faults together, or none.
@@ -229,7 +230,11 @@ impl FaultTable {
         let now_ms = unix_ms();
         entries.active[before..].iter_mut().for_each(|fault| fault.begin(now, now_ms));
         self.publish(entries);
-        Ok(())
+        self.tell_ends(entries)
+    }
+
+    fn tell_ends(&self, entries: &Entries) -> Result<()> {
+        Ok(self.backend.end_at(ends::ends(&entries.active))?)
     }
 
     /// The change of links that an effect makes, with nodes by index.
@@ -332,11 +337,7 @@ impl FaultTable {
                 if is_calm && !(entries.shaped && is_due()) {
                     continue;
                 }
-                let now = Instant::now();
-                let due = |fault: &Fault| fault.until.is_some_and(|(at, _)| at <= now);
-                if let Err(error) = self.remove(&mut entries, due).await {
-                    tracing::error!(%error, "cannot heal a fault that is due; it expires with its lease");
-                }
+                self.heal_due(&mut entries).await;
                 let grown: Vec<bool> = entries.active.iter_mut().map(|fault| fault.grow(unix_ms())).collect();
                 if grown.contains(&true)
                     && let Err(error) = self.apply_all(&mut entries).await
@@ -359,6 +360,7 @@ impl FaultTable {
                 match self.backend.links().await {
                     Ok(seen) => {
                         let mut entries = self.entries.lock().await;
+                        self.heal_due(&mut entries).await;
                         if entries.generation == generation {
                             self.take_measures(&mut entries, seen).await;
                         }
@@ -370,11 +372,21 @@ impl FaultTable {
         }
     }
 
+    /// To be called before evidence is judged, too: a fault that has ended by itself at its time is not violated.
+    async fn heal_due(&self, entries: &mut Entries) {
+        let now = Instant::now();
+        let is_due = |fault: &Fault| fault.until.is_some_and(|(at, _)| at <= now);
+        if let Err(error) = self.remove(entries, is_due).await {
+            tracing::error!(%error, "cannot heal a fault that is due; it expires with its lease");
+        }
+    }
+
     /// Judges the faults by an observation. `generation` was in force when it began: after a change, what it
     /// says about nodes is outdated.
     async fn take(&self, observed: Observed, generation: u64, views: &[NodeView]) {
         let Observed { cuts, nodes, settings } = observed;
         let mut entries = self.entries.lock().await;
+        self.heal_due(&mut entries).await;
         let mut expired = match cuts {
             Ok(all) => take_cuts(&mut entries, all),
             Err(error) => {
@@ -430,6 +442,8 @@ impl FaultTable {
             settings: settings.clone(),
             lease: self.lease,
         };
+        // First, so that a new fault does not end with an earlier one.
+        self.tell_ends(entries)?;
         self.backend.apply(desired).await?;
         settings::record(entries, &concerned, &settings);
         entries.shaped = self.book().has_base() || !active.is_empty() || !healing.is_empty();

@@ -54,6 +54,12 @@ impl HonestPeer {
         let Some((since_ms, node)) =
             self.nodes.iter().filter_map(|(node, since_ms)| Some(((*since_ms)?, *node))).min()
         else {
+            // Only while a new operator caught up can that have gone unjudged.
+            if longest_ms > self.within_ms {
+                let detail =
+                    format!("no honest peer was seen for {} after a change of operator", seconds(longest_ms));
+                return Some(Ruling::invalid(Reason::RunNotWatched, detail));
+            }
             let needs = [Need::Driven { longest_gap_ms: self.within_ms }, Need::Streams];
             let detail = || format!("the longest time without one was {}", seconds(longest_ms));
             return record.at_end.then(|| Ruling::passed_with(record, &needs, detail(), Some(longest_ms)));

@@ -260,6 +260,13 @@ impl FaultState {
                 let text = format!("fault `{}` ended before it was proven", self.id());
                 return Some(Problem::new(Reason::FaultNotProven, text));
             }
+            let lasted_ms = at_ms.saturating_sub(self.applied_at_ms.unwrap_or(at_ms));
+            if lasted_ms > self.plan.lasts_ms.saturating_add(self.proof_ms()) {
+                let lasted = seconds(lasted_ms);
+                let text =
+                    format!("fault `{}` lasted {lasted}, not {}", self.id(), seconds(self.plan.lasts_ms));
+                return Some(Problem::new(Reason::FaultNotHealed, text));
+            }
         }
         if self.healed_at_ms.is_none() {
             return self.is_late().then(|| {

@@ -105,6 +105,9 @@ impl State {
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let from_ms = healed_ms.unwrap_or(zero_ms + self.baseline_ms);
         let settled = over && log.now_ms >= from_ms.saturating_add(self.settle_ms);
+        if self.record(log.now_ms, false).catches_up() {
+            return;
+        }
         self.judge(log, false);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided {

@@ -8,7 +8,7 @@ use super::{
     closing::Closing,
     faults::FaultState,
     gaps::Gaps,
-    limits::STEP_GAP_MS,
+    limits::{STEP_GAP_MS, UNWATCHED_MS},
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
@@ -63,6 +63,14 @@ impl Record<'_> {
     /// Whether a stream that was connected again may not have delivered its blocks from before this time yet.
     pub fn has_backlog_before(&self, to_ms: u64) -> bool {
         self.honest().any(|(_, node)| node.backlog.is_some_and(|backlog| backlog.from_ms < to_ms))
+    }
+
+    /// Whether a new operator still reads the blocks of the time without one. Limits may have run out in that
+    /// time, so nothing is judged before.
+    pub fn catches_up(&self) -> bool {
+        let lately = Span::new(self.now_ms.saturating_sub(UNWATCHED_MS), self.now_ms);
+        self.gaps.of_run(lately).is_some_and(|gap| gap.lasts_ms() > STEP_GAP_MS)
+            && self.has_backlog_before(self.now_ms)
     }
 
     /// By node, whether faults other than this one keep it from making progress now: they hold it, or cut it

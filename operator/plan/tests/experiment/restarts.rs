@@ -52,7 +52,10 @@ fn time_without_an_operator_does_not_count_against_a_proof() {
         let away = move |now: u64| now > from && now < from + AWAY_MS;
         // Its own proof takes a while, too.
         let proves = move |now: u64| now <= from || now > from + AWAY_MS + 2_000;
-        let mut world = World { asleep: Box::new(away), proves: Box::new(proves), ..World::default() };
+        // It ends by itself a second after its time.
+        let opens_at = Some(applied_at_ms + 16_000);
+        let mut world =
+            World { asleep: Box::new(away), proves: Box::new(proves), opens_at, ..World::default() };
         let run = world.run(&split_brain_experiment(), &|tick| tick * STEP == from);
         assert_eq!(run.verdict.reasons, Vec::<String>::new(), "away from {from} ms on");
     }

@@ -6,6 +6,7 @@
 mod activation_time;
 mod awaited;
 mod compose;
+mod ends;
 mod evidence;
 mod holds;
 mod settings;
@@ -35,7 +36,10 @@ use self::{
     shaped::Shaped,
 };
 use super::{pairs::Pairs, wire as convert};
-use crate::backend::{BackendError, CutRequest, SettingSeen};
+use crate::{
+    backend::{BackendError, CutRequest, SettingSeen},
+    desired::Ends,
+};
 
 /// Older reports prove nothing about the present; even an idle agent sends one per second.
 const FRESH: Duration = Duration::from_secs(2);
@@ -160,6 +164,7 @@ pub(super) struct TestnetState {
     holds: Option<Holds>,
     /// `None` while the settings are not known.
     settings: Option<AppliedSettings>,
+    ends: Ends,
     /// How often faults have restarted each node.
     node_restarts: BTreeMap<String, Restarts>,
     /// How often each node's agent was restarted while it shaped links.
@@ -188,6 +193,7 @@ impl TestnetState {
             shaped: None,
             holds: None,
             settings: None,
+            ends: Ends::default(),
             node_restarts: BTreeMap::new(),
             agent_restarts: BTreeMap::new(),
             // Agents identify cuts by it, so it must differ between leaders.

@@ -12,6 +12,7 @@ use netsplit_proto::agent as wire;
 use super::{
     super::{pairs::Ends, wire as convert},
     Desired, TestnetState,
+    ends::lease_left,
     shaped::Part,
 };
 use crate::backend::{CutRequest, Hold, Setting};
@@ -92,7 +93,7 @@ impl TestnetState {
             self.sequence += 1;
             let version = Version { term: self.term, sequence: self.sequence };
             let known = peers.iter().map(|(_, address)| *address).collect();
-            let shaping = shaped.shaping(&part, now);
+            let shaping = shaped.shaping(&part, self.ends.links.as_ref(), now);
             let session = self.session;
             let table =
                 Table { version, session, known, cuts, probes, expected, shaping, moment: activation_time };
@@ -100,9 +101,10 @@ impl TestnetState {
                 node: node.clone(),
                 addresses: vec![address.to_string()],
             });
+            let end = self.ends.nodes.get(&name);
             let message = wire::LinkTable {
-                hold: holds.message(&name, now),
-                setting: settings.message(&name, now),
+                hold: holds.message(&name, end, now),
+                setting: settings.message(&name, end, now),
                 ..convert::table(&table, &name, peers.collect())
             };
             if let Some(agent) = self.nodes.get_mut(&name).and_then(|node| node.agent.as_mut()) {
@@ -117,7 +119,10 @@ impl TestnetState {
     /// The cuts of links to a node.
     fn inbound(&self, node: &str, now: Instant) -> Vec<Inbound> {
         let cut = |desired: &Desired| {
-            let left = desired.deadline.checked_duration_since(now).filter(|left| !left.is_zero())?;
+            let left = lease_left(desired.deadline, self.ends.cuts.get(&desired.request.id), now);
+            if left.is_zero() {
+                return None;
+            }
             let into =
                 desired.request.link_sets.iter().filter(|link_set| link_set.to.iter().any(|to| to == node));
             let others: BTreeSet<&String> =

@@ -11,7 +11,7 @@ use std::{
 use netsplit_node_shim::{State, Status};
 use netsplit_proto::agent as wire;
 
-use super::{Awaited, TestnetState, bad_lease};
+use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::{
     backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus},
     kubernetes::tables::wire::node as convert,
@@ -38,8 +38,8 @@ impl Holds {
     }
 
     /// The same as a message.
-    pub(super) fn message(&self, node: &str, now: Instant) -> Option<wire::NodeHold> {
-        let left = self.deadline.saturating_duration_since(now);
+    pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<wire::NodeHold> {
+        let left = lease_left(self.deadline, end, now);
         Some(convert::hold(self.of(node).filter(|_| !left.is_zero())?, left))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Awaited, FRESH, TestnetState, bad_lease};
+use super::{Awaited, FRESH, TestnetState, bad_lease, ends::lease_left};
 use crate::{
     backend::{BackendError, Setting, Settings, SettingsSeen},
     kubernetes::tables::wire::setting as convert,
@@ -28,8 +28,8 @@ impl AppliedSettings {
     }
 
     /// The same as a message.
-    pub(super) fn message(&self, node: &str, now: Instant) -> Option<Setting> {
-        let left = self.deadline.saturating_duration_since(now);
+    pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<Setting> {
+        let left = lease_left(self.deadline, end, now);
         // Also sent when the lease has expired, so that the loss is observed.
         Some(convert::setting(self.of(node)?, left))
     }

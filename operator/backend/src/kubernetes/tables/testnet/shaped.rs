@@ -17,7 +17,7 @@ use netsplit_links::{
     shape::patience,
 };
 
-use super::{Awaited, FRESH, TestnetState, bad_lease};
+use super::{Awaited, FRESH, TestnetState, bad_lease, ends::lease_left};
 use crate::backend::{BackendError, LinkEvidence, LinkRequest, LinksEvidence, LinksRequest};
 
 /// The links that one agent shapes and probes.
@@ -104,8 +104,8 @@ impl Shaped {
         self.links().any(|link| link.to == node && !link.state.is_clear())
     }
 
-    pub(super) fn shaping(&self, part: &Part, now: Instant) -> Shaping {
-        let left = self.deadline.saturating_duration_since(now);
+    pub(super) fn shaping(&self, part: &Part, end: Option<&Instant>, now: Instant) -> Shaping {
+        let left = lease_left(self.deadline, end, now);
         Shaping {
             epoch: self.epoch,
             seed: self.request.seed,

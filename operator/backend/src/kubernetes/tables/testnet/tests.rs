@@ -173,6 +173,18 @@ fn only_a_renewal_extends_leases() {
 }
 
 #[test]
+fn no_renewal_extends_a_lease_beyond_the_end_of_its_fault() {
+    let now = Instant::now();
+    let (mut state, tables) = three(now);
+    state.set_cuts(vec![cut(&["a"], &["b"])], now).unwrap();
+    let seconds = Duration::from_secs;
+    state.end_at(Ends { cuts: [("c".to_owned(), now + seconds(7))].into(), ..Ends::default() }, now);
+    assert_eq!(read(&tables[1]).cuts[0].lease, seconds(7));
+    assert!(state.renew(now + seconds(5)).is_empty());
+    assert_eq!(read(&tables[1]).cuts[0].lease, seconds(2));
+}
+
+#[test]
 fn a_cut_that_expired_at_one_agent_ends_everywhere() {
     let now = Instant::now();
     let (mut state, tables) = three(now);
