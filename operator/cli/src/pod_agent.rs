@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use clap::Args;
 use netsplit_backend::kubernetes::{AGENT_PORT, SHIM_PROGRAM, SHIM_SOCKET, agent};
-use netsplit_links::{Family, PeerPorts, shape::ShapeOptions};
+use netsplit_links::{Family, PeerPorts};
 
 use crate::shutdown::{Interrupt, Signal};
 
@@ -25,7 +25,7 @@ pub struct PodAgentArgs {
     /// The pod's service account token for it
     #[arg(long, value_name = "FILE")]
     token: PathBuf,
-    /// The nodes' peer port: what faults act on
+    /// The nodes' peer port, which during a cut no unknown address reaches
     #[arg(long, value_name = "PORT", default_value_t = PeerPorts::default().peer)]
     peer_port: u16,
     /// The folder that the node's container mounts, too: its shim is put there
@@ -88,7 +88,6 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         uid,
         address,
         ports: PeerPorts { peer: peer_port, ..PeerPorts::default() },
-        timed: ShapeOptions::default().timed,
         shim: shim.join(SHIM_SOCKET),
         admin,
         fault_lease: Duration::from_millis(fault_lease_ms),

@@ -168,7 +168,7 @@ impl CutTable {
 
     fn remove_prepared(&self, batch: &mut Batch, listed: &[ListedRule]) {
         for (cut, generation) in &self.prepared {
-            remove_generation(batch, *generation, cut.link_sets.len(), listed);
+            remove_generation(batch, nft::CUTS_CHAIN, *generation, cut.link_sets.len(), listed);
         }
     }
 
@@ -343,14 +343,20 @@ fn put(batch: &mut Batch, cut: &Cut, generation: u32) {
 }
 
 fn remove(batch: &mut Batch, old: &Active, listed: &[ListedRule]) {
-    remove_generation(batch, old.generation, old.cut.link_sets.len(), listed);
+    remove_generation(batch, nft::CUTS_CHAIN, old.generation, old.cut.link_sets.len(), listed);
 }
 
 /// Removes the rules of a generation and their sets, two each.
-pub(crate) fn remove_generation(batch: &mut Batch, generation: u32, rules: usize, listed: &[ListedRule]) {
+pub(crate) fn remove_generation(
+    batch: &mut Batch,
+    chain: &str,
+    generation: u32,
+    rules: usize,
+    listed: &[ListedRule],
+) {
     // A rule that another program removed is not listed, and its sets can be deleted.
     for rule in listed.iter().filter(|rule| rule.key.generation == generation) {
-        nft::delete_rule(batch, nft::TABLE, rule.handle);
+        nft::delete_rule(batch, nft::TABLE, chain, rule.handle);
     }
     for index in 0..rules {
         let (from, to) = set_names(generation, index);

@@ -88,7 +88,7 @@ impl Emulator {
     pub fn new(options: ShapeOptions, session: u32) -> io::Result<Self> {
         Ok(Self {
             options,
-            measurer: Measurer::new(options.timed, session)?,
+            measurer: Measurer::new(options.ports.timed, session)?,
             shaper: None,
             table: LinkTable::default(),
             measured: None,

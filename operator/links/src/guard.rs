@@ -62,7 +62,7 @@ impl ActiveGuard {
     }
 
     pub(crate) fn remove(&self, batch: &mut Batch, listed: &[ListedRule]) {
-        remove_generation(batch, self.generation, 1, listed);
+        remove_generation(batch, nft::PEERS_CHAIN, self.generation, 1, listed);
     }
 
     pub(crate) fn rule_key(&self) -> RuleKey {

@@ -43,20 +43,34 @@ impl Cut {
     }
 }
 
-/// The ports by which a cut selects traffic.
+/// The ports that faults treat specially. They take all traffic between two nodes but for the ports that are
+/// [spared](Self::spared).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerPorts {
-    /// TCP and UDP port of the nodes' peer protocol; cut as source and as destination.
+    /// TCP and UDP port of the nodes' peer protocol, which during a cut no unknown address reaches.
     pub peer: u16,
-    /// UDP port of the probes that must not arrive; cut as the peer port is.
+    /// UDP port of the probes that must not arrive; cut, and never shaped.
     pub probe: u16,
-    /// UDP port of the control probes that must arrive; never cut.
+    /// UDP port of the control probes that must arrive.
     pub control: u16,
+    /// UDP port that the probes of shaped links are sent to; shaped, and never cut.
+    pub timed: u16,
 }
 
 impl Default for PeerPorts {
     fn default() -> Self {
-        Self { peer: 26600, probe: 26603, control: 26604 }
+        Self { peer: 26600, probe: 26603, control: 26604, timed: 26605 }
+    }
+}
+
+impl PeerPorts {
+    /// The nodes' API, their metrics, and the seeds' DNS, which stands in for a cluster's.
+    const OF_NODES: [u16; 3] = [26601, 26602, 26653];
+
+    /// The TCP and UDP ports whose traffic is neither cut nor shaped, as source and as destination.
+    pub fn spared(self) -> [u16; 4] {
+        let [api, metrics, dns] = Self::OF_NODES;
+        [api, metrics, dns, self.control]
     }
 }
 

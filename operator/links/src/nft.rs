@@ -1,10 +1,12 @@
 //! This crate's nf_tables objects as netlink messages: table, chains, rules, sets with timed elements.
 
+mod traffic;
+
 use std::{net::IpAddr, time::Duration};
 
+pub(crate) use self::traffic::{FIXED_RULES, SPARING_RULES, has_port, is_family, replace_table, spare};
 use crate::{
     family::{Family, bytes},
-    model::PeerPorts,
     netlink::{
         Attributes, Batch, NFPROTO_INET, NLM_F_APPEND, NLM_F_CREATE, NetlinkError, Socket, attribute,
         attributes,
@@ -12,11 +14,10 @@ use crate::{
 };
 
 pub(crate) const TABLE: &str = "netsplit";
-/// Hooked at PREROUTING before the later queue at -250: a cut packet is never held first.
-const HOOK_CHAIN: &str = "prerouting";
-const HOOK_PRIORITY: i32 = -300;
-/// Peer traffic is sent here; it holds the rules of the cuts.
-const CUTS_CHAIN: &str = "cuts";
+/// Holds the rules of the cuts.
+pub(crate) const CUTS_CHAIN: &str = "cuts";
+/// Traffic of the peer port is also sent here; it holds the rule of the guard.
+pub(crate) const PEERS_CHAIN: &str = "peers";
 /// Filters what leaves the hub through the uplink.
 const FORWARD_CHAIN: &str = "forward";
 /// Every cut that covers a packet sets this mark, so that overlapping cuts all count it; the last rule drops
@@ -39,7 +40,7 @@ const TABLE_FLAGS: u16 = 2;
 const OWNED: u32 = 2;
 pub(crate) const HOOK_PREROUTING: u32 = 0;
 const HOOK_FORWARD: u32 = 2;
-const ACCEPT: u32 = 1;
+pub(crate) const ACCEPT: u32 = 1;
 const SET_WITH_TIMEOUT: u32 = 0x10;
 /// Elements in one message: its size is a 16-bit number.
 const ELEMENTS_PER_MESSAGE: usize = 1_000;
@@ -61,10 +62,6 @@ pub(crate) const TRANSPORT: u32 = 2;
 pub(crate) const SOURCE_PORT: u32 = 0;
 pub(crate) const DESTINATION_PORT: u32 = 2;
 const TCP_FLAGS: u32 = 13;
-/// The ICMPv6 types of `ping`, 128 and 129: the first byte without its last bit.
-const ICMP_TYPE: u32 = 0;
-const ECHO: u8 = 0x80;
-const ECHO_MASK: u8 = 0xfe;
 const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
 /// Bytes of an interface's name as the kernel compares it, zeros at the end.
@@ -110,74 +107,6 @@ pub(crate) struct ListedRule {
     pub(crate) key: RuleKey,
     pub(crate) handle: u64,
     pub(crate) packets: u64,
-}
-
-/// The number of rules that do not belong to a cut.
-pub(crate) const FIXED_RULES: usize = 9;
-
-/// Replaces the table in one transaction, so that there is always the old or the new one.
-pub(crate) fn replace_table(batch: &mut Batch, table: &str, ports: PeerPorts, family: Family) {
-    recreate_table(batch, table);
-    batch.push(NEW_CHAIN, NLM_F_CREATE, |a| {
-        a.text(1, table).text(3, CUTS_CHAIN);
-    });
-    hook_chain(batch, table, HOOK_CHAIN, HOOK_PREROUTING, HOOK_PRIORITY);
-    let peer_traffic = [
-        (TCP, SOURCE_PORT, ports.peer),
-        (TCP, DESTINATION_PORT, ports.peer),
-        (UDP, SOURCE_PORT, ports.peer),
-        (UDP, DESTINATION_PORT, ports.peer),
-        (UDP, SOURCE_PORT, ports.probe),
-        (UDP, DESTINATION_PORT, ports.probe),
-    ];
-    for (index, (protocol, offset, port)) in peer_traffic.into_iter().enumerate() {
-        rule(batch, table, HOOK_CHAIN, fixed(index), |e| {
-            has_port(e, protocol, offset, port);
-            verdict(e, JUMP, Some(CUTS_CHAIN));
-        });
-    }
-    let next = peer_traffic.len();
-    rule(batch, table, HOOK_CHAIN, fixed(next), |e| {
-        is_family(e, family);
-        is_ping(e, family);
-        verdict(e, JUMP, Some(CUTS_CHAIN));
-    });
-    rule(batch, table, HOOK_CHAIN, fixed(next + 1), |e| {
-        meta(e, META_MARK);
-        equals(e, &MARK.to_ne_bytes());
-        verdict(e, DROP, None);
-    });
-    // Before the cuts, which would read addresses at the wrong offset in packets of the other family.
-    rule(batch, table, CUTS_CHAIN, fixed(next + 2), |e| {
-        meta(e, META_NFPROTO);
-        compare(e, NOT_EQUAL, &[family.protocol()]);
-        verdict(e, DROP, None);
-    });
-}
-
-pub(crate) fn is_family(list: &mut Attributes, family: Family) {
-    meta(list, META_NFPROTO);
-    equals(list, &[family.protocol()]);
-}
-
-/// Matches packets of either family with this port at this offset.
-pub(crate) fn has_port(list: &mut Attributes, protocol: u8, offset: u32, port: u16) {
-    meta(list, META_L4PROTO);
-    equals(list, &[protocol]);
-    payload(list, TRANSPORT, offset, 2);
-    equals(list, &port.to_be_bytes());
-}
-
-/// Matches ICMP between nodes. Of ICMPv6 only `ping` matches: nodes need the other messages to find their
-/// neighbours.
-pub(crate) fn is_ping(list: &mut Attributes, family: Family) {
-    meta(list, META_L4PROTO);
-    equals(list, &[family.icmp()]);
-    if family == Family::V6 {
-        payload(list, TRANSPORT, ICMP_TYPE, 1);
-        masked(list, ECHO_MASK);
-        equals(list, &[ECHO]);
-    }
 }
 
 fn fixed(index: usize) -> RuleKey {
@@ -281,8 +210,7 @@ pub(crate) fn cut_rule(
     });
 }
 
-/// Adds a rule that marks packets from outside one set to another. ICMP passes: routers report packet sizes
-/// and lost routes by it.
+/// Adds a rule that marks packets of the peer port from outside one set to another.
 pub(crate) fn guard_rule(
     batch: &mut Batch,
     table: &str,
@@ -290,9 +218,7 @@ pub(crate) fn guard_rule(
     key: RuleKey,
     (known, to): (&str, &str),
 ) {
-    rule(batch, table, CUTS_CHAIN, key, |e| {
-        meta(e, META_L4PROTO);
-        compare(e, NOT_EQUAL, &[family.icmp()]);
+    rule(batch, table, PEERS_CHAIN, key, |e| {
         source(e, family);
         lookup(e, known, INVERTED);
         destination(e, family);
@@ -301,9 +227,9 @@ pub(crate) fn guard_rule(
     });
 }
 
-pub(crate) fn delete_rule(batch: &mut Batch, table: &str, handle: u64) {
+pub(crate) fn delete_rule(batch: &mut Batch, table: &str, chain: &str, handle: u64) {
     batch.push(DELETE_RULE, 0, |a| {
-        a.text(1, table).text(2, CUTS_CHAIN).u64(3, handle);
+        a.text(1, table).text(2, chain).u64(3, handle);
     });
 }
 

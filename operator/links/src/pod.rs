@@ -174,8 +174,6 @@ pub struct Options {
     /// The pod's own, of the testnet's family.
     pub address: IpAddr,
     pub ports: PeerPorts,
-    /// UDP port of the probes that measure shaped links; shaped as the peer port is, and never cut.
-    pub timed: u16,
     /// Overrides what was detected of the kernel.
     pub renewal: Option<Renewal>,
 }
@@ -216,9 +214,9 @@ pub struct PodAgent {
 impl PodAgent {
     /// Detects features of the kernel and opens the probes' sockets. Changes no cut.
     pub fn open(options: Options) -> Result<Self, AgentError> {
-        let Options { address, ports, timed, renewal } = options;
+        let Options { address, ports, renewal } = options;
         let family = Family::of(address);
-        let shape = ShapeOptions { ports, family, timed, ..ShapeOptions::default() };
+        let shape = ShapeOptions { ports, family, ..ShapeOptions::default() };
         Ok(Self {
             address,
             table: CutTable::open(ports, family, renewal)?,

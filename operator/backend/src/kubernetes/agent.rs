@@ -44,8 +44,6 @@ pub struct AgentOptions {
     /// The pod's address of the testnet's family.
     pub address: IpAddr,
     pub ports: PeerPorts,
-    /// UDP port of the probes that measure shaped links.
-    pub timed: u16,
     /// When an agent has had no table for this time, all earlier cuts have expired.
     pub fault_lease: Duration,
     /// The socket of the node shim.
@@ -77,8 +75,8 @@ pub enum PodAgentError {
 pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
     let (ready, readiness) = watch::channel(false);
     let startup = startup::serve(options.startup, readiness).await?;
-    let AgentOptions { address, ports, timed, .. } = options;
-    let opened = Links::start(pod::Options { address, ports, timed, renewal: None }).await;
+    let AgentOptions { address, ports, .. } = options;
+    let opened = Links::start(pod::Options { address, ports, renewal: None }).await;
     // The testnet runs without link faults; the operator reports the reason when one is requested.
     let (links, limitations) = match opened {
         Ok((links, cannot_shape)) => {

@@ -49,7 +49,7 @@ fn everywhere<T>(open: impl Fn(SocketAddr) -> io::Result<T>, port: u16) -> T {
 /// A node: answers TCP on the peer and API ports, and logs every datagram to them as `udp PORT TEXT`.
 fn node() {
     println!("started");
-    for port in [26600, 26601] {
+    for port in [26600, 26601, 26700] {
         let listener = everywhere(TcpListener::bind, port);
         thread::spawn(move || {
             for stream in listener.incoming() {

@@ -113,8 +113,8 @@ impl Agent {
     fn start(address: IpAddr) -> Self {
         let (control, theirs) = frame::pair().unwrap();
         // The local testnet's own probes use the default ports.
-        let ports = PeerPorts { probe: 26613, control: 26614, ..PeerPorts::default() };
-        let options = Options { address, ports, timed: 26615, renewal: None };
+        let ports = PeerPorts { probe: 26613, control: 26614, timed: 26615, ..PeerPorts::default() };
+        let options = Options { address, ports, renewal: None };
         let thread = thread::spawn(move || PodAgent::open(options).unwrap().run(&theirs).unwrap());
         Self { control, thread }
     }
@@ -164,7 +164,7 @@ pub(crate) fn other_family(own: IpAddr) {
     assert_eq!(report.cuts.len(), 1);
     assert!(passes(own, 26600), "a pod is cut from itself");
     assert!(!passes(other, 26600), "nodes can meet over the other family");
-    assert!(passes(other, 26601), "only the peer port is cut");
+    assert!(passes(other, 26601), "only the peer port is closed to the other family");
     let Response::Report(report) = agent.ask(&Request::Report { shaped: false }) else { panic!("refused") };
     assert_eq!(
         (report.cuts[0].drops, report.cuts[0].rule_missing),

@@ -63,8 +63,7 @@ pub(crate) fn agent(words: &[String]) {
         uid: words[3].clone(),
         address,
         // The local testnet's own probes use the default ports.
-        ports: PeerPorts { probe: 26613, control: 26614, ..PeerPorts::default() },
-        timed: 26615,
+        ports: PeerPorts { probe: 26613, control: 26614, timed: 26615, ..PeerPorts::default() },
         fault_lease: Duration::from_millis(words[5].parse().unwrap()),
         // No shim runs here.
         shim: folder.join("keeper"),
@@ -262,6 +261,7 @@ pub(crate) async fn pods_are_cut_proven_and_healed() {
     }
     assert!(pods.lab.udp(1, 2).await && pods.lab.udp(2, 1).await, "a link inside a side is cut");
     assert!(!pods.lab.udp(3, 0).await && !pods.lab.udp(3, 1).await, "a pod of no testnet gets in");
+    assert!(!pods.lab.tcp(0, 1, 26700).await, "the cut takes any other port");
     assert!(!pods.lab.tcp(0, 1, 26600).await && pods.lab.tcp(0, 1, 26601).await);
     let proven = until_proven(&links, "split").await;
     assert_eq!(proven.probes.links, 4);

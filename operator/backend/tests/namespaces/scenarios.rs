@@ -135,6 +135,7 @@ async fn partition(lab: &Lab) {
     assert!(!lab.udp(0, 3).await && !lab.udp(5, 2).await, "the cut leaks");
     assert!(!lab.tcp(1, 4, 26600).await && !lab.tcp(4, 1, 26600).await, "the cut leaks");
     assert!(lab.tcp(0, 1, 26600).await && lab.udp(3, 5).await, "a side is cut from itself");
+    assert!(!lab.tcp(1, 4, 26700).await && lab.tcp(0, 1, 26700).await, "the cut takes any other port");
     assert!(lab.tcp(0, 3, 26601).await, "the API port is cut");
     let mut api = lab.backend.connect("n4", 26601).await.unwrap();
     let mut text = String::new();

@@ -70,14 +70,13 @@ impl Members {
     }
 }
 
-/// Refuses a chain whose peer port no fault reaches: probes would prove cuts that its traffic passes.
+/// Refuses a chain with a peer port that faults spare: probes would prove cuts that its traffic passes.
 fn ensure_faults_reach(ports: &Ports) -> Result<()> {
-    let reached = PeerPorts::default().peer;
-    let other = ports.peer.iter().find(|port| port.number != reached);
-    other.map_or(Ok(()), |port| {
-        bail!(
-            "the chain's nodes connect to each other at port {}, but faults apply to port {reached} only",
-            port.number
-        )
-    })
+    let spared = PeerPorts::default().spared();
+    match ports.peer.iter().find(|port| spared.contains(&port.number)) {
+        Some(port) => {
+            bail!("the chain's nodes connect to each other at port {}, which no fault touches", port.number)
+        }
+        None => Ok(()),
+    }
 }

@@ -118,8 +118,8 @@ pub(super) struct Shaped {
 impl Shaped {
     /// Opens the probes' socket. Shapes nothing.
     pub(super) fn open(address: IpAddr, options: ShapeOptions) -> io::Result<Self> {
-        let socket = arrival::open(address, options.timed)?;
-        let outward = Outward::new(socket.try_clone()?, options.timed, random()?);
+        let socket = arrival::open(address, options.ports.timed)?;
+        let outward = Outward::new(socket.try_clone()?, options.ports.timed, random()?);
         Ok(Self {
             address,
             options,

@@ -63,13 +63,11 @@ impl Way {
     }
 }
 
-/// Selects the packets for the queues: of one family, from peers and of probes.
+/// Selects the packets for the queues: all of one family, but for the spared ports and the probes of cuts.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Matched {
     pub(super) family: Family,
-    pub(super) peer: PeerPorts,
-    /// UDP port that probes of links are sent to.
-    pub(super) timed: u16,
+    pub(super) ports: PeerPorts,
 }
 
 #[derive(Debug)]
@@ -146,8 +144,8 @@ impl Rules {
 /// Adds an expression that sends packets to the queues with these numbers.
 type QueueExpression = fn(&mut Attributes, &Range<u16>);
 
-/// Six rules jump for peer traffic, probes and ICMP, and two queue.
-const RULES: usize = 8;
+/// One more rule lets the probes of cuts pass, one jumps, and two queue.
+const RULES: usize = nft::SPARING_RULES + 4;
 
 fn fill(
     batch: &mut Batch,
@@ -156,7 +154,7 @@ fn fill(
     exact: &Range<u16>,
     expression: QueueExpression,
 ) {
-    let Matched { family, peer, timed } = matched;
+    let Matched { family, ports } = matched;
     // A key of two addresses. The type of each part has six bits.
     let (key, length) = (family.key_type() << 6 | family.key_type(), 2 * family.address_length());
     new_set(batch, GATE, KEY_FAMILY, 1, 1, WITH_TIMEOUT);
@@ -171,23 +169,13 @@ fn fill(
         index += 1;
         RuleKey { generation: RuleKey::FIXED, index }
     };
-    let shaped = [
-        (nft::TCP, nft::SOURCE_PORT, peer.peer),
-        (nft::TCP, nft::DESTINATION_PORT, peer.peer),
-        (nft::UDP, nft::SOURCE_PORT, peer.peer),
-        (nft::UDP, nft::DESTINATION_PORT, peer.peer),
-        (nft::UDP, nft::DESTINATION_PORT, timed),
-    ];
-    for (protocol, offset, port) in shaped {
-        nft::rule(batch, TABLE, HOOK_CHAIN, next(), |e| {
-            nft::is_family(e, family);
-            nft::has_port(e, protocol, offset, port);
-            nft::verdict(e, nft::JUMP, Some(LINKS_CHAIN));
-        });
-    }
+    nft::spare(ports, &mut |fill| nft::rule(batch, TABLE, HOOK_CHAIN, next(), fill));
+    nft::rule(batch, TABLE, HOOK_CHAIN, next(), |e| {
+        nft::has_port(e, nft::UDP, nft::DESTINATION_PORT, ports.probe);
+        nft::verdict(e, nft::ACCEPT as i32, None);
+    });
     nft::rule(batch, TABLE, HOOK_CHAIN, next(), |e| {
         nft::is_family(e, family);
-        nft::is_ping(e, family);
         nft::verdict(e, nft::JUMP, Some(LINKS_CHAIN));
     });
     for way in Way::ALL {

@@ -54,8 +54,6 @@ pub struct ShapeOptions {
     pub ports: PeerPorts,
     /// The family of all links.
     pub family: Family,
-    /// UDP port that timed probes are sent to.
-    pub timed: u16,
     /// How long packets are queued after the thread's last renewal. At least 100 ms.
     pub gate: Duration,
     /// The first of the 64 queues of this network namespace that are used.
@@ -69,7 +67,6 @@ impl Default for ShapeOptions {
         Self {
             ports: PeerPorts::default(),
             family: Family::default(),
-            timed: 26_605,
             gate: DEFAULT_GATE,
             first_queue: 100,
             kernel: None,

@@ -81,7 +81,7 @@ impl Worker {
             .map_or_else(Answers::ask, Ok)
             .map_err(|source| ShapeError::Rules { what: "detect the kernel's features", source })?;
         let Means { tables, .. } = answers.means(options.family);
-        let matched = Matched { family: options.family, peer: options.ports, timed: options.timed };
+        let matched = Matched { family: options.family, ports: options.ports };
         let rules = Rules::open(matched, &gso, &exact, tables).map_err(|source| ShapeError::Rules {
             what: "make the rules that queue packets (the kernel needs NFT_QUEUE, or NFT_COMPAT with the target NFQUEUE)",
             source,
@@ -188,7 +188,7 @@ impl Worker {
     fn admit(&mut self, index: usize, now: u64) {
         let Some(packet) = self.queues.packet(index) else { return };
         let ticket = packet.ticket;
-        let header = header::read(packet.payload, self.options.timed);
+        let header = header::read(packet.payload, self.options.ports.timed);
         let place = header.and_then(|header| self.links.place((header.from, header.to)));
         // The link is no longer shaped.
         let (Some(header), Some(place)) = (header, place) else {
