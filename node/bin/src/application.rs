@@ -64,6 +64,7 @@ impl<S: Store> ChainApplication<S> {
             self.metrics.failed.inc_by(receipt.failure.is_some().into());
             self.metrics.fuel.inc_by(receipt.fuel);
         }
+        let failed = crate::feed::failed(checked.receipts());
         let size = checked.bytes().len();
         let block = checked.whole().clone();
         let parent_ms = self.chain.head().time_ms;
@@ -73,7 +74,8 @@ impl<S: Store> ChainApplication<S> {
         self.pool.decided(commit.height, &applied.transactions, &block.transactions);
         self.measure(&block, size, commit, parent_ms, now_ms);
         let own = Own { final_at_ms: now_ms, executed_root: Some(applied.head.state_root) };
-        self.feed.publish(FinalBlock::new(&block.header, commit, size, applied.transactions, own));
+        let finalized = FinalBlock::new(&block.header, commit, size, applied.transactions, own);
+        self.feed.publish(FinalBlock { failed, ..finalized });
         self.chain.prune(self.retention)?;
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netsplit_core::{Address, Commit, Hash, Header, Height};
+use netsplit_store::Receipts;
 use tokio::sync::watch;
 
 /// Transaction ids held by the blocks in memory (32 bytes each), and the number of blocks.
@@ -28,6 +29,13 @@ pub(crate) struct FinalBlock {
     pub state_root: Hash,
     pub size: usize,
     pub transactions: Vec<Hash>,
+    /// The places of those that have failed.
+    pub failed: Vec<u32>,
+}
+
+/// The places of a block's failed transactions.
+pub(crate) fn failed(receipts: &Receipts) -> Vec<u32> {
+    receipts.iter().filter(|(_, receipt)| receipt.failure.is_some()).map(|(place, _)| *place).collect()
 }
 
 /// A node's own observations of a final block.
@@ -51,6 +59,7 @@ impl FinalBlock {
             state_root: header.state_root,
             size,
             transactions: ids,
+            failed: Vec::new(),
         }
     }
 }
@@ -160,6 +169,7 @@ mod tests {
             state_root: Hash::ZERO,
             size: 0,
             transactions: vec![Hash::ZERO; transactions],
+            failed: Vec::new(),
         }
     }
 

@@ -106,6 +106,8 @@ pub struct BlockSeen {
     pub transactions: u32,
     /// Empty unless requested.
     pub transaction_ids: Vec<Id>,
+    /// The places in those of the transactions that have failed, ascending.
+    pub failed: Vec<u32>,
 }
 
 /// The status that a node reports.

@@ -2,7 +2,7 @@
 //!
 //! A pacer gives credit by the clock, so that a late tick is made up for and never adds drift. Each node has
 //! a lane, which owns a share of the accounts: one account always uses one node, so that its nonces arrive in
-//! order. A tracker follows one block stream and matches transaction ids.
+//! order. A tracker matches transaction ids with those of the final blocks.
 //!
 //! ```text
 //! pacer --credit--> lane (a node, its accounts) --sign, submit--> node
@@ -15,6 +15,7 @@
 
 mod account;
 mod conductor;
+mod follower;
 mod gate;
 mod lane;
 mod report;
@@ -50,10 +51,19 @@ pub struct LoadConfig {
 /// Highest rate that a generator takes, in transfers per second.
 pub const MAX_RATE: u32 = 100_000;
 
+/// A load waits at its end for this many times the usual time to finality.
+const SETTLE_FINALITIES: u32 = 3;
+
 impl LoadConfig {
     /// Load at that rate, until stopped.
     pub fn new(rate: u32) -> Self {
         Self { rate, duration: None, settle: Duration::from_secs(2), max_in_flight: 64 }
+    }
+
+    /// The same load for a chain whose blocks usually take that long to become final.
+    #[must_use]
+    pub fn final_after(self, usually: Duration) -> Self {
+        Self { settle: self.settle.max(SETTLE_FINALITIES * usually), ..self }
     }
 
     /// The same load for that long.

@@ -267,6 +267,37 @@ async fn changing_the_followed_node_misses_no_block() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_transfer_is_final_when_the_first_node_reports_it() {
+    let net = Net::start(3, 30);
+    net.chain.produce(Duration::from_millis(100));
+    let load = net.load(LoadConfig::new(300).lasting(Duration::from_secs(5)));
+    until(&load, "a start", |report| report.committed >= 300).await;
+    net.nodes[0].fall_behind();
+    let report = load.finish().await;
+    assert_eq!(report.committed, 1_500, "{report:?}");
+    assert!(report.latency.max_ms <= 110.0, "{report:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_fails_in_its_block_does_not_count_as_final() {
+    let net = Net::start(1, 10);
+    net.chain.fail_first_transactions();
+    net.chain.produce(Duration::from_millis(500));
+    let report = net.load(LoadConfig::new(100).lasting(Duration::from_secs(2))).finish().await;
+    check_sums(&report);
+    assert!((4..=5).contains(&report.failed) && report.failed + report.committed == 200, "{report:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_waits_as_long_as_its_chain_takes_to_finalize() {
+    let net = Net::start(1, 10);
+    let usually = Duration::from_secs(12);
+    net.chain.produce(usually);
+    let config = LoadConfig::new(20).lasting(Duration::from_secs(3));
+    assert_eq!(net.load(config.final_after(usually)).finish().await.committed, 60);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stopped_load_ends_promptly() {
     let net = Net::start(1, 10);
     net.chain.produce(Duration::from_millis(100));

@@ -72,6 +72,7 @@ impl Collector for Load {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
         observed.load = look.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
+            failed: load.failed,
             latencies: load.latencies.clone(),
             offered: load.offered,
             not_sent: load.not_sent(),

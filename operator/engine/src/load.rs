@@ -23,6 +23,7 @@ pub struct LoadProgress {
 pub struct LoadSlot {
     wallet: Arc<dyn Wallet>,
     clients: Vec<Arc<dyn ChainClient>>,
+    time_to_finality: Duration,
     /// The load of the testnet's spec with its rate, unless it is paused.
     background: Mutex<Option<(u32, LoadGenerator)>>,
     /// Locked while a load by hand runs.
@@ -38,10 +39,15 @@ impl std::fmt::Debug for LoadSlot {
 }
 
 impl LoadSlot {
-    pub fn new(wallet: Arc<dyn Wallet>, clients: Vec<Arc<dyn ChainClient>>) -> Self {
+    pub fn new(
+        wallet: Arc<dyn Wallet>,
+        clients: Vec<Arc<dyn ChainClient>>,
+        time_to_finality: Duration,
+    ) -> Self {
         Self {
             wallet,
             clients,
+            time_to_finality,
             background: Mutex::new(None),
             by_hand: Mutex::new(()),
             newest: SyncMutex::default(),
@@ -88,7 +94,8 @@ impl LoadSlot {
     }
 
     async fn follow(&self, rate: u32, lasts: Duration, progress: mpsc::Sender<LoadProgress>) -> Result<()> {
-        let generator = self.generator(LoadConfig::new(rate).lasting(lasts))?;
+        let config = LoadConfig::new(rate).lasting(lasts).final_after(self.time_to_finality);
+        let generator = self.generator(config)?;
         let live = generator.live();
         let mut finish = std::pin::pin!(generator.finish());
         let mut tick = tokio::time::interval(REPORT_EVERY);

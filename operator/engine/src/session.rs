@@ -121,7 +121,7 @@ impl Session {
         let book = LinkBook::new(&spec);
         Ok(Arc::new(Self {
             faults: FaultTable::new(Arc::clone(&backend), book, lease),
-            load: LoadSlot::new(wallet, loaded),
+            load: LoadSlot::new(wallet, loaded, plan.time_to_finality()),
             spies,
             identities: Identities::of(chain.as_ref(), &plan),
             spec,

@@ -77,6 +77,7 @@ mod tests {
                 state_root: None,
                 transactions: 0,
                 transaction_ids: Vec::new(),
+                failed: Vec::new(),
             };
             log.see(&block, at_ms);
         }

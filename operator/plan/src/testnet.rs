@@ -81,6 +81,14 @@ impl PlannedNode {
 }
 
 impl TestnetPlan {
+    /// How long a transaction usually takes to become final.
+    pub fn time_to_finality(&self) -> Duration {
+        match self.consensus {
+            Some(Consensus::Pow { final_depth, .. }) => self.block_time * (final_depth + 1),
+            _ => self.block_time,
+        }
+    }
+
     /// The sessions that a node should have; with discovery, at least.
     pub fn wanted_peers(&self, node: NodeIndex) -> usize {
         match &self.discovery {

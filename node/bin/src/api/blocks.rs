@@ -85,7 +85,8 @@ fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<Fina
     if own.executed_root.is_none() {
         own.executed_root = chain.state_root(height).map_err(|error| store_error(&error))?;
     }
-    Ok(FinalBlock::new(&block.header, &commit, bytes.len(), ids, own))
+    let failed = crate::feed::failed(&chain.receipts(height).map_err(|error| store_error(&error))?);
+    Ok(FinalBlock { failed, ..FinalBlock::new(&block.header, &commit, bytes.len(), ids, own) })
 }
 
 /// The details are for the operator's log, not for the user.

@@ -48,6 +48,7 @@ pub(super) fn final_block(block: &FinalBlock, with_transactions: bool) -> wire::
         } else {
             Vec::new()
         },
+        failed_transactions: if with_transactions { block.failed.clone() } else { Vec::new() },
         round: block.round,
         final_at_ms: block.own.final_at_ms,
         state_root: bytes_of(&block.state_root),

@@ -135,6 +135,7 @@ pub(super) fn blocks(headers: Headers, next: u64) -> Result<Range, String> {
             state_root: None,
             transactions: u32::try_from(meta.num_txs).unwrap_or(u32::MAX),
             transaction_ids: Vec::new(),
+            failed: Vec::new(),
         });
     }
     Ok(Range::Blocks(blocks))

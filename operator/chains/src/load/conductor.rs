@@ -8,10 +8,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
+use super::follower::follow;
 use super::gate::Gate;
 use super::lane::Lane;
 use super::report::{Dropped, LoadReport};
-use super::tracker::{Tracker, follow};
+use super::tracker::Tracker;
 use super::{LoadConfig, Wallet};
 use crate::client::ChainClient;
 
@@ -22,8 +23,10 @@ const PUBLISH_TICKS: u64 = 25;
 const CLEAN_TICKS: u64 = 100;
 /// Longest wait for nonces and a block stream before the clock starts anyway.
 const READY_LIMIT: Duration = Duration::from_secs(3);
-/// A load with a duration gives up when what it needs on the chain is not final by then.
+/// A load with a duration gives up when what it needs on the chain is not final by then, or within
+/// [`PREPARE_SETTLES`] times its time to settle: some steps wait for the ones before.
 const PREPARE_LIMIT: Duration = Duration::from_mins(1);
+const PREPARE_SETTLES: u32 = 3;
 /// Longest wait for lanes to use up their last credit.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
@@ -36,10 +39,13 @@ pub(super) async fn run(
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
     let tracker = Arc::new(Tracker::new(&wallet));
-    let patience = config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT);
+    let patience =
+        config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT.max(PREPARE_SETTLES * config.settle));
     tokio::select! {
         prepared = timeout(patience, prepare(wallet.as_ref(), &clients)) => if prepared.is_err() {
-            return tracker.report(due(config.rate, config.duration.unwrap_or_default()), Duration::ZERO);
+            let offered = due(config.rate, config.duration.unwrap_or_default());
+            tracker.count(|counters| counters.drop_credit(Dropped::NotSetUp, offered));
+            return tracker.report(offered, Duration::ZERO);
         },
         _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
     }
@@ -108,7 +114,13 @@ pub(super) async fn run(
 
     let deadline = Instant::now() + config.settle;
     let mut ticks = interval(TICK);
-    while tracker.outstanding() > 0 && Instant::now() < deadline {
+    for tick in 1_u64.. {
+        if tracker.outstanding() == 0 || Instant::now() >= deadline {
+            break;
+        }
+        if tick % PUBLISH_TICKS == 0 {
+            publish.send_replace(tracker.report(offered, ran));
+        }
         ticks.tick().await;
     }
     let report = tracker.report(offered, ran);

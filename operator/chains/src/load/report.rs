@@ -28,11 +28,13 @@ pub struct LoadReport {
     pub unanswered: u64,
     /// Never sent, by reason: the load could not keep its rate.
     pub dropped: BTreeMap<String, u64>,
-    /// Seen in a final block.
+    /// Seen in a final block, where it has succeeded.
     pub committed: u64,
+    /// Seen in a final block, where it has failed.
+    pub failed: u64,
     /// Committed, divided by the time from the start to the end of the load or to the last commit, if later.
     pub committed_per_second: f64,
-    /// From submitting to a node until the block arrives on the followed stream.
+    /// From submitting to a node until the first node reports the block.
     pub latency: Latency,
     /// The same for each kind of a mix.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -138,6 +140,8 @@ pub(super) enum Dropped {
     InFlight,
     /// Signing or the node's answers did not keep up with the rate.
     Behind,
+    /// The contract or the offers of a mix did not become final.
+    NotSetUp,
 }
 
 impl Dropped {
@@ -146,6 +150,7 @@ impl Dropped {
             Self::Unreachable => "node unreachable",
             Self::InFlight => "too many in flight",
             Self::Behind => "behind",
+            Self::NotSetUp => "mix not set up",
         }
     }
 }
@@ -159,6 +164,7 @@ pub(super) struct Counters {
     pub accepted: u64,
     pub unanswered: u64,
     pub committed: u64,
+    pub failed: u64,
     refused: BTreeMap<RefusalKind, u64>,
     dropped: BTreeMap<Dropped, u64>,
     /// Microseconds.
@@ -176,6 +182,7 @@ impl Counters {
             accepted: 0,
             unanswered: 0,
             committed: 0,
+            failed: 0,
             refused: BTreeMap::new(),
             dropped: BTreeMap::new(),
             latency: Histogram::new_with_bounds(1, limit, 3)
@@ -221,6 +228,7 @@ impl Counters {
             unanswered: self.unanswered,
             dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
             committed: self.committed,
+            failed: self.failed,
             committed_per_second: if over > 0.0 { self.committed as f64 / over } else { 0.0 },
             latency: Latency::of(&self.latency),
             kinds: self.kinds.iter().map(|(kind, latency)| (*kind, Latency::of(latency))).collect(),

@@ -5,23 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use futures::StreamExt;
 use netsplit_plan::experiment::Spread;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::report::{Counters, LoadReport};
 use super::signer::Signer;
 use super::{SignedTransfer, Wallet};
-use crate::client::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
+use crate::client::{BlockSeen, Id};
 
 /// A transfer whose nonce the chain has passed may still appear on a stream that lags; after this time it is
 /// forgotten.
 const LATE: Duration = Duration::from_mins(1);
-
-/// Pauses between attempts to follow a stream.
-const BACKOFF: Duration = Duration::from_millis(50);
-const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
 
 /// A transfer in flight.
 struct Flight {
@@ -130,17 +124,20 @@ impl Tracker {
         }
     }
 
-    fn block(&self, block: &BlockSeen) {
-        let now = Instant::now();
-        let since_start = self.started.get().map_or(Duration::ZERO, |start| now - *start);
+    /// `final_at`: when the first node reported this block.
+    pub fn block(&self, block: &BlockSeen, final_at: Instant) {
+        let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
         let mut state = self.lock();
-        for id in &block.transaction_ids {
-            if let Some(flight) = state.flights.remove(id) {
-                self.confirm(flight.account, flight.nonce + 1);
-                state.counters.commit(now - flight.sent, since_start);
-                if let Some(kind) = flight.kind {
-                    state.counters.commit_of(kind, now - flight.sent);
-                }
+        for (place, id) in (0..).zip(&block.transaction_ids) {
+            let Some(flight) = state.flights.remove(id) else { continue };
+            self.confirm(flight.account, flight.nonce + 1);
+            if block.failed.binary_search(&place).is_ok() {
+                state.counters.failed += 1;
+                continue;
+            }
+            state.counters.commit(final_at - flight.sent, since_start);
+            if let Some(kind) = flight.kind {
+                state.counters.commit_of(kind, final_at - flight.sent);
             }
         }
         drop(state);
@@ -155,51 +152,4 @@ impl Tracker {
             .flights
             .retain(|_, flight| flight.nonce >= self.confirmed(flight.account) || now - flight.sent < LATE);
     }
-}
-
-/// Follows the blocks of one client, and of the next one when that fails. Sets `open` when the first stream
-/// is open. Never returns.
-pub(super) async fn follow(
-    tracker: Arc<Tracker>,
-    clients: Vec<Arc<dyn ChainClient>>,
-    open: watch::Sender<bool>,
-) {
-    let mut next_height = None;
-    let mut backoff = BACKOFF;
-    for client in clients.iter().cycle() {
-        match follow_one(&tracker, client.as_ref(), &mut next_height, &open, &mut backoff).await {
-            Err(ClientError::Pruned { node, height, message }) => {
-                tracing::warn!(%node, height, %message, "transfers in pruned blocks will not be counted");
-                next_height = None;
-            }
-            Err(error) => tracing::debug!(%error, "the stream that measures load ended"),
-            Ok(()) => tracing::debug!(node = client.node(), "the stream that measures load ended"),
-        }
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_LIMIT);
-    }
-}
-
-async fn follow_one(
-    tracker: &Tracker,
-    client: &dyn ChainClient,
-    next_height: &mut Option<u64>,
-    open: &watch::Sender<bool>,
-    backoff: &mut Duration,
-) -> Result<(), ClientError> {
-    // The height is fixed before the load begins, so that a change of client misses no block.
-    let from = match *next_height {
-        Some(height) => height,
-        None => *next_height.insert(client.status().await?.final_height + 1),
-    };
-    let query = BlocksQuery { from: StartAt::Height(from), transaction_ids: true, state_roots: false };
-    let mut blocks = client.blocks(query).await?;
-    open.send_replace(true);
-    while let Some(block) = blocks.next().await {
-        let block = block?;
-        tracker.block(&block);
-        *next_height = Some(block.height + 1);
-        *backoff = BACKOFF;
-    }
-    Ok(())
 }

@@ -1,5 +1,5 @@
 //! Calls and trades in a load. One account, the host, deploys a counter, creates a token and offers it. Its nonce says
-//! how far that is, and no call or trade can fail afterwards.
+//! how far that is. No call or trade fails afterwards, unless a user changes what they use.
 
 use netsplit_core::ledger::{
     Amount, COIN, Call, Contract, ContractAction, MAX_FUEL, MarketAction, Token, TokenAction, Value,

@@ -89,6 +89,7 @@ pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malf
         state_root,
         transactions: block.transaction_count,
         transaction_ids,
+        failed: block.failed_transactions.clone(),
     })
 }
 

@@ -47,6 +47,8 @@ struct Inner {
     capacity: Option<usize>,
     final_at_ms: u64,
     executed_root: Bytes,
+    /// The first transaction of each block fails.
+    fails_first: bool,
     /// The time of its nodes' clocks.
     time_ms: u64,
 }
@@ -144,6 +146,10 @@ impl Chain {
         self.change(|inner| inner.executed_root = Bytes::copy_from_slice(&root));
     }
 
+    pub fn fail_first_transactions(&self) {
+        self.lock().fails_first = true;
+    }
+
     pub fn set_time_ms(&self, time_ms: u64) {
         self.change(|inner| inner.time_ms = time_ms);
     }
@@ -210,6 +216,8 @@ struct Shared {
     chain: Arc<Chain>,
     /// Streams break after so many blocks; 0 for never.
     stream_limit: AtomicU64,
+    /// Its streams show no block above this height.
+    last_height: AtomicU64,
     streams: AtomicUsize,
     calls: AtomicUsize,
 }
@@ -221,6 +229,7 @@ impl FakeNode {
             name: name.to_owned(),
             chain: Arc::clone(chain),
             stream_limit: AtomicU64::new(0),
+            last_height: AtomicU64::new(u64::MAX),
             streams: AtomicUsize::new(0),
             calls: AtomicUsize::new(0),
         });
@@ -250,6 +259,11 @@ impl FakeNode {
 
     pub fn break_streams_after(&self, blocks: u64) {
         self.shared.stream_limit.store(blocks, Ordering::Relaxed);
+    }
+
+    /// As behind a cut: it answers, and gets no more blocks.
+    pub fn fall_behind(&self) {
+        self.shared.last_height.store(self.shared.chain.height(), Ordering::Relaxed);
     }
 
     /// How many block streams were opened.
@@ -397,7 +411,10 @@ impl Node for Api {
                 }
                 loop {
                     changes.mark_unchanged();
-                    if let Some(block) = shared.chain.lock().block(height, include_transactions) {
+                    let has_it = height <= shared.last_height.load(Ordering::Relaxed);
+                    if let Some(block) =
+                        shared.chain.lock().block(height, include_transactions).filter(|_| has_it)
+                    {
                         return Some((Ok(block), (Arc::clone(&shared), changes, height + 1)));
                     }
                     changes.changed().await.ok()?;
@@ -416,6 +433,7 @@ impl Inner {
             time_ms: height,
             transaction_count: block.transactions.len() as u32,
             transaction_ids: if include_transactions { block.transactions.clone() } else { Vec::new() },
+            failed_transactions: if self.fails_first { vec![0] } else { Vec::new() },
             final_at_ms: self.final_at_ms,
             executed_root: self.executed_root.clone(),
             ..FinalBlock::default()

@@ -53,6 +53,15 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
             println!("  refused, {reason}: {count}");
         }
     }
+    let was_sent = last.accepted + last.refused + last.committed + last.failed > 0;
+    if !was_sent && last.offered > 0 {
+        let mut reasons: Vec<&str> = last.refused_by_reason.keys().map(String::as_str).collect();
+        reasons.sort_unstable();
+        anyhow::bail!("no node took a transfer ({}): see `netsplit status`", reasons.join("; "));
+    }
+    if last.committed == 0 && last.failed > 0 {
+        return Err(ChainFailed(format!("all {} transactions failed in their blocks", last.failed)).into());
+    }
     if last.committed == 0 && last.offered > 0 {
         return Err(ChainFailed("no transfer was finalized".to_owned()).into());
     }
@@ -62,8 +71,10 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
 /// One line of figures.
 pub fn line(load: &LoadProgress) -> String {
     let unchecked = if load.signatures_checked { "" } else { "; no signature is checked" };
+    let failed =
+        if load.failed > 0 { format!("{} failed in their blocks, ", load.failed) } else { String::new() };
     format!(
-        "{} offered, {} accepted, {} refused, {} final ({:.0}/s); submit to final p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms{unchecked}",
+        "{} offered, {} accepted, {} refused, {failed}{} final ({:.0}/s); submit to final p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms{unchecked}",
         load.offered,
         load.accepted,
         load.refused,
@@ -80,7 +91,7 @@ pub fn json(load: &LoadProgress) -> Value {
     let bar = |bar: &LatencyBar| json!({ "upToMs": bar.up_to_ms, "count": bar.count });
     let mut all = json!({
         "seconds": load.seconds, "offered": load.offered, "accepted": load.accepted, "refused": load.refused,
-        "refusedByReason": load.refused_by_reason, "committed": load.committed,
+        "refusedByReason": load.refused_by_reason, "committed": load.committed, "failed": load.failed,
         "committedPerSecond": load.committed_per_second,
         "latencyMs": {
             "p50": load.latency_p50_ms, "p90": load.latency_p90_ms, "p99": load.latency_p99_ms,

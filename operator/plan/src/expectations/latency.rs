@@ -30,7 +30,10 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         return Some(Ruling::invalid(Reason::LoadNotSent, "netsplit could send no transfer"));
     }
     if window.measured() == window.waiting {
-        return missed(Reason::NoTransferFinalized, "no transfer was finalized".to_owned());
+        return missed(
+            Reason::NoTransferFinalized,
+            window.with_failed("no transfer was finalized".to_owned()),
+        );
     }
     let mut seen = Vec::new();
     let mut is_missed = false;
@@ -43,6 +46,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if window.waiting > 0 {
         detail = format!("{detail}, of which {} still wait and count with their age", window.waiting);
     }
+    let detail = window.with_failed(detail);
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }

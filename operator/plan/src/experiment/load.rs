@@ -102,6 +102,8 @@ pub(crate) struct Window {
     pub span: Span,
     /// Finalized transfers.
     pub committed: u64,
+    /// Those that have failed in their blocks, and count neither here nor among the latencies.
+    pub failed: u64,
     /// The transfers that the chain got, or would have got had it finalized those before.
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
@@ -158,6 +160,7 @@ impl LoadSeen {
         Ok(Window {
             span: Span::new(*from_ms, *to_ms),
             committed: last.committed.saturating_sub(first.committed),
+            failed: last.failed.saturating_sub(first.failed),
             offered: offered(last).saturating_sub(offered(first)),
             waiting: waiting.total(),
             spread,
@@ -168,6 +171,15 @@ impl LoadSeen {
 impl Window {
     pub fn per_second(&self, transfers: u64) -> f64 {
         transfers as f64 * 1_000.0 / self.span.lasts_ms().max(1) as f64
+    }
+
+    /// A figure of the window, with what it leaves out.
+    pub fn with_failed(&self, detail: String) -> String {
+        if self.failed == 0 {
+            detail
+        } else {
+            format!("{detail}; {} more failed in their blocks", self.failed)
+        }
     }
 
     /// The transfers whose latencies count.

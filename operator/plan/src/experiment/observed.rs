@@ -163,6 +163,9 @@ pub struct FinalBlock {
 pub struct LoadObserved {
     /// Finalized transfers.
     pub committed: u64,
+    /// Those that have failed in their blocks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failed: u64,
     /// From submit to finality.
     pub latencies: Spread,
     /// The transfers that its rate has required.

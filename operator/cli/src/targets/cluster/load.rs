@@ -58,7 +58,8 @@ pub async fn begin(
         .collect();
     may_forward(cluster, pods.first().map_or("", |(_, pod)| pod.as_str()), port).await?;
     let client = |(node, pod): (&str, String)| chain.client(node, forwarded(cluster.pods(), pod, port));
-    let slot = LoadSlot::new(chain.wallet(&plan)?, pods.into_iter().map(client).collect());
+    let slot =
+        LoadSlot::new(chain.wallet(&plan)?, pods.into_iter().map(client).collect(), plan.time_to_finality());
     let mark = LoadMark { cluster: cluster.clone(), testnet: testnet.name.clone(), by: sender_here() };
     // From here on the mark has to be released.
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
