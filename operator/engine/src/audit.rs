@@ -1,4 +1,4 @@
-//! The closing audit: asks every honest node for its newest final block, by a call instead of its stream.
+//! The audit: asks every honest node for its newest final block, by a call instead of its stream.
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,10 +47,11 @@ async fn ask(session: &Session, node: &PlannedNode) -> Option<Audited> {
     let state = state
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "no answer to the audit"))
         .ok()?;
+    let rival = state.final_id.and_then(|id| session.observer()?.rival_of(state.final_height, id));
     Some(Audited {
         name: node.name.clone(),
         final_height: state.final_height,
         final_id: state.final_id.map(|id| id.to_string()),
-        streamed_id: session.observer()?.id_at(state.final_height).map(|id| id.to_string()),
+        streamed_id: rival.map(|id| id.to_string()),
     })
 }

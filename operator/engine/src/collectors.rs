@@ -126,8 +126,11 @@ struct Audit(Option<Auditor>);
 
 impl Collector for Audit {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        if state.is_closing() {
+        if state.wants_audit() {
             observed.audit = self.0.get_or_insert_with(|| Auditor::start(look.session)).answers();
+        } else {
+            // Answers from the baseline say nothing about the end.
+            self.0 = None;
         }
     }
 }

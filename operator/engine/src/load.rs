@@ -72,6 +72,15 @@ impl LoadSlot {
         Some(rate)
     }
 
+    /// Starts the spec's load anew if it runs, so that it asks for its accounts' nonces again.
+    pub async fn restart_background(&self) -> Result<()> {
+        let mut background = self.background.lock().await;
+        if let Some((rate, _)) = background.take() {
+            *background = Some((rate, self.generator(LoadConfig::new(rate))?));
+        }
+        Ok(())
+    }
+
     /// Changes the rate of the spec's load, or stops it. Refused during a load by hand.
     pub async fn change_background(&self, rate: Option<u32>) -> Result<()> {
         let _none_by_hand = self.by_hand.try_lock().context("a load by hand runs: wait for its end")?;

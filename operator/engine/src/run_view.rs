@@ -19,6 +19,8 @@ pub struct RunView {
     pub timeline: Vec<TimelineEvent>,
     /// `None` while it runs, and if it broke off.
     pub verdict: Option<Verdict>,
+    /// It runs, and its record has blocks of the chain that is followed.
+    pub(crate) has_blocks: bool,
 }
 
 impl RunView {
@@ -31,6 +33,7 @@ impl RunView {
             faults: valid.faults.iter().map(PlannedFault::of).collect(),
             timeline: Vec::new(),
             verdict: None,
+            has_blocks: state.has_blocks(),
         }
     }
 
@@ -38,12 +41,14 @@ impl RunView {
         self.verdict = state.verdict().cloned();
         self.phase = self.verdict.as_ref().map_or(state.phase(), |verdict| verdict.phase);
         self.zero_ms = state.zero_ms();
+        self.has_blocks = state.has_blocks();
         let known = self.timeline.len();
         self.timeline.extend(state.timeline().iter().skip(known).cloned());
     }
 
     /// A run that ends without a verdict proves nothing.
     pub(crate) fn end(&mut self) {
+        self.has_blocks = false;
         if self.verdict.is_none() {
             self.phase = Phase::Invalid;
         }

@@ -214,7 +214,24 @@ impl Session {
         let _one_at_a_time = self.refreshing.lock().await;
         let nodes = self.backend.nodes().await?;
         self.state.write().await.nodes = nodes;
-        Ok(())
+        self.follow_new_chain().await
+    }
+
+    /// A chain that has begun again on every node is followed in place of the old one, but not within a run: to
+    /// that one it is a loss of final blocks.
+    async fn follow_new_chain(&self) -> Result<()> {
+        let Some(observer) = self.observer().filter(|observer| observer.has_lost_its_chain()) else {
+            return Ok(());
+        };
+        if self.last_run().is_some_and(|run| run.has_blocks) {
+            return Ok(());
+        }
+        tracing::warn!(
+            testnet = self.plan.name,
+            "no node holds the chain any more: following it from its first block"
+        );
+        observer.follow_new_chain();
+        self.load.restart_background().await
     }
 
     /// To be called before a user's restart of a node, so that no experiment takes its exit for a crash.

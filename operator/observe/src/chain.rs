@@ -31,6 +31,8 @@ pub struct ChainView {
 #[derive(Default)]
 pub(crate) struct ChainLog {
     blocks: BTreeMap<u64, ChainBlock>,
+    /// The second block of each forked height among those.
+    rivals: BTreeMap<u64, Id>,
     forks: u64,
 }
 
@@ -44,16 +46,20 @@ impl ChainLog {
         first.transactions = first.transactions.max(transactions);
         if first.id != id && !first.is_forked {
             first.is_forked = true;
+            self.rivals.insert(height, id);
             self.forks += 1;
         }
-        if self.blocks.len() > HEIGHTS_KEPT {
-            self.blocks.pop_first();
+        if self.blocks.len() > HEIGHTS_KEPT
+            && let Some((height, _)) = self.blocks.pop_first()
+        {
+            self.rivals.remove(&height);
         }
     }
 
-    /// The id at that height, unless it is not kept or nodes have reported several.
-    pub fn id_at(&self, height: u64) -> Option<Id> {
-        self.blocks.get(&height).filter(|block| !block.is_forked).map(|block| block.id)
+    /// Another block than this one that was reported at its height.
+    pub fn rival_of(&self, height: u64, id: Id) -> Option<Id> {
+        let first = self.blocks.get(&height)?.id;
+        if first == id { self.rivals.get(&height).copied() } else { Some(first) }
     }
 
     pub fn view(&self, blocks: usize) -> ChainView {
@@ -85,5 +91,7 @@ mod tests {
         let seen: Vec<_> =
             blocks.iter().map(|block| (block.height, block.final_at_ms, block.is_forked)).collect();
         assert_eq!((seen, forks), (vec![(2, 20, true), (1, 10, false)], 1));
+        let rival = |height, id| log.rival_of(height, Id([id; 32])).map(|rival| rival.0[0]);
+        assert_eq!([rival(1, 1), rival(1, 9), rival(2, 2), rival(2, 3)], [None, Some(1), Some(3), Some(2)]);
     }
 }

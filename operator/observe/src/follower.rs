@@ -17,6 +17,7 @@ const READ_AGAIN_WITHIN: Duration = Duration::from_secs(1);
 
 /// Follows one node's blocks for ever: resumes after every break at the height after the last one seen.
 pub(crate) async fn follow(shared: Arc<Shared>, node: Arc<Node>, name: String, client: Arc<dyn ChainClient>) {
+    let mut new_chains = shared.new_chains.subscribe();
     let mut follower = Follower {
         next_height: shared.config.from_height.max(1),
         backoff: shared.config.backoff,
@@ -27,8 +28,14 @@ pub(crate) async fn follow(shared: Arc<Shared>, node: Arc<Node>, name: String, c
         name,
     };
     loop {
-        let ended = follower.follow_once(client.as_ref()).await;
-        follower.pause(client.as_ref(), ended).await;
+        tokio::select! {
+            biased;
+            Ok(()) = new_chains.changed() => {
+                follower.next_height = 1;
+                follower.last = None;
+            }
+            () = follower.follow_until_break(client.as_ref()) => {}
+        }
     }
 }
 
@@ -51,6 +58,11 @@ struct Reported {
 }
 
 impl Follower {
+    async fn follow_until_break(&mut self, client: &dyn ChainClient) {
+        let ended = self.follow_once(client).await;
+        self.pause(client, ended).await;
+    }
+
     async fn follow_once(&mut self, client: &dyn ChainClient) -> Result<(), ClientError> {
         // The offset of its clock is needed for the first block.
         if self.node.view().answered_at_ms.is_none() {
@@ -61,7 +73,7 @@ impl Follower {
         let query = BlocksQuery { from, transaction_ids: false, state_roots: true };
         let mut blocks = client.blocks(query).await?;
         self.connected = true;
-        self.node.connected();
+        self.node.connected(self.next_height, now_ms());
         self.event(NodeEventKind::Connected { from: self.next_height });
         while let Some(block) = blocks.next().await {
             let block = block?;

@@ -110,6 +110,27 @@ struct Inner {
     offset: Option<Offset>,
     /// Its final height at its first answer. Until the stream has reached it, silence says nothing.
     backlog_height: Option<u64>,
+    /// The height that its stream waits for, and since when.
+    awaited: Awaited,
+    /// What it holds, as far as it has answered since its stream was opened.
+    holds: Holds,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Awaited {
+    height: u64,
+    since_ms: u64,
+}
+
+/// Which chain a node holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Holds {
+    /// The one that is followed, or that is not known.
+    Followed,
+    /// No block.
+    Nothing,
+    /// Less than it had: it fetches the chain again, or has begun another one.
+    Less,
 }
 
 /// Shared by the tasks that follow the node and by readers. It is locked briefly, never across an await.
@@ -144,6 +165,8 @@ impl Node {
                 doubted: false,
                 offset: None,
                 backlog_height: None,
+                awaited: Awaited::default(),
+                holds: Holds::Followed,
             }),
         }
     }
@@ -182,14 +205,32 @@ impl Node {
         news
     }
 
-    pub fn connected(&self) {
-        let view = &mut self.lock().view;
-        view.following = true;
-        view.error = None;
+    /// Its stream begins at that height.
+    pub fn connected(&self, height: u64, now_ms: u64) {
+        let inner = &mut *self.lock();
+        inner.awaited = Awaited { height, since_ms: now_ms };
+        inner.view.following = true;
+        inner.view.error = None;
+    }
+
+    pub fn holds(&self) -> Holds {
+        self.lock().holds
+    }
+
+    /// Its blocks so far were of a chain that no node holds any more.
+    pub fn forget_blocks(&self) {
+        let inner = &mut *self.lock();
+        inner.holds = Holds::Followed;
+        inner.awaited = Awaited::default();
+        inner.view.final_height = 0;
+        inner.view.final_id = None;
+        inner.view.last_final_at_ms = None;
     }
 
     pub fn disconnected(&self, reason: &str) {
-        let view = &mut self.lock().view;
+        let inner = &mut *self.lock();
+        inner.holds = Holds::Followed;
+        let view = &mut inner.view;
         view.following = false;
         view.dialled = Arc::default();
         view.error = Some(reason.to_owned());
@@ -211,6 +252,14 @@ impl Node {
             inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
         }
         inner.backlog_height = Some(inner.backlog_height.unwrap_or(u64::MAX).min(state.final_height));
+        // An older answer may be from before its newest block.
+        if inner.view.following && requested_at_ms > inner.awaited.since_ms {
+            inner.holds = match state.final_height {
+                height if height + 1 < inner.awaited.height => Holds::Less,
+                0 => Holds::Nothing,
+                _ => Holds::Followed,
+            };
+        }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
         view.identity = state.identity;
@@ -237,6 +286,8 @@ impl Node {
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
         inner.blocks.push(Final::of(block, at_ms, claimed_ms.is_none()));
+        inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
+        inner.holds = Holds::Followed;
         let view = &mut inner.view;
         // The last status may be older than this block.
         view.height = view.height.max(block.height + 1);

@@ -13,7 +13,7 @@ use crate::chain::{ChainLog, ChainView};
 use crate::clock;
 use crate::follower::{follow, poll};
 use crate::host::{HostCursor, HostSampler};
-use crate::node::{Final, Node, NodeCursor, NodeView};
+use crate::node::{Final, Holds, Node, NodeCursor, NodeView};
 use crate::ring::{Cursor, Ring};
 use crate::timeline::NodeEvent;
 
@@ -61,6 +61,8 @@ pub(crate) struct Shared {
     pub nodes: Vec<Arc<Node>>,
     events: Mutex<Ring<NodeEvent>>,
     chain: Mutex<ChainLog>,
+    /// Tells the followers to begin at the first block again.
+    pub new_chains: watch::Sender<()>,
     /// Counts changes.
     changed: watch::Sender<u64>,
 }
@@ -108,6 +110,7 @@ impl Observer {
             nodes: clients.iter().map(|(name, _)| Arc::new(Node::new(name, config.blocks_kept))).collect(),
             events: Mutex::new(Ring::new(config.events_kept)),
             chain: Mutex::default(),
+            new_chains: watch::Sender::new(()),
             changed,
             config,
         });
@@ -129,9 +132,24 @@ impl Observer {
         self.shared.chain().view(blocks)
     }
 
-    /// The one block that the nodes' streams have shown at that height, if it is still kept.
-    pub fn id_at(&self, height: u64) -> Option<Id> {
-        self.shared.chain().id_at(height)
+    /// Another block than this one that the nodes' streams have shown at its height, if that is still kept.
+    pub fn rival_of(&self, height: u64, id: Id) -> Option<Id> {
+        self.shared.chain().rival_of(height, id)
+    }
+
+    /// Whether every node has answered that it no longer holds the chain that is followed, as when all have lost
+    /// their data.
+    pub fn has_lost_its_chain(&self) -> bool {
+        let holds = || self.shared.nodes.iter().map(|node| node.holds());
+        holds().all(|holds| holds != Holds::Followed) && holds().any(|holds| holds == Holds::Less)
+    }
+
+    /// Forgets all blocks, and follows each node from its first one.
+    pub fn follow_new_chain(&self) {
+        self.shared.nodes.iter().for_each(|node| node.forget_blocks());
+        *self.shared.chain() = ChainLog::default();
+        self.shared.new_chains.send_replace(());
+        self.shared.changed();
     }
 
     /// From now on the observer's time of receipt counts as the finality of that node's blocks, since a fault

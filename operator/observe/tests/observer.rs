@@ -293,3 +293,26 @@ async fn events_are_bounded_and_read_once_each() {
     assert!(lost >= 10, "{lost}");
     assert_eq!(observer.events_since(&mut cursor), (Vec::new(), 0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_chain_is_lost_when_no_node_holds_it_and_the_new_one_can_be_followed() {
+    netsplit_observe::use_virtual_time();
+    let chains = [Chain::new(), Chain::new()];
+    let a = FakeNode::start("a", &chains[0]);
+    let b = FakeNode::start("b", &chains[1]);
+    let observer = observe(ObserverConfig::default(), &[&a, &b]);
+    for chain in &chains {
+        make_blocks(chain, 1, 9);
+    }
+    until_height(&observer, 9).await;
+    for (wiped, is_lost) in [(0, false), (1, true)] {
+        chains[wiped].wipe();
+        make_blocks(&chains[wiped], 2, 3);
+        until(&observer, "its answer", |nodes| nodes[wiped].told_final_height == 3).await;
+        assert_eq!(observer.has_lost_its_chain(), is_lost);
+    }
+    observer.follow_new_chain();
+    until(&observer, "the new chain", |nodes| nodes.iter().all(|node| node.final_height == 3)).await;
+    let chain = observer.chain(99);
+    assert_eq!((chain.blocks.len(), chain.forks, observer.has_lost_its_chain()), (3, 0, false));
+}

@@ -116,6 +116,11 @@ impl Chain {
         })
     }
 
+    /// As when its nodes have lost their data.
+    pub fn wipe(&self) {
+        self.change(|inner| inner.blocks.clear());
+    }
+
     /// Drops all blocks below that height.
     pub fn prune(&self, first_height: u64) {
         self.change(|inner| inner.first_height = first_height);

@@ -51,9 +51,10 @@ impl Agreement {
         }
     }
 
-    /// Compares a node's answer to an audit. `streamed` stands in for a height that is no longer kept here.
+    /// Compares a node's answer to an audit. `streamed` is another block that this run may not have seen.
     pub fn audit(&mut self, node: usize, height: u64, report: &str, streamed: Option<&str>) {
         let kept = self.first.get(&height).map(|(known, first)| (known.as_str(), *first));
+        let kept = kept.filter(|(known, _)| *known != report);
         let Some((known, first)) = kept.or(streamed.map(|known| (known, node))) else { return };
         if known != report {
             let reports = (known.to_owned(), report.to_owned());

@@ -52,10 +52,10 @@ impl Closing {
         nodes: &Nodes,
         agreement: &mut Agreement,
     ) {
-        if self.began_ms.is_none() {
-            return;
+        let is_closing = self.began_ms.is_some();
+        if is_closing {
+            self.waited_ms += watched_ms;
         }
-        self.waited_ms += watched_ms;
         let Some(audit) = audit else { return };
         self.audited.clear();
         for (index, node) in nodes.list.iter().enumerate() {
@@ -63,7 +63,9 @@ impl Closing {
             if let Some(Audited { final_height, final_id: Some(id), streamed_id, .. }) = answer {
                 agreement.audit(index, *final_height, id, streamed_id.as_deref());
             }
-            self.audited.push(answer.map(|answer| answer.final_height));
+            if is_closing {
+                self.audited.push(answer.map(|answer| answer.final_height));
+            }
         }
     }
 

@@ -15,6 +15,8 @@ pub const EARLY_MS: u64 = 500;
 pub const PENDING_MS: u64 = 60_000;
 /// The baseline waits this much longer than configured for progress; at least 20 block times.
 pub const BASELINE_WAIT_MS: u64 = 30_000;
+/// After so much of that time the nodes are audited.
+pub const BASELINE_AUDIT_MS: u64 = 5_000;
 /// The greatest age of each node's last block at the end of the baseline; at least 4 block times.
 pub const FRESH_MS: u64 = 2_000;
 /// The times that a node reports may differ this much from the configured offset. The least offset is twice

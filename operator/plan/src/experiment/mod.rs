@@ -271,9 +271,18 @@ impl State {
         }
     }
 
-    /// Whether the run waits for an [audit](Observed::audit).
-    pub fn is_closing(&self) -> bool {
-        self.closing.began_ms.is_some() && self.ending.is_none() && !self.is_plain()
+    /// Whether the run waits for an [audit](Observed::audit): at its end, and in a baseline that is overdue,
+    /// since a node that stands still may hold another chain.
+    pub fn wants_audit(&self) -> bool {
+        let is_overdue =
+            |zero_ms: u64| self.last_step_ms > zero_ms + self.baseline_ms + limits::BASELINE_AUDIT_MS;
+        let is_stuck = self.phase == Phase::Baseline && self.zero_ms.is_some_and(is_overdue);
+        (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.is_plain()
+    }
+
+    /// Whether some node has reported a block to this run.
+    pub fn has_blocks(&self) -> bool {
+        self.nodes.height > 0
     }
 
     pub fn verdict(&self) -> Option<&Verdict> {

@@ -32,7 +32,7 @@ pub struct Observed {
     #[serde(default)]
     pub validators: Vec<String>,
     /// The answers of an audit that has ended since the last step. To be made, again and again, while
-    /// [`State::is_closing`](super::State::is_closing).
+    /// [`State::wants_audit`](super::State::wants_audit).
     #[serde(default)]
     pub audit: Option<Vec<Audited>>,
     pub host: HostPressure,
@@ -138,7 +138,7 @@ pub struct Audited {
     pub final_height: u64,
     /// `None` before its first block.
     pub final_id: Option<String>,
-    /// The one block that streams have shown at that height, also before the run.
+    /// Another block that streams have shown at that height, also before the run.
     pub streamed_id: Option<String>,
 }
 

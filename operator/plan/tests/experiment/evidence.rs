@@ -43,6 +43,19 @@ fn the_closing_audit_finds_what_no_stream_shows() {
 }
 
 #[test]
+fn a_node_that_stands_still_in_the_baseline_on_another_chain_is_a_fork() {
+    let stands = World { dead: Box::new(|now| now > 1_500), audited_id: Some("other"), ..World::default() };
+    ends(&verdict(stands, "expect: [progress]"), Phase::Failed, &Reason::Fork, "no fault had begun");
+}
+
+#[test]
+fn a_fault_that_has_lasted_too_long_leaves_the_run_invalid() {
+    let away = World { asleep: Box::new(|now| (8_000..20_000).contains(&now)), ..World::default() };
+    let fields = format!("faults: [{{at: 5s, for: 6s, {SPLIT}}}]\n  expect: [agreement]");
+    ends(&verdict(away, &fields), Phase::Invalid, &Reason::FaultNotHealed, "lasted 14.9s, not 6.00s");
+}
+
+#[test]
 fn a_node_without_the_blocks_of_the_fault_leaves_the_run_invalid() {
     let fields = "faults: [{at: 5s, for: 5s, kill: [full-0]}]\n  expect: [agreement]";
     let stuck = verdict(World { lost_node: Some(4), ..World::default() }, fields);

@@ -247,7 +247,7 @@ impl World {
                 continue;
             }
             let mut observed = self.observe(now);
-            observed.audit = state.is_closing().then(|| self.audit(&observed));
+            observed.audit = state.wants_audit().then(|| self.audit(&observed));
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;
             if self.thorough || crashes(tick) {

@@ -103,7 +103,7 @@ impl<'a> Model<'a> {
                 let stored = serde_json::to_string(&state).expect("a state can be written");
                 state = resume(serde_json::from_str(&stored).expect("and read"));
             }
-            let observed = self.observe(state.is_closing());
+            let observed = self.observe(state.wants_audit());
             let actions;
             (state, actions) = step(&state, self.now_ms, &observed);
             let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");
