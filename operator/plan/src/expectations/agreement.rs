@@ -1,11 +1,16 @@
 //! `agreement`: no two nodes have different final blocks at one height, ever.
 
 use super::{Sides, ruling::Ruling};
-use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
+use crate::experiment::{
+    Reason, agreement::Conflict, evidence::Need, log::listed, nodes::Nodes, record::Record,
+};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
-        return Some(Ruling::broken(Reason::Fork, fork_text(conflict, record.nodes)));
+        return Some(Ruling::broken(
+            Reason::Fork,
+            format!("{}{}", fork_text(conflict, record.nodes), fork_story(conflict, record)),
+        ));
     }
     if !record.at_end {
         return None;
@@ -30,4 +35,26 @@ pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
     } else {
         format!("at height {height} {first} finalized {one}, and {second} finalized {other}")
     }
+}
+
+/// What else is known of a fork, to follow [`fork_text`]: its sides, the last common block, and the faults.
+pub(crate) fn fork_story(conflict: &Conflict, record: &Record<'_>) -> String {
+    let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
+    let mut parts = vec![String::new()];
+    // Only streams that are compared block by block show who is on which side.
+    if *is_next && first != second {
+        let dissents = |node: &usize| node == second || dissenters.contains(node);
+        let reporting =
+            record.honest().filter(|(_, node)| node.has_reported(*height)).map(|(index, _)| index);
+        let (others, agreeing): (Vec<usize>, Vec<usize>) = reporting.partition(dissents);
+        let names = |side: &[usize]| listed(side.iter().map(|node| record.nodes.name(*node).to_owned()));
+        if others.len() + agreeing.len() > 2 {
+            parts.push(format!("so far {} against {}", names(&agreeing), names(&others)));
+        }
+        if record.nodes.list[*first].has_reported(height - 1) {
+            parts.push(format!("their last common block is {}", height - 1));
+        }
+    }
+    parts.push(record.faults_so_far());
+    parts.join("; ")
 }

@@ -18,7 +18,10 @@ mod validity;
 use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::{agreement::fork_text, validity::states_text};
+pub(crate) use self::{
+    agreement::{fork_story, fork_text},
+    validity::states_text,
+};
 use self::{
     anonymity::Anonymity, converge::Converge, download::Download, forks::Forks, honest_peer::HonestPeer,
     progress::Progress, recover::Recover, stall::Stall,

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::is_default;
+
 /// Heights kept below the slowest node, to notice a node that reports a second block for a recent height.
 const TAIL: u64 = 64;
 /// Heights kept at most. Blocks of a node that is further behind are counted as not compared.
@@ -29,6 +31,12 @@ pub(crate) struct Conflict {
     pub nodes: (usize, usize),
     #[serde(rename = "told")]
     pub reports: (String, String),
+    /// Further nodes that have reported something else than the first one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dissenters: Vec<usize>,
+    /// The second node's report followed that of the height before, which had agreed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_next: bool,
 }
 
 impl Agreement {
@@ -37,11 +45,19 @@ impl Agreement {
         match self.first.get(&height) {
             Some((known, first)) if known == report => self.compared += u64::from(*first != node),
             Some((known, first)) => {
-                self.conflict.get_or_insert_with(|| Conflict {
+                let conflict = self.conflict.get_or_insert_with(|| Conflict {
                     height,
                     nodes: (*first, node),
                     reports: (known.clone(), report.to_owned()),
+                    dissenters: Vec::new(),
+                    is_next: height == highest + 1 && self.first.contains_key(&highest),
                 });
+                if conflict.height == height
+                    && conflict.nodes.1 != node
+                    && !conflict.dissenters.contains(&node)
+                {
+                    conflict.dissenters.push(node);
+                }
             }
             None if height <= highest => {}
             None if height <= self.dropped_to => self.uncompared += 1,
@@ -57,8 +73,13 @@ impl Agreement {
         let kept = kept.filter(|(known, _)| *known != report);
         let Some((known, first)) = kept.or(streamed.map(|known| (known, node))) else { return };
         if known != report {
-            let reports = (known.to_owned(), report.to_owned());
-            self.conflict.get_or_insert(Conflict { height, nodes: (first, node), reports });
+            self.conflict.get_or_insert_with(|| Conflict {
+                height,
+                nodes: (first, node),
+                reports: (known.to_owned(), report.to_owned()),
+                dissenters: Vec::new(),
+                is_next: false,
+            });
         }
     }
 
@@ -104,7 +125,13 @@ mod tests {
         seen.see(2, 0, 7, "b");
         seen.see(2, 7, 8, "c");
         seen.see(0, 7, 8, "d");
-        let conflict = Conflict { height: 7, nodes: (0, 2), reports: ("a".to_owned(), "b".to_owned()) };
+        let conflict = Conflict {
+            height: 7,
+            nodes: (0, 2),
+            reports: ("a".to_owned(), "b".to_owned()),
+            dissenters: Vec::new(),
+            is_next: false,
+        };
         assert_eq!(seen.conflict(), Some(&conflict));
     }
 

@@ -10,7 +10,7 @@ use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
 use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
-use crate::expectations::{Judge, fork_text, states_text};
+use crate::expectations::{Judge, fork_story, fork_text, states_text};
 
 /// The outcome is known; faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -79,11 +79,14 @@ impl State {
     }
 
     /// A conflict replaces any other end, once.
-    fn end_by_conflict(&mut self, log: &mut Log<'_>, conflict: Problem) {
+    fn end_by_conflict(&mut self, log: &mut Log<'_>, mut conflict: Problem) {
         let is_reported =
             |ending: &Ending| ending.reasons.iter().any(|reason| reason.contains(&conflict.text));
         if self.ending.as_ref().is_some_and(is_reported) {
             return;
+        }
+        if let Some(fork) = self.agreement.conflict() {
+            conflict.text.push_str(&fork_story(fork, &self.record(log.now_ms, false)));
         }
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork as those that a split does.
@@ -183,6 +186,7 @@ impl State {
     pub(super) fn finish(&mut self, log: &mut Log<'_>, watched_ms: u64) -> Option<Verdict> {
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
+        let phase = ending.phase;
         let out: Vec<&str> =
             self.faults.iter().filter(|fault| fault.is_out()).map(|fault| fault.plan.id.as_str()).collect();
         if !out.is_empty() && ending.waited_ms <= PROOF_MS {
@@ -194,7 +198,6 @@ impl State {
             reasons.push(format!("the heal of `{id}` was not confirmed: the fault ends with its lease"));
             reason_codes.push(Reason::FaultNotHealed);
         }
-        let phase = ending.phase;
         for node in &self.nodes.list {
             let Some(exit) = &node.exit else { continue };
             let Problem { reason, text } = self.exit_problem(node, exit);

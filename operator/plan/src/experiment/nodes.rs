@@ -34,6 +34,9 @@ pub(crate) struct NodeState {
     pub exited_at_ms: Option<u64>,
     /// The highest height that it has reported.
     pub height: u64,
+    /// It has reported every height from this one to that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    since_height: Option<u64>,
     pub last_final_at_ms: Option<u64>,
     /// Of a Byzantine node, of which nothing else is believed or expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,6 +153,9 @@ impl Nodes {
                     if node.height > 0 {
                         skipped += block.height.saturating_sub(seen.joined_height.max(node.height + 1));
                     }
+                    if node.height == 0 || block.height > node.height + 1 {
+                        node.since_height = Some(block.height);
+                    }
                     node.height = block.height;
                     node.last_final_at_ms = node.last_final_at_ms.max(Some(block.at_ms));
                     let at_ms = block.at_ms;
@@ -187,6 +193,10 @@ impl Nodes {
 impl NodeState {
     pub fn is_honest(&self) -> bool {
         self.attack_acts.is_none()
+    }
+
+    pub fn has_reported(&self, height: u64) -> bool {
+        self.since_height.is_some_and(|since| (since..=self.height).contains(&height))
     }
 
     /// It runs, and reports its blocks.

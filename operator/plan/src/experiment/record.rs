@@ -155,6 +155,18 @@ impl Record<'_> {
         }
     }
 
+    /// The faults in force, or else those that have been.
+    pub fn faults_so_far(&self) -> String {
+        let applied = self.faults.iter().filter(|fault| fault.applied_at_ms.is_some());
+        let (in_force, healed): (Vec<&FaultState>, Vec<&FaultState>) =
+            applied.partition(|fault| fault.is_out());
+        match (in_force.len(), healed.len()) {
+            (0, 0) => "no fault had begun".to_owned(),
+            (0, _) => format!("seen after {}", names(&healed)),
+            _ => format!("seen during {}", names(&in_force)),
+        }
+    }
+
     /// `2 of 4 validators, and a block needs 3`.
     fn held_by(&self, faults: &[&FaultState]) -> String {
         let is_held =

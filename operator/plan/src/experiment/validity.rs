@@ -90,7 +90,13 @@ mod tests {
         let mut seen = Validity::default();
         seen.see(0, 0, &block(7, Some("r")));
         seen.see(2, 0, &block(7, Some("s")));
-        let conflict = Conflict { height: 7, nodes: (0, 2), reports: ("r".to_owned(), "s".to_owned()) };
+        let conflict = Conflict {
+            height: 7,
+            nodes: (0, 2),
+            reports: ("r".to_owned(), "s".to_owned()),
+            dissenters: Vec::new(),
+            is_next: false,
+        };
         assert_eq!(seen.conflict(), Some(&conflict));
     }
 }

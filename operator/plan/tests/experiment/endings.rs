@@ -126,7 +126,7 @@ fn a_chain_that_misbehaves_fails() {
         World { forks_at: Some(15), ..w() },
         Phase::Failed,
         [N, N, F],
-        "at height 15 validator-0 finalized a0015, and full-1 finalized b0015",
+        "at height 15 validator-0 finalized a0015, and full-1 finalized b0015; so far validator-0, validator-1, validator-2, validator-3 and full-0 against full-1; their last common block is 14; no fault had begun",
     );
     ends(
         "a fork after the heal",
