@@ -62,6 +62,12 @@ pub fn a_split_stops_finality_until_healed(place: &impl Place) {
     let after = lab.status("hand").top();
     assert!(after <= before + 1, "finality went on in a split: {before} -> {after}");
     super::verdicts::a_chain_that_stood_before_the_fault_is_invalid(place);
+    let log = lab.ok(&["logs", "validator-0"]);
+    let stall = log.lines().rfind(|line| line.contains("no block is decided"));
+    assert!(
+        stall.is_some_and(|line| line.contains("validator-2,validator-3")),
+        "the votes that it lacks: {log}"
+    );
     let printed = lab.ok(&["heal", SIDES[1], SIDES[0]]);
     assert!(printed.starts_with("healed "), "{printed}");
     assert!(lab.above("hand", after, place.limit()).faults.is_empty());

@@ -31,7 +31,7 @@ pub mod wal;
 
 pub use application::{Application, Verdict};
 pub use config::{EngineConfig, Mutations, Timeouts};
-pub use engine::{Engine, RoundState};
+pub use engine::{Engine, MissingVotes, RoundState};
 pub use error::Fatal;
 pub use io::{Input, Misbehaviour, Output, PeerId, TimerId};
 pub use message::{

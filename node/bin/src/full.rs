@@ -83,7 +83,8 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
     } else {
         let (settings, net) =
             (engine_config(&setup.genesis, &chain, setup.identity.validator.clone()), net.clone());
-        engine::spawn(|| Ok(Bft::new(Engine::new(settings, application, log), net)), links)?
+        let stalls = engine::stall::StallLog::new(&setup.genesis, settings.block_time);
+        engine::spawn(|| Ok(Bft::new(Engine::new(settings, application, log), net, stalls)), links)?
     };
 
     let client = proofs::Client::new(net.clone(), metrics.clone());

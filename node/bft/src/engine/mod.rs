@@ -19,6 +19,7 @@ use malachitebft_core_types::{
 };
 use netsplit_core::{Address, Commit, Domain, Hash, Height, SecretKey, ValidatorSet};
 
+pub use self::status::MissingVotes;
 use crate::bodies::Bodies;
 use crate::certificates::Checker;
 use crate::context::{Addr, At, Ctx, Members};

@@ -3,8 +3,8 @@
 
 use malachitebft_core_types::Round;
 use malachitebft_core_votekeeper::keeper::PerRound;
-use netsplit_core::Height;
 use netsplit_core::sign_bytes::VoteKind;
+use netsplit_core::{Address, Height};
 
 use super::Engine;
 use crate::convert;
@@ -12,6 +12,13 @@ use crate::io::PeerId;
 use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncResponse};
 use crate::timers::Purpose;
 use crate::{Application, LogStorage};
+
+/// Validators, by the kind of vote that has not arrived from them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingVotes {
+    pub prevotes: Vec<Address>,
+    pub precommits: Vec<Address>,
+}
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
     fn status(&self, reply: bool) -> Status {
@@ -44,6 +51,19 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             validator: host.config.validator_key.as_ref().map(|_| host.address),
             reply,
         }
+    }
+
+    /// The validators whose votes of the current round this node does not have.
+    pub fn missing_votes(&self) -> MissingVotes {
+        let status = self.status(false);
+        let missing = |held: u128| {
+            let validators = self.host.members.set.iter().enumerate();
+            validators
+                .filter(|(index, _)| held & 1 << index == 0)
+                .map(|(_, validator)| validator.address)
+                .collect()
+        };
+        MissingVotes { prevotes: missing(status.prevotes), precommits: missing(status.precommits) }
     }
 
     pub(super) fn send_status(&mut self, peer: PeerId, reply: bool) {

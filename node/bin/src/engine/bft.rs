@@ -11,6 +11,7 @@ use netsplit_proto::node as wire;
 use netsplit_store::{CheckedSnapshot, Store};
 use tracing::{debug, info, warn};
 
+use super::stall::StallLog;
 use super::{Consensus, Stimulus};
 use crate::application::ChainApplication;
 use crate::inbox::Inbox;
@@ -28,6 +29,7 @@ pub(crate) struct Bft<S, L> {
     step_entered: Instant,
     /// The last message sent: most go to several neighbours.
     encoded: Option<(Message, Bytes)>,
+    stalls: StallLog,
 }
 
 impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
@@ -42,6 +44,10 @@ impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
                         self.net.commend(&peer);
                     }
                     self.engine.note_round_trip(&peer, self.net.round_trip(&peer));
+                }
+                let (height, ..) = self.engine.position();
+                if self.stalls.is_due(height, Instant::now()) {
+                    self.stalls.write(&self.engine.round_state(), &self.engine.missing_votes());
                 }
                 self.step(Input::Tick)?
             }
@@ -76,9 +82,17 @@ impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
 }
 
 impl<S: Store, L: LogStorage> Bft<S, L> {
-    pub(crate) fn new(engine: Engine<ChainApplication<S>, L>, net: NetHandle) -> Self {
+    pub(crate) fn new(engine: Engine<ChainApplication<S>, L>, net: NetHandle, stalls: StallLog) -> Self {
         let start = Instant::now();
-        Self { metrics: engine.app().metrics.clone(), engine, net, start, step_entered: start, encoded: None }
+        Self {
+            metrics: engine.app().metrics.clone(),
+            engine,
+            net,
+            start,
+            step_entered: start,
+            encoded: None,
+            stalls,
+        }
     }
 
     fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<Vec<Output>, Fatal> {

@@ -5,6 +5,7 @@
 
 pub(crate) mod bft;
 pub(crate) mod pow;
+pub(crate) mod stall;
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
