@@ -18,6 +18,7 @@ use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::ValidExperiment;
 use tokio::sync::mpsc;
 
+use super::memory::OutOfMemory;
 use super::testnet::Testnet;
 use crate::{disk, progress};
 
@@ -68,7 +69,12 @@ pub async fn run(
     listed: Listed,
     events: mpsc::Sender<Progress>,
 ) -> Result<()> {
-    let journal = File { path: testnet.dir.experiment_file(), end: Arc::clone(&listed.end), problem: None };
+    let journal = File {
+        path: testnet.dir.experiment_file(),
+        end: Arc::clone(&listed.end),
+        problem: None,
+        memory: OutOfMemory::from_now(),
+    };
     experiment::run(testnet.session(), valid, None, journal, events).await
 }
 
@@ -83,6 +89,7 @@ struct File {
     /// Why the file, or anything, could not be written once. Nodes write to the same disk, so the chain is
     /// not to blame for their failures.
     problem: Option<String>,
+    memory: OutOfMemory,
 }
 
 #[async_trait]
@@ -102,7 +109,8 @@ impl Journal for File {
             self.problem.get_or_insert_with(|| disk::cannot_write(&self.path, &full));
         }
         observed.abort = observed.abort.take().or_else(|| self.end.get().cloned());
-        observed.spoiled = self.problem.as_deref().map(|why| Problem::new(Reason::StateNotWritten, why));
+        let unwritten = self.problem.as_deref().map(|why| Problem::new(Reason::StateNotWritten, why));
+        observed.spoiled = unwritten.or_else(|| self.memory.problem(observed));
     }
 }
 
@@ -143,8 +151,12 @@ mod tests {
     async fn a_state_that_cannot_be_saved_invalidates_the_run() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("net");
-        let mut file =
-            File { path: folder.join("experiment.json"), end: EndReason::default(), problem: None };
+        let mut file = File {
+            path: folder.join("experiment.json"),
+            end: EndReason::default(),
+            problem: None,
+            memory: OutOfMemory::from_now(),
+        };
         let state = state();
         assert!(!file.save(&state, true).await.unwrap());
         std::fs::create_dir(&folder).unwrap();

@@ -8,6 +8,7 @@ mod exec;
 mod experiment;
 mod forward;
 mod members;
+mod memory;
 mod observe;
 mod testnet;
 mod web;

@@ -44,6 +44,7 @@ pub enum Reason {
     LinkNotAsConfigured,
     LinkEmulationFailed,
     HostOverloaded,
+    HostOutOfMemory,
     StateNotWritten,
     StateNotReadable,
     TestnetNotStarted,

@@ -1,0 +1,72 @@
+//! Whether the host has ended a node for lack of memory.
+
+use std::fs;
+
+use netsplit_plan::experiment::{Observed, Problem, Reason};
+
+/// How the backend words an end by SIGKILL.
+const KILLED: &str = "killed (9)";
+
+/// The kernel's count of processes that it had ended for lack of memory when a run began.
+pub struct OutOfMemory {
+    kills_before: Option<u64>,
+}
+
+impl OutOfMemory {
+    pub fn from_now() -> Self {
+        Self { kills_before: kills() }
+    }
+
+    /// A node was killed without a fault, and the kernel has killed for memory during the run.
+    pub fn problem(&self, observed: &Observed) -> Option<Problem> {
+        let mut unheld = observed.nodes.iter().filter(|node| !node.is_held_down);
+        let node = unheld.find(|node| node.ending.as_deref() == Some(KILLED))?;
+        (kills()? > self.kills_before?).then(|| {
+            let text = format!(
+                "the host ran out of memory, and {} was killed: use fewer nodes, or give the machine more",
+                node.name
+            );
+            Problem::new(Reason::HostOutOfMemory, text)
+        })
+    }
+}
+
+/// In this process's control group, which its nodes share unless they were given a limit of their own. Without
+/// such a count, on the whole machine.
+fn kills() -> Option<u64> {
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let mut files = counter_files(&groups).into_iter();
+    files.find_map(|file| count_in(&fs::read_to_string(file).ok()?))
+}
+
+fn counter_files(groups: &str) -> Vec<String> {
+    let file = |line: &str| match line.split_once(':')?.1.split_once(':')? {
+        ("", path) => Some(format!("/sys/fs/cgroup{path}/memory.events.local")),
+        ("memory", path) => Some(format!("/sys/fs/cgroup/memory{path}/memory.oom_control")),
+        _ => None,
+    };
+    groups.lines().filter_map(file).chain(["/proc/vmstat".to_owned()]).collect()
+}
+
+fn count_in(text: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_count_is_read_from_either_version_of_control_groups() {
+        let files = counter_files("5:cpu:/a\n4:memory:/job\n0::/user/b\n");
+        let expected = [
+            "/sys/fs/cgroup/memory/job/memory.oom_control",
+            "/sys/fs/cgroup/user/b/memory.events.local",
+            "/proc/vmstat",
+        ];
+        assert_eq!(files, expected);
+        assert_eq!(count_in("oom_kill_disable 0\nunder_oom 0\noom_kill 3\n"), Some(3));
+        let killed = netsplit_backend::NodeState::Exited { code: None, signal: Some(9) };
+        assert_eq!(killed.to_string(), KILLED);
+    }
+}
