@@ -99,6 +99,24 @@ impl Cluster {
         is_ours
     }
 
+    /// Of Kubernetes 1.34, 34.
+    pub fn minor_version(&self) -> u32 {
+        let printed = self.ok(self.kubectl(&["version"]));
+        let minor = printed
+            .split_once("Server Version: v1.")
+            .and_then(|(_, rest)| rest.split('.').next()?.parse().ok());
+        minor.unwrap_or_else(|| panic!("kubectl names no version: {printed}"))
+    }
+
+    /// Whether it is 1.`minor` or newer. Otherwise this notes the scenario as skipped, with the reason.
+    pub fn is_at_least_or(&self, minor: u32, why: &str) -> bool {
+        let found = self.minor_version();
+        if found < minor {
+            summary::skipped(&format!("on 1.{found}, since {why}"));
+        }
+        found >= minor
+    }
+
     /// A cluster of our own; each slot from 0 to 15 is one. It ends when this is dropped, unless it was up
     /// before.
     pub fn up(slot: u8) -> Result<Self, String> {

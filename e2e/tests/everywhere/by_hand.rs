@@ -150,7 +150,7 @@ pub fn a_load_by_hand_goes_first(place: &impl Place, testnet: &str) {
     until("its transfers become final", place.limit(), || total().is_some_and(|total| total > before + 10));
 }
 
-/// The command's own input, output and exit code.
+/// The command's own output and exit code.
 pub fn a_command_runs_at_a_node(place: &impl Place) {
     let lab = place.lab();
     let program = place.program();
@@ -159,9 +159,14 @@ pub fn a_command_runs_at_a_node(place: &impl Place) {
     let ended = lab.run(&["exec", "full-0", "--", &program, "--nonsense"]);
     assert!(ended.code == Some(2) && ended.stderr.contains("'--nonsense'"), "{ended:#?}");
     assert!(ended.stdout.is_empty(), "{ended:#?}");
+    let ended = lab.run(&["exec", "full-0", "--", "no-such-program"]);
+    assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("no-such-program"), "{ended:#?}");
+}
 
-    let mut child = lab
-        .netsplit(&["exec", "full-0", "--", &program, "--config", "/dev/stdin"])
+pub fn a_command_reads_its_input_to_the_end(place: &impl Place) {
+    let mut child = place
+        .lab()
+        .netsplit(&["exec", "full-0", "--", &place.program(), "--config", "/dev/stdin"])
         .stdin(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -175,9 +180,6 @@ pub fn a_command_runs_at_a_node(place: &impl Place) {
     let ended = child.wait_with_output().expect("a child can be waited for");
     let said = String::from_utf8_lossy(&ended.stderr);
     assert!(ended.status.code() == Some(1) && said.contains("no_such_setting"), "{ended:?}: {said}");
-
-    let ended = lab.run(&["exec", "full-0", "--", "no-such-program"]);
-    assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("no-such-program"), "{ended:#?}");
 }
 
 /// Three of four go on; the fourth comes back with its data.

@@ -110,6 +110,10 @@ fn a_testnet_by_hand() {
     by_hand::mistakes_are_told(&place);
     by_hand::transfers_become_final(&place);
     by_hand::a_command_runs_at_a_node(&place);
+    // kubernetes/kubernetes#89899
+    if place.here.cluster.minor_version() > 29 {
+        by_hand::a_command_reads_its_input_to_the_end(&place);
+    }
     let ended = lab.run(&["exec", "full-0", "--", "sh"]);
     assert!(ended.stderr.contains("/netsplit-node and no shell"), "{ended:#?}");
     verdicts::a_split_brain_passes(&place);

@@ -28,6 +28,9 @@ impl Drop for Forward {
 fn the_leader_serves_the_page_and_the_metrics_of_its_testnets() {
     let Some(place) = Namespaced::with("page", &["replicas=2"]) else { return };
     let (lab, here) = (place.lab(), &place.here);
+    if !here.cluster.is_at_least_or(34, "its kubectl may hang after a reload (kubernetes/kubernetes#74551)") {
+        return;
+    }
     let up = lab.ok(&["up", "-f", &lab.write("net.yaml", &Testnet::new("net").yaml()), "--detach"]);
     let pod =
         up.split_whitespace().find_map(|word| word.strip_prefix("pod/")).expect("`up` names the leader");

@@ -29,6 +29,7 @@ fn a_detached_testnet_is_told_split_cut_healed_and_loaded() {
     by_hand::mistakes_are_told(&here);
     by_hand::transfers_become_final(&here);
     by_hand::a_command_runs_at_a_node(&here);
+    by_hand::a_command_reads_its_input_to_the_end(&here);
     commands_run_in_a_nodes_network(lab);
     output_that_nobody_reads_ends_a_command_in_silence(lab);
     by_hand::a_node_comes_back_with_its_data(&here);
