@@ -211,10 +211,15 @@ impl Session {
     }
 
     pub async fn refresh_nodes(&self) -> Result<()> {
+        self.read_nodes().await?;
+        self.follow_new_chain().await
+    }
+
+    async fn read_nodes(&self) -> Result<()> {
         let _one_at_a_time = self.refreshing.lock().await;
         let nodes = self.backend.nodes().await?;
         self.state.write().await.nodes = nodes;
-        self.follow_new_chain().await
+        Ok(())
     }
 
     /// A chain that has begun again on every node is followed in place of the old one, but not within a run: to
@@ -296,6 +301,12 @@ impl Session {
     /// The observations for an experiment's next step; `owner` is the owner of its faults.
     pub(crate) async fn observe(&self, watch: &mut Watch, owner: &str) -> Observed {
         let faults = self.faults.observed(owner);
+        // A node's exit may be what has violated a fault, and is then what the verdict is about.
+        if faults.iter().any(|fault| !fault.violations.is_empty())
+            && let Ok(Err(error)) = tokio::time::timeout(NODES_EVERY, self.read_nodes()).await
+        {
+            tracing::warn!("cannot read the nodes: {error:#}");
+        }
         let state = self.state.read().await;
         let process = |status: &NodeStatus| ProcessState {
             node: status.name.clone(),

@@ -228,7 +228,8 @@ impl NodeState {
         if is_expected && (restarted || !seen.up) {
             self.ended = Some(Ended::AsAsked);
         }
-        if self.was_up && (restarted || went) && !is_ended {
+        // The exit of a node that was down is known already.
+        if self.up && (restarted || went) && !is_ended {
             // The faults of this run are then not all that happened to the chain.
             self.exited_at_ms = Some(log.now_ms);
         }
