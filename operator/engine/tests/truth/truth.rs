@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_plan::experiment::State;
-
 use crate::{
-    model::{History, can_go_on},
-    world::{BASELINE_MS, Defect, Expect, NODES, PROGRESS_MS, RECOVER_MS, STALL_MS, STEP_MS, What, World},
+    Played,
+    chain::{History, Transfer, can_go_on},
+    world::{
+        BASELINE_MS, Defect, Expect, LATENCY_MS, NODES, PROGRESS_MS, RECOVER_MS, SETTLE_MS, STALL_MS,
+        STEP_MS, What, World,
+    },
 };
 
 /// Within this of a limit, either verdict is right.
@@ -32,7 +34,9 @@ struct Past<'a> {
 
 impl Truth {
     /// Of the judge's state it reads only when the run began.
-    pub fn of(world: &World, history: &History, state: &State) -> Self {
+    pub fn of(world: &World, played: &Played) -> Self {
+        let history = &played.history;
+        let zero_ms = played.state.zero_ms().map_or(0, |zero_ms| zero_ms - played.epoch_ms);
         let mut firsts: BTreeMap<u64, u64> = BTreeMap::new();
         for (height, at_ms) in history.finals.iter().flatten() {
             firsts
@@ -40,8 +44,7 @@ impl Truth {
                 .and_modify(|first_ms| *first_ms = (*first_ms).min(*at_ms))
                 .or_insert(*at_ms);
         }
-        let past =
-            Past { world, history, from_ms: state.zero_ms().unwrap_or_default() + BASELINE_MS, firsts };
+        let past = Past { world, history, from_ms: zero_ms + BASELINE_MS, firsts };
         let violated = |slack_ms| {
             let past = &past;
             world.expect.iter().filter(move |expect| past.is_violated(**expect, slack_ms))
@@ -59,7 +62,10 @@ impl Truth {
             may_fail: violated(-SLACK_MS).next().is_some()
                 || history.crashed_ms.is_some()
                 || past.has_forked(),
-            may_be_invalid: past.lacks_evidence() || history.has_leaked || past.has_void_fault(),
+            may_be_invalid: past.lacks_evidence()
+                || history.has_leaked
+                || past.has_void_fault()
+                || past.has_crashed_at_its_fault(),
         }
     }
 }
@@ -81,10 +87,32 @@ impl Past<'_> {
                     |at_ms: &u64| *at_ms > applied_ms + limit(STALL_MS) && limit(*at_ms) < healed_ms;
                 self.firsts.values().any(is_late)
             }
+            Expect::Latency => {
+                let is_slow = |transfer: &&Transfer| self.took_ms(transfer) > limit(LATENCY_MS);
+                if slack_ms < 0 {
+                    return self.history.transfers.iter().any(|transfer| is_slow(&transfer));
+                }
+                // The run measures from the end of its baseline, at least until it has settled.
+                let until_ms =
+                    self.history.healed_ms.iter().flatten().max().unwrap_or(&self.from_ms) + SETTLE_MS;
+                let is_measured =
+                    |transfer: &&Transfer| (self.from_ms..until_ms).contains(&transfer.taken_ms);
+                let slow = self.history.transfers.iter().filter(is_measured).filter(is_slow).count();
+                slow * 10 > self.history.transfers.len()
+            }
             Expect::Recover(fault) => {
                 (0..NODES).any(|node| self.has_not_recovered(fault, node, limit(RECOVER_MS)))
             }
         }
+    }
+
+    /// Until it was final on the first node; for ever if it is lost.
+    fn took_ms(&self, transfer: &Transfer) -> u64 {
+        if matches!(self.world.defect, Some(Defect::LosesTransfers { at_ms }) if at_ms <= transfer.taken_ms) {
+            return u64::MAX;
+        }
+        let final_ms = transfer.height.and_then(|height| self.firsts.get(&height));
+        final_ms.unwrap_or(&self.history.end_ms).saturating_sub(transfer.taken_ms)
     }
 
     /// It had no new block, though no fault kept it from getting one for longer than the limit.
@@ -139,6 +167,20 @@ impl Past<'_> {
             || self.world.stream_break.as_ref().is_some_and(|it| began(it.during.start))
     }
 
+    /// A node crashed within one step of the fault that was to hold it, which then could not begin.
+    fn has_crashed_at_its_fault(&self) -> bool {
+        let (Some(Defect::Crash { node, .. }), Some(crashed_ms)) =
+            (&self.world.defect, self.history.crashed_ms)
+        else {
+            return false;
+        };
+        let mut faults = self.world.faults.iter().zip(&self.history.applied_ms);
+        faults.any(|(fault, applied_ms)| {
+            let due_ms = self.from_ms - BASELINE_MS + fault.at_ms;
+            applied_ms.is_none() && holds(&fault.what, *node) && due_ms.abs_diff(crashed_ms) <= STEP_MS
+        })
+    }
+
     /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
     /// to show.
     fn has_void_fault(&self) -> bool {
@@ -156,7 +198,7 @@ impl Past<'_> {
                     || window
                         .all(|at_ms| !self.could_go_on(healed_ms.max(at_ms - STEP_MS), None).contains(&true))
             }),
-            Expect::Progress | Expect::Agreement => false,
+            Expect::Progress | Expect::Agreement | Expect::Latency => false,
         };
         let is_covered = |fault: usize, node: usize| {
             let others = |at_ms| self.history.in_force(self.world, at_ms, Some(fault));

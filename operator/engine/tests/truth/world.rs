@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_spec::{FaultKind, Finality, ValidExpectation, ValidExperiment, ValidFault};
+use netsplit_spec::{FaultKind, Finality, LatencyLimits, ValidExpectation, ValidExperiment, ValidFault};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
@@ -16,6 +16,9 @@ pub const BASELINE_MS: u64 = 2_000;
 pub const PROGRESS_MS: u64 = 3_000;
 pub const RECOVER_MS: u64 = 4_000;
 pub const STALL_MS: u64 = 1_000;
+pub const SETTLE_MS: u64 = 1_000;
+/// For nine transfers in ten.
+pub const LATENCY_MS: u64 = 6_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
@@ -39,6 +42,7 @@ pub enum Expect {
     Agreement,
     Stall(usize),
     Recover(usize),
+    Latency,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +63,10 @@ pub enum Defect {
     },
     /// No block is made.
     Stall(Range<u64>),
+    /// Nodes take transfers, and no block has them.
+    LosesTransfers {
+        at_ms: u64,
+    },
     /// Splits cut nothing from this time on, which their probes show.
     Leak {
         at_ms: u64,
@@ -77,6 +85,8 @@ pub struct World {
     pub depth: u64,
     /// Whether nodes tell when a block became final.
     pub tells_times: bool,
+    /// By how much each node's clock is ahead of the observer's.
+    pub clock_offsets_ms: [i64; NODES],
     pub faults: Vec<Fault>,
     pub expect: Vec<Expect>,
     pub defect: Option<Defect>,
@@ -107,7 +117,21 @@ impl World {
                 .random_bool(0.2)
                 .then(|| Break { node: rng.random_range(0..NODES), during: stretch(rng) }),
             takeover: rng.random_bool(0.2).then(|| stretch(rng)),
+            clock_offsets_ms: std::array::from_fn(|_| rng.random_range(-9_000..9_000)),
         }
+    }
+
+    /// As [`Self::draw`]; one world in eight has a load, which only the engine can send.
+    pub fn draw_with_load(seed: u64) -> Self {
+        let mut world = Self::draw(seed);
+        let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
+        if rng.random_ratio(1, 8) {
+            world.expect.push(Expect::Latency);
+            if world.defect.is_some() && rng.random_bool(0.5) {
+                world.defect = Some(Defect::LosesTransfers { at_ms: instant(rng) });
+            }
+        }
+        world
     }
 
     pub fn experiment(&self) -> ValidExperiment {
@@ -130,6 +154,9 @@ impl World {
         let expectation = |expect: &Expect| match *expect {
             Expect::Progress => ValidExpectation::Progress { within: time(PROGRESS_MS) },
             Expect::Agreement => ValidExpectation::Agreement,
+            Expect::Latency => {
+                ValidExpectation::Latency(LatencyLimits { p50: None, p90: Some(time(LATENCY_MS)), p99: None })
+            }
             Expect::Stall(fault) => ValidExpectation::Stall { within: time(STALL_MS), fault },
             Expect::Recover(fault) => ValidExpectation::Recover { within: time(RECOVER_MS), fault },
         };
@@ -139,7 +166,7 @@ impl World {
             nodes: (0..NODES).map(name).collect(),
             block_time: time(BLOCK_MS),
             baseline: time(BASELINE_MS),
-            settle: time(1_000),
+            settle: time(SETTLE_MS),
             faults: self.faults.iter().enumerate().map(fault).collect(),
             picks: Vec::new(),
             expect: self.expect.iter().map(expectation).collect(),

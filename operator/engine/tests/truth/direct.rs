@@ -1,0 +1,134 @@
+//! Plays a world against the state machine alone, in steps that are too long for the engine. That is quick
+//! enough for thousands of worlds.
+
+use netsplit_plan::experiment::{
+    Action, Audited, Branches, FaultObserved, FinalBlock, NodeObserved, Observed, resume, start, step,
+};
+
+use crate::{
+    LONGEST_MS, Played,
+    chain::Chain,
+    world::{NODES, STEP_MS, What, World, name},
+};
+
+const PROOF_TAKES_MS: u64 = 750;
+
+struct Player {
+    chain: Chain,
+    now_ms: u64,
+    /// By node, how many of its blocks of the run the observer has got.
+    reported: [usize; NODES],
+}
+
+/// Drives the judge to its verdict.
+pub fn play(world: &World) -> Played {
+    let mut player = Player { chain: Chain::new(world.clone()), now_ms: 0, reported: [0; NODES] };
+    let mut state = start(&world.experiment(), 0);
+    let mut was_away = false;
+    while state.verdict().is_none() {
+        player.advance();
+        let now_ms = player.now_ms;
+        assert!(now_ms < LONGEST_MS, "no verdict in {world:?}: {:#?}", state.timeline());
+        if world.takeover.as_ref().is_some_and(|away| away.contains(&now_ms)) {
+            was_away = true;
+            continue;
+        }
+        if std::mem::take(&mut was_away) {
+            let stored = serde_json::to_string(&state).expect("a state can be written");
+            state = resume(serde_json::from_str(&stored).expect("and read"));
+        }
+        let observed = player.observe(state.wants_audit());
+        let actions;
+        (state, actions) = step(&state, now_ms, &observed);
+        let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");
+        let history = &mut player.chain.history;
+        for action in actions {
+            match action {
+                Action::ApplyFault(fault) => _ = history.applied_ms[index(&fault.id)].get_or_insert(now_ms),
+                Action::HealFault { id } => _ = history.healed_ms[index(&id)].get_or_insert(now_ms),
+                Action::Note(_) | Action::Finish(_) => {}
+            }
+        }
+    }
+    player.chain.history.end_ms = player.now_ms;
+    Played { history: player.chain.history, state, epoch_ms: 0, misrecorded: None }
+}
+
+impl Player {
+    fn advance(&mut self) {
+        self.now_ms += STEP_MS;
+        let chain = &mut self.chain;
+        let faults: Vec<What> =
+            chain.history.in_force(&chain.world, self.now_ms, None).into_iter().cloned().collect();
+        chain.history.has_leaked |=
+            chain.leaks(self.now_ms) && faults.iter().any(|what| matches!(what, What::Split(_)));
+        chain.set_faults(faults, self.now_ms);
+        chain.advance(self.now_ms);
+    }
+
+    fn observe(&mut self, wants_audit: bool) -> Observed {
+        let nodes: Vec<NodeObserved> = (0..NODES).map(|node| self.observe_node(node)).collect();
+        let answer = |node: usize| Audited {
+            name: name(node),
+            final_height: self.chain.nodes[node].height,
+            final_id: Some(self.id(node, self.chain.nodes[node].height)),
+            streamed_id: None,
+        };
+        let answering = (0..NODES).filter(|node| nodes[*node].up && !self.chain.nodes[*node].is_paused);
+        Observed {
+            audit: wants_audit.then(|| answering.map(answer).collect()),
+            faults: (0..self.chain.world.faults.len())
+                .filter_map(|fault| self.observe_fault(fault))
+                .collect(),
+            branches: Branches { top: self.chain.top, ..Branches::default() },
+            nodes,
+            ..Observed::default()
+        }
+    }
+
+    fn id(&self, node: usize, height: u64) -> String {
+        format!("{}{height}", if self.chain.differs(node, height) { 'b' } else { 'a' })
+    }
+
+    fn observe_node(&mut self, index: usize) -> NodeObserved {
+        let node = self.chain.nodes[index];
+        let tells_times = self.chain.world.tells_times;
+        let following = node.is_up() && !node.is_paused && !self.chain.is_stream_broken(index, self.now_ms);
+        let block = |(height, at_ms): &(u64, u64)| FinalBlock {
+            height: *height,
+            id: self.id(index, *height),
+            at_ms: if tells_times { *at_ms } else { self.now_ms - 1 },
+            is_timed_on_arrival: !tells_times,
+            state_root: None,
+        };
+        let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };
+        let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();
+        self.reported[index] += new_blocks.len();
+        NodeObserved {
+            name: name(index),
+            up: node.is_up(),
+            restarts: node.restarts,
+            ending: (!node.is_up()).then(|| "killed (9)".to_owned()),
+            following,
+            final_height: node.height,
+            new_blocks,
+            ..NodeObserved::default()
+        }
+    }
+
+    fn observe_fault(&self, fault: usize) -> Option<FaultObserved> {
+        let applied_ms = self.chain.history.applied_ms[fault]?;
+        let healed_at_ms = self.chain.history.healed_ms[fault];
+        let until_ms = healed_at_ms.map_or(self.now_ms, |healed_ms| healed_ms - 1);
+        let is_split = matches!(self.chain.world.faults[fault].what, What::Split(_));
+        let has_leaked = is_split && self.chain.leaks(until_ms);
+        Some(FaultObserved {
+            id: format!("f{fault}"),
+            applied_at_ms: Some(applied_ms),
+            proven: until_ms >= applied_ms + PROOF_TAKES_MS,
+            violations: has_leaked.then(|| "a probe has crossed".to_owned()).into_iter().collect(),
+            healed_at_ms,
+            confirmed_open: healed_at_ms.is_some(),
+        })
+    }
+}

@@ -1,0 +1,201 @@
+//! Plays a world through the engine: its observer, collectors, load, fault table, action runner and adoption,
+//! on a paused runtime. Only the [`backend`] and the [`node`]s are models.
+
+mod backend;
+mod node;
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use netsplit_engine::{
+    Session,
+    experiment::{self, Journal},
+    unix_ms,
+};
+use netsplit_plan::{experiment::State, plan_testnet};
+use netsplit_spec::{Document, Testnet};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{sleep, timeout},
+};
+
+use self::backend::{Faults, ModelBackend};
+use crate::{
+    LONGEST_MS, Played,
+    chain::{Chain, can_go_on},
+    world::{Expect, NODES, STEP_MS, What, World},
+};
+
+/// When a world begins, so that a node's clock can be behind.
+const EPOCH_MS: u64 = 1_000_000;
+const LEASE: Duration = Duration::from_secs(30);
+/// A state is stored at least this often, as on a cluster.
+const STORE_EVERY_MS: u64 = 2_000;
+
+/// The time of the world.
+fn now_ms() -> u64 {
+    unix_ms() - EPOCH_MS
+}
+
+struct Model {
+    chain: Chain,
+    faults: Faults,
+    /// What was in force at each step.
+    steps: Vec<Step>,
+}
+
+struct Step {
+    at_ms: u64,
+    faults: Vec<What>,
+}
+
+/// The model, for all who act on it.
+struct Shared {
+    model: Mutex<Model>,
+    changed: watch::Sender<()>,
+}
+
+impl Shared {
+    /// As of now.
+    fn model(&self) -> MutexGuard<'_, Model> {
+        let mut model = self.model.lock().expect("no test has panicked");
+        if model.faults.expire() {
+            self.follow_faults(&mut model);
+        }
+        model
+    }
+
+    fn follow_faults(&self, model: &mut Model) {
+        model.chain.set_faults(model.faults.in_force(), now_ms());
+        self.changed.send_replace(());
+    }
+
+    async fn make_blocks(self: Arc<Self>) {
+        loop {
+            sleep(Duration::from_millis(STEP_MS - now_ms() % STEP_MS)).await;
+            let mut model = self.model();
+            model.chain.advance(now_ms());
+            let faults = model.faults.in_force();
+            model.steps.push(Step { at_ms: now_ms(), faults });
+            self.changed.send_replace(());
+        }
+    }
+}
+
+/// What an operator leaves to the next one.
+#[derive(Clone, Default)]
+struct Stored(Arc<Mutex<Option<State>>>);
+
+impl Stored {
+    fn read(&self) -> Option<State> {
+        let stored = self.0.lock().expect("no test has panicked");
+        let text = serde_json::to_string(stored.as_ref()?).expect("a state can be written");
+        Some(serde_json::from_str(&text).expect("and read"))
+    }
+}
+
+#[async_trait]
+impl Journal for Stored {
+    async fn save(&mut self, state: &State, acts: bool) -> anyhow::Result<bool> {
+        let mut stored = self.0.lock().expect("no test has panicked");
+        let is_recent = |old: &State| {
+            old.timeline().len() == state.timeline().len()
+                && state.last_step_ms() < old.last_step_ms() + STORE_EVERY_MS
+        };
+        if acts || !stored.as_ref().is_some_and(is_recent) {
+            *stored = Some(state.clone());
+        }
+        Ok(true)
+    }
+}
+
+/// Drives the judge to its verdict.
+pub fn play(world: &World) -> Played {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    runtime.expect("a runtime can be made").block_on(async {
+        netsplit_observe::use_virtual_time();
+        sleep(Duration::from_millis(EPOCH_MS)).await;
+        let model = Model { chain: Chain::new(world.clone()), faults: Faults::default(), steps: Vec::new() };
+        let shared = Arc::new(Shared { model: Mutex::new(model), changed: watch::Sender::new(()) });
+        tokio::spawn(Arc::clone(&shared).make_blocks());
+        let stored = Stored::default();
+        let away = world.takeover.clone().unwrap_or(LONGEST_MS..LONGEST_MS);
+        let mut has_ended = operate(world, &shared, &stored, away.start).await;
+        if !has_ended {
+            sleep(Duration::from_millis(away.end - away.start)).await;
+            has_ended = operate(world, &shared, &stored, LONGEST_MS).await;
+        }
+        let state = stored.read().expect("the run has begun");
+        assert!(has_ended, "no verdict in {world:?}: {:#?}", state.timeline());
+        played(world, &mut shared.model(), state)
+    })
+}
+
+/// One operator, until the verdict or until that time. Returns whether there is a verdict.
+async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms: u64) -> bool {
+    let spec = testnet(world);
+    let plan = plan_testnet(&spec);
+    let backend = Arc::new(ModelBackend::new(shared));
+    let chain = Arc::new(node::Nodes(Arc::clone(shared)));
+    let session = Session::new(spec, plan, chain, backend.clone(), LEASE).expect("a session can be made");
+    let valid = world.experiment();
+    let left = stored.read();
+    session.follow(1).expect("the nodes can be followed");
+    let faults = left.iter().flat_map(|state| experiment::left_by(&valid.name, &session, state)).collect();
+    session.faults.adopt(faults).await.expect("faults can be adopted");
+    session.run().await.expect("the testnet runs");
+    session.start_load().await.expect("the load starts");
+    let (events, mut told) = mpsc::channel(16);
+    let run = async {
+        tokio::select! {
+            biased;
+            ended = experiment::run(Arc::clone(&session), valid, left, stored.clone(), events) => {
+                ended.expect("the run ends in order");
+            }
+            lost = session.watch_backend() => panic!("{lost}"),
+            () = async { while told.recv().await.is_some() {} } => {}
+        }
+    };
+    let ended = timeout(Duration::from_millis(until_ms.saturating_sub(now_ms())), run).await;
+    backend.depose();
+    ended.is_ok() || stored.read().is_some_and(|state| state.verdict().is_some())
+}
+
+fn testnet(world: &World) -> Testnet {
+    let has_load = world.expect.contains(&Expect::Latency);
+    let load = if has_load { ", load: {transfersPerSecond: 10}" } else { "" };
+    let text = format!(
+        "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: {{consensus: {{bft: \
+         {{blockTime: 500ms}}}}, nodes: [{{name: 'n', role: validator, count: {NODES}}}]{load}}}}}"
+    );
+    match netsplit_spec::parse(&text, "t.yaml").expect("it is valid").remove(0) {
+        Document::Testnet(testnet) => testnet,
+        Document::Experiment(_) => panic!("it is a testnet"),
+    }
+}
+
+/// A backend is not told which fault holds a node. So the faults' times are taken from the record, and are held
+/// against what was in force at each step.
+fn played(world: &World, model: &mut Model, state: State) -> Played {
+    let mut history = std::mem::take(&mut model.chain.history);
+    history.end_ms = state.last_step_ms() - EPOCH_MS;
+    for fault in state.faults() {
+        let index: usize = fault.plan.id[1..].parse().expect("faults are called f0, f1, ...");
+        history.applied_ms[index] = fault.applied_at_ms.map(|at_ms| at_ms - EPOCH_MS);
+        history.healed_ms[index] = fault.healed_at_ms.map(|at_ms| at_ms - EPOCH_MS);
+    }
+    let differs = |step: &&Step| {
+        let real = can_go_on(&step.faults.iter().collect::<Vec<_>>(), |_| false);
+        // A fault that changes in the same millisecond does so before or after the step.
+        let is_edge =
+            history.applied_ms.iter().chain(&history.healed_ms).any(|at_ms| *at_ms == Some(step.at_ms));
+        !is_edge && can_go_on(&history.in_force(world, step.at_ms, None), |_| false) != real
+    };
+    let steps = model.steps.iter().take_while(|step| step.at_ms <= history.end_ms);
+    let misrecorded =
+        { steps }.find(differs).map(|step| format!("at {} ms {:?} were in force", step.at_ms, step.faults));
+    Played { history, state, epoch_ms: EPOCH_MS, misrecorded }
+}

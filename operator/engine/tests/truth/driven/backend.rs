@@ -1,0 +1,214 @@
+//! A backend that applies faults to the model at once, and whose faults outlast their operator.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    net::Ipv4Addr,
+    sync::{
+        Arc, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use async_trait::async_trait;
+use netsplit_backend::{
+    Backend, BackendError, CutEvidence, CutState, Desired, Ends, ExecExit, ExecStdio, Hold, LinksEvidence,
+    NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus, NodeStream, Observed, ProbeTotals, Proof,
+    SettingsSeen,
+};
+use tokio::time::Instant;
+
+use super::{Model, Shared, node::index, now_ms};
+use crate::world::{NODES, What, name};
+
+const PROOF_TAKES_MS: u64 = 300;
+
+/// The faults in force.
+#[derive(Default)]
+pub struct Faults {
+    cuts: BTreeMap<String, Cut>,
+    /// The ids of cuts that this operator has healed.
+    healed: Vec<String>,
+    holds: BTreeMap<usize, Hold>,
+    ends: Ends,
+}
+
+struct Cut {
+    side: Vec<usize>,
+    since_ms: u64,
+}
+
+impl Faults {
+    pub fn in_force(&self) -> Vec<What> {
+        let held = |(node, hold): (&usize, &Hold)| match hold {
+            Hold::Paused => What::Pause(vec![*node]),
+            _ => What::Kill(vec![*node]),
+        };
+        self.cuts
+            .values()
+            .map(|cut| What::Split(cut.side.clone()))
+            .chain(self.holds.iter().map(held))
+            .collect()
+    }
+
+    /// Ends what has reached its end; returns whether there was anything.
+    pub fn expire(&mut self) -> bool {
+        let before = self.cuts.len() + self.holds.len();
+        let now = Instant::now().into_std();
+        self.cuts.retain(|id, _| self.ends.cuts.get(id).is_none_or(|end| now < *end));
+        self.holds.retain(|node, _| self.ends.nodes.get(&name(*node)).is_none_or(|end| now < *end));
+        self.cuts.len() + self.holds.len() < before
+    }
+}
+
+/// One operator's access to the model.
+pub struct ModelBackend {
+    shared: Arc<Shared>,
+    has_applied: AtomicBool,
+    is_deposed: AtomicBool,
+}
+
+impl fmt::Debug for ModelBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ModelBackend")
+    }
+}
+
+impl ModelBackend {
+    pub fn new(shared: &Arc<Shared>) -> Self {
+        shared.model().faults.healed.clear();
+        Self { shared: Arc::clone(shared), has_applied: false.into(), is_deposed: false.into() }
+    }
+
+    /// Tasks that remain of its operator change nothing from now on.
+    pub fn depose(&self) {
+        self.is_deposed.store(true, Ordering::Relaxed);
+    }
+
+    fn model(&self) -> Result<MutexGuard<'_, Model>, BackendError> {
+        if self.is_deposed.load(Ordering::Relaxed) {
+            return Err(BackendError::Gone("its operator has ended".to_owned()));
+        }
+        Ok(self.shared.model())
+    }
+
+    /// A leak counts once an operator can have seen it.
+    fn cuts(&self) -> Result<Vec<CutEvidence>, BackendError> {
+        let mut model = self.model()?;
+        let leaks = model.chain.leaks(now_ms());
+        model.chain.history.has_leaked |= leaks && !model.faults.cuts.is_empty();
+        let evidence = |id: &String, state, proof| CutEvidence {
+            id: id.clone(),
+            state,
+            drops: 0,
+            lease_left_ms: 0,
+            probes: ProbeTotals::default(),
+            proof,
+            problems: Vec::new(),
+        };
+        let proof = |cut: &Cut| match now_ms() - cut.since_ms {
+            _ if leaks => Proof::Violated("a probe has crossed".to_owned()),
+            PROOF_TAKES_MS.. => Proof::Proven,
+            _ => Proof::Unproven("too few probes".to_owned()),
+        };
+        let active = model.faults.cuts.iter().map(|(id, cut)| evidence(id, CutState::Active, proof(cut)));
+        let healed = model.faults.healed.iter().map(|id| evidence(id, CutState::Open, Proof::Proven));
+        Ok(active.chain(healed).collect())
+    }
+}
+
+fn unsupported<T>() -> Result<T, BackendError> {
+    Err(BackendError::Invalid("the model has only cuts and holds".to_owned()))
+}
+
+#[async_trait]
+impl Backend for ModelBackend {
+    async fn apply(&self, desired: Desired) -> Result<(), BackendError> {
+        let mut model = self.model()?;
+        let mut holds = BTreeMap::new();
+        for wanted in &desired.holds {
+            let hold = holds.entry(index(&wanted.node)).or_insert(wanted.hold);
+            *hold = wanted.hold.max(*hold);
+        }
+        // The first change adopts the holds of the operator before.
+        let has_applied = self.has_applied.swap(true, Ordering::Relaxed);
+        let is_dead =
+            |node: &usize| model.chain.nodes[*node].is_crashed && !model.faults.holds.contains_key(node);
+        if has_applied && holds.keys().any(is_dead) {
+            return Err(BackendError::Invalid("the node has no running process".to_owned()));
+        }
+        let mut before = std::mem::take(&mut model.faults.cuts);
+        for wanted in desired.cuts {
+            let side = wanted.link_sets[0].from.iter().map(|node| index(node)).collect();
+            let cut = before.remove(&wanted.id).unwrap_or(Cut { side, since_ms: now_ms() });
+            model.faults.cuts.insert(wanted.id, cut);
+        }
+        model.faults.healed.extend(before.into_keys());
+        model.faults.holds = holds;
+        self.shared.follow_faults(&mut model);
+        Ok(())
+    }
+
+    fn end_at(&self, ends: Ends) -> Result<(), BackendError> {
+        self.model()?.faults.ends = ends;
+        Ok(())
+    }
+
+    async fn renew(&self) -> Result<(), BackendError> {
+        self.model().map(drop)
+    }
+
+    async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
+        let model = self.model()?;
+        let status = |index: usize| {
+            let node = model.chain.nodes[index];
+            let killed = NodeState::Exited { code: None, signal: Some(9) };
+            NodeStatus {
+                name: name(index),
+                state: if node.is_up() { NodeState::Running } else { killed },
+                pid: None,
+                address: Ipv4Addr::UNSPECIFIED.into(),
+                restarts: node.restarts,
+                paused: node.is_paused && node.is_up(),
+                held: model.faults.holds.get(&index).copied(),
+            }
+        };
+        Ok((0..NODES).map(status).collect())
+    }
+
+    async fn observe(&self) -> Observed {
+        Observed { cuts: self.cuts(), nodes: self.nodes().await, settings: Ok(SettingsSeen::new()) }
+    }
+
+    async fn links(&self) -> Result<LinksEvidence, BackendError> {
+        unsupported()
+    }
+
+    fn places(&self, _: &[String]) -> Result<Vec<NodePlace>, BackendError> {
+        unsupported()
+    }
+
+    async fn start(&self, _: Vec<NodeArtifacts>) -> Result<(), BackendError> {
+        unsupported()
+    }
+
+    async fn connect(&self, _: &str, _: u16) -> Result<NodeStream, BackendError> {
+        unsupported()
+    }
+
+    async fn exec(&self, _: &str, _: Vec<String>, _: ExecStdio) -> Result<ExecExit, BackendError> {
+        unsupported()
+    }
+
+    async fn signal(&self, _: &str, _: NodeSignal) -> Result<(), BackendError> {
+        unsupported()
+    }
+
+    async fn restart(&self, _: &str) -> Result<(), BackendError> {
+        unsupported()
+    }
+
+    async fn stop(&self) -> Result<(), BackendError> {
+        unsupported()
+    }
+}

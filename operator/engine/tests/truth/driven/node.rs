@@ -1,0 +1,237 @@
+//! The model's nodes, as the observer and the load see them.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use netsplit_chains::{
+    ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainArtifacts, ChainClient, ClientError, Connector,
+    ConsensusState, Health, Id, MinedBlock, NodeArtifacts, NodeHost, NodeState, Ports, Program,
+    SignedTransfer, StartAt, Submission, Wallet,
+};
+use netsplit_plan::{PlannedNode, TestnetPlan};
+use tokio::time::timeout;
+
+use super::{EPOCH_MS, Shared, now_ms};
+use crate::{
+    chain::{Chain, FIRST_HEIGHT, Transfer},
+    world::NODES,
+};
+
+/// As the built-in chain's client has it.
+const CALL_LIMIT: Duration = Duration::from_secs(5);
+const ADDRESSES: [&str; NODES] = ["0", "1", "2", "3", "4"];
+
+pub fn index(name: &str) -> usize {
+    name[2..].parse().expect("nodes are called n-0, n-1, ...")
+}
+
+/// Of a block or a transfer.
+fn id(tag: u8, number: u64) -> Id {
+    let mut id = [tag; 32];
+    id[1..9].copy_from_slice(&number.to_be_bytes());
+    Id(id)
+}
+
+pub struct Nodes(pub Arc<Shared>);
+
+impl netsplit_chains::Chain for Nodes {
+    fn client(&self, node: &str, _: Connector) -> Arc<dyn ChainClient> {
+        Arc::new(Client { shared: Arc::clone(&self.0), name: node.to_owned(), index: index(node) })
+    }
+}
+
+impl ChainArtifacts for Nodes {
+    fn program(&self) -> Program {
+        Program { name: "model", variable: None, remedy: "" }
+    }
+
+    fn not_in_pods(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn ports(&self) -> Ports {
+        Ports { peer: Vec::new(), api: 0, http: 0 }
+    }
+
+    fn build(&self, _: &TestnetPlan, _: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
+        Ok(Vec::new())
+    }
+
+    fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> String {
+        node.name.clone()
+    }
+
+    fn wallet(&self, _: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError> {
+        Ok(Arc::new(Accounts))
+    }
+}
+
+/// One for each node. A transfer is its id.
+struct Accounts;
+
+impl Wallet for Accounts {
+    fn accounts(&self) -> usize {
+        NODES
+    }
+
+    fn address(&self, account: usize) -> &str {
+        ADDRESSES[account]
+    }
+
+    fn transfer(&self, account: usize, nonce: u64) -> SignedTransfer {
+        let id = id(account as u8, nonce);
+        SignedTransfer { id, bytes: Bytes::copy_from_slice(&id.0), kind: None }
+    }
+
+    fn is_checked(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Clone)]
+struct Client {
+    shared: Arc<Shared>,
+    name: String,
+    index: usize,
+}
+
+impl Client {
+    fn unreachable(&self) -> ClientError {
+        ClientError::Unreachable { node: self.name.clone(), call: "a call", source: "no answer".into() }
+    }
+
+    /// A paused node answers when it is resumed, unless the call has given up.
+    async fn call<T>(&self, answer: impl FnOnce(&mut Chain) -> T) -> Result<T, ClientError> {
+        let node = || self.shared.model().chain.nodes[self.index];
+        let mut changed = self.shared.changed.subscribe();
+        let resumed =
+            async { while node().is_paused && node().is_up() && changed.changed().await.is_ok() {} };
+        if timeout(CALL_LIMIT, resumed).await.is_err() || !node().is_up() {
+            return Err(self.unreachable());
+        }
+        Ok(answer(&mut self.shared.model().chain))
+    }
+
+    fn block_id(&self, chain: &Chain, height: u64) -> Id {
+        id(chain.differs(self.index, height).into(), height)
+    }
+
+    /// A time of the world by this node's clock.
+    fn time(&self, chain: &Chain, at_ms: u64) -> Option<u64> {
+        let world = &chain.world;
+        world
+            .tells_times
+            .then(|| (EPOCH_MS + at_ms).saturating_add_signed(world.clock_offsets_ms[self.index]))
+    }
+
+    /// `None` while the node does not have it.
+    fn block(&self, height: u64) -> Option<Result<BlockSeen, ClientError>> {
+        let chain = &self.shared.model().chain;
+        let node = chain.nodes[self.index];
+        if !node.is_up() || node.is_paused || chain.is_stream_broken(self.index, now_ms()) {
+            return Some(Err(self.unreachable()));
+        }
+        let at_ms = match height.checked_sub(FIRST_HEIGHT + 1) {
+            Some(place) => chain.history.finals[self.index].get(place as usize)?.1,
+            None => 0,
+        };
+        let transfers = chain.history.transfers.iter().filter(|transfer| transfer.height == Some(height));
+        Some(Ok(BlockSeen {
+            height,
+            id: self.block_id(chain, height),
+            time_ms: 0,
+            final_at_ms: self.time(chain, at_ms),
+            state_root: None,
+            transactions: 0,
+            transaction_ids: transfers.map(|transfer| id(transfer.account, transfer.nonce)).collect(),
+            failed: Vec::new(),
+        }))
+    }
+
+    fn state(&self, chain: &Chain) -> NodeState {
+        let height = chain.nodes[self.index].height;
+        let mined = |height: u64| MinedBlock {
+            height,
+            id: self.block_id(chain, height),
+            parent: self.block_id(chain, height - 1),
+            miner: String::new(),
+            transactions: 0,
+        };
+        let unfinal: Vec<MinedBlock> = (height + 1..=height + chain.world.depth).map(mined).collect();
+        NodeState {
+            identity: self.name.clone(),
+            final_height: height,
+            final_id: Some(self.block_id(chain, height)),
+            time_ms: self.time(chain, now_ms()),
+            consensus: ConsensusState {
+                tip: unfinal.last().map(|tip| tip.id),
+                unfinal,
+                ..ConsensusState::default()
+            },
+            ..NodeState::default()
+        }
+    }
+
+    fn take(&self, chain: &mut Chain, bytes: &Bytes) -> Submission {
+        let account = bytes[0];
+        let nonce = u64::from_be_bytes(bytes[1..9].try_into().expect("a transfer is its id"));
+        let transfers = &mut chain.history.transfers;
+        if !transfers.iter().any(|known| (known.account, known.nonce) == (account, nonce)) {
+            transfers.push(Transfer { account, nonce, node: self.index, taken_ms: now_ms(), height: None });
+        }
+        Submission::Accepted(id(account, nonce))
+    }
+}
+
+#[async_trait]
+impl ChainClient for Client {
+    fn node(&self) -> &str {
+        &self.name
+    }
+
+    async fn status(&self) -> Result<NodeState, ClientError> {
+        self.call(|chain| self.state(chain)).await
+    }
+
+    async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
+        let next = self.call(|chain| chain.nodes[self.index].height + 1).await?;
+        if let Some(Err(error)) = self.block(next) {
+            return Err(error);
+        }
+        let from = if let StartAt::Height(height) = query.from { height } else { next };
+        let blocks = stream::unfold((self.clone(), from), |(client, height)| async move {
+            let mut changed = client.shared.changed.subscribe();
+            loop {
+                if let Some(block) = client.block(height) {
+                    return Some((block, (client, height + 1)));
+                }
+                changed.changed().await.ok()?;
+            }
+        });
+        Ok(blocks.boxed())
+    }
+
+    async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError> {
+        self.call(|chain| transactions.iter().map(|bytes| self.take(chain, bytes)).collect()).await
+    }
+
+    async fn next_nonce(&self, address: &str) -> Result<u64, ClientError> {
+        let count = |chain: &mut Chain| {
+            let final_height = chain.nodes[self.index].height;
+            let own =
+                chain.history.transfers.iter().filter(|one| ADDRESSES[usize::from(one.account)] == address);
+            own.filter(|transfer| transfer.height.is_some_and(|height| height <= final_height)).count() as u64
+        };
+        self.call(count).await
+    }
+
+    async fn health(&self) -> Result<Health, ClientError> {
+        self.call(|_| Health::Serving).await
+    }
+
+    fn max_batch(&self) -> usize {
+        100
+    }
+}
