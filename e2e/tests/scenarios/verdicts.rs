@@ -44,6 +44,39 @@ fn only_a_missed_expectation_fails() {
     by_hand::is_taken_down(&here);
 }
 
+/// A split of two and two, on links too slow for a block right after its heal.
+const MISSES: &str = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: misses}
+spec:
+  consensus: {bft: {blockTime: 200ms}}
+  nodes: [{name: v, role: validator, count: 4}]
+  links: {latency: 100ms}
+  load: {transfersPerSecond: 100, accounts: 4}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: misses}
+spec:
+  testnet: misses
+  faults: [{at: 2s, for: 5s, partition: [[v-0, v-1], [v-2, v-3]]}]
+  expect:
+    - progress: {within: 2s}
+    - converge: {within: 210ms}
+    - latency: {p90: 1s}
+    - throughput: {atLeast: 100/s}
+    - download: {size: 1MB, within: 2s}
+";
+
+#[test]
+fn a_split_misses_each_expectation_of_speed() {
+    let lab = Lab::new();
+    let (code, outcome) = lab.decided(&lab.write("misses.yaml", MISSES));
+    let outcomes: Vec<&str> = outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
+    assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
+}
+
 fn three_of_four_go_on(lab: &Lab) {
     let mut experiment = Experiment::halves("hand").expect("progress: {within: 4s}");
     "partition: [[validator-0, validator-1, validator-2, full-0], [validator-3]]"
