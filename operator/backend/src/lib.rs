@@ -8,6 +8,7 @@ pub mod kubernetes;
 pub mod local;
 mod settings;
 mod translate;
+mod words;
 
 pub use backend::{
     Backend, BackendError, Connection, Counters, CutEvidence, CutRequest, CutState, ExecExit, ExecStdio,
@@ -16,3 +17,4 @@ pub use backend::{
     ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
 pub use desired::{Desired, Ends, Observed, Parts};
+pub use words::first_few;

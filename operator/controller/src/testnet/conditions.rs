@@ -1,6 +1,9 @@
 //! What a testnet's conditions say, from what is known of it. Each is about the generation that it names.
 
-use netsplit_backend::kubernetes::{AgentStatus, Trouble};
+use netsplit_backend::{
+    first_few,
+    kubernetes::{AgentStatus, Trouble},
+};
 use netsplit_spec::{
     crd::{Condition, ConditionStatus, Progress},
     format_duration,
@@ -34,7 +37,7 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
         _ if nodes.awaited.is_empty() => condition("Ready", true, "NodesReady", all_there(nodes), generation),
         Some(why) => condition("Ready", false, why.reason, why.message.clone(), generation),
         None => {
-            let awaited = some(&nodes.awaited);
+            let awaited = first_few(&nodes.awaited, NAMED);
             let message =
                 format!("waits for {awaited}: every node has to run, answer and hold a final block");
             condition("Ready", false, "NodesNotReady", message, generation)
@@ -46,10 +49,11 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
 fn all_there(nodes: &Nodes<'_>) -> String {
     let mut exceptions = Vec::new();
     if !nodes.held.is_empty() {
-        exceptions.push(format!("those that a fault holds: {}", some(&nodes.held)));
+        exceptions.push(format!("those that a fault holds: {}", first_few(&nodes.held, NAMED)));
     }
     if !nodes.returning.is_empty() {
-        exceptions.push(format!("those that come back after a fault: {}", some(&nodes.returning)));
+        exceptions
+            .push(format!("those that come back after a fault: {}", first_few(&nodes.returning, NAMED)));
     }
     let mut message = format!("all {} nodes run, answer and hold a final block", nodes.total);
     if !exceptions.is_empty() {
@@ -93,15 +97,6 @@ pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
 /// The generation that another operator applied last: `LinksSupported` is always about that one.
 pub fn applied_before(conditions: &[Condition]) -> Option<i64> {
     conditions.iter().find(|condition| condition.type_ == LINKS_SUPPORTED)?.observed_generation
-}
-
-/// `a, b and 3 more`.
-fn some(names: &[&str]) -> String {
-    let named = names.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
-    match names.len().saturating_sub(NAMED) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    }
 }
 
 /// Whether links can be cut and shaped here. The agents' last answer holds until all are connected again: one

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use super::api_error;
 use crate::{
     backend::BackendError,
+    first_few,
     kubernetes::{
         config::{APP, APP_LABEL, KubernetesConfig, MANAGER, TESTNET_LABEL},
         render::Objects,
@@ -171,7 +172,7 @@ impl Survey {
 
     fn names(&self, namespace: &str, testnet: &str) -> Names {
         if !self.taken.named.is_empty() {
-            let objects = first_few(&self.taken.named);
+            let objects = first_few(&self.taken.named, MAX_LISTED);
             // Only what the message names; the next message names the others.
             let delete = self.taken.arguments[..self.taken.arguments.len().min(MAX_LISTED)].join(" ");
             return Names::Taken(format!(
@@ -180,7 +181,7 @@ impl Survey {
             ));
         }
         if !self.restored.named.is_empty() {
-            let objects = first_few(&self.restored.named);
+            let objects = first_few(&self.restored.named, MAX_LISTED);
             let delete = self.restored.arguments.join(" ");
             return Names::Taken(format!(
                 "objects in namespace {namespace} have the names and labels of testnet `{testnet}` but no owner, as after a restore from a \
@@ -190,20 +191,12 @@ impl Survey {
             ));
         }
         if !self.earlier.is_empty() {
-            let objects = first_few(&self.earlier);
+            let objects = first_few(&self.earlier, MAX_LISTED);
             return Names::Awaited(format!(
                 "waiting until Kubernetes has deleted what remains of an earlier testnet `{testnet}`: {objects}"
             ));
         }
         Names::Free
-    }
-}
-
-fn first_few(names: &[String]) -> String {
-    let listed = names.iter().take(MAX_LISTED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    match names.len().saturating_sub(MAX_LISTED) {
-        0 => listed,
-        more => format!("{listed} and {more} more"),
     }
 }
 

@@ -127,7 +127,10 @@ fn keeps_unknown_fields(schema: &Value) -> bool {
 impl Comparison {
     fn check(&self) -> Check {
         if !self.missing_fields.is_empty() {
-            let detail = format!("they lack {}, which the cluster would drop", self.first_missing());
+            let detail = format!(
+                "they lack {}, which the cluster would drop",
+                netsplit_backend::first_few(&self.missing_fields, NAMED)
+            );
             return check(NAME, CheckStatus::Fail, detail, APPLY.to_owned());
         }
         if !self.unpublished.is_empty() {
@@ -139,15 +142,6 @@ impl Comparison {
         }
         let detail = "they have every field that this netsplit knows".to_owned();
         check(NAME, CheckStatus::Ok, detail, String::new())
-    }
-
-    fn first_missing(&self) -> String {
-        match self.missing_fields.split_at_checked(NAMED) {
-            Some((named, others)) if !others.is_empty() => {
-                format!("{} and {} more", named.join(", "), others.len())
-            }
-            _ => self.missing_fields.join(", "),
-        }
     }
 }
 
