@@ -21,8 +21,8 @@ use crate::experiment::{
 pub(super) struct Stall {
     within_ms: u64,
     fault: usize,
-    /// The first new block after the limit: its node, height and time.
-    offence: Option<(usize, u64, u64)>,
+    /// The first new block after the limit.
+    offence: Option<Offence>,
     /// The last block before the stall.
     last_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,8 +33,8 @@ pub(super) struct Stall {
 struct Seen {
     /// The highest block that was final on some node by the limit. A node that fetches it later adds nothing.
     allowed_height: u64,
-    /// The highest block after the limit: its node, height and time.
-    highest: Option<(usize, u64, u64)>,
+    /// The highest block after the limit.
+    highest: Option<Offence>,
     /// The highest block that may be from the time of the stall, but has no known time; and its node.
     untimed: Option<(u64, usize)>,
     /// For some time after the limit an honest node ran that other faults did not keep from making progress.
@@ -42,6 +42,27 @@ struct Seen {
     /// The highest block that was final on some node before both the limit and the fault's proof had come.
     #[serde(default)]
     proven_height: u64,
+}
+
+/// A block after the limit. It is stored as a list of its fields, as earlier releases read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(usize, u64, u64)", into = "(usize, u64, u64)")]
+struct Offence {
+    node: usize,
+    height: u64,
+    at_ms: u64,
+}
+
+impl From<(usize, u64, u64)> for Offence {
+    fn from((node, height, at_ms): (usize, u64, u64)) -> Self {
+        Self { node, height, at_ms }
+    }
+}
+
+impl From<Offence> for (usize, u64, u64) {
+    fn from(Offence { node, height, at_ms }: Offence) -> Self {
+        (node, height, at_ms)
+    }
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -71,15 +92,15 @@ impl Stall {
         let proven_ms = fault.proven_at_ms().map_or(u64::MAX, |proven_ms| proven_ms.max(limit_ms));
         let before_proof = fresh.iter().filter(|block| block.earliest_ms <= proven_ms);
         seen.proven_height = before_proof.map(|block| block.height).fold(seen.proven_height, u64::max);
-        let is_new = |offence: &(usize, u64, u64)| offence.1 > seen.allowed_height;
+        let is_new = |offence: &Offence| offence.height > seen.allowed_height;
         self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
         for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < heal_ms) {
-            let offence = (block.node, block.height, block.at_ms);
+            let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
             if block.earliest_ms <= limit_ms || block.at_ms >= heal_ms {
                 seen.untimed = seen.untimed.max(Some((block.height, block.node)));
             } else if block.height > seen.allowed_height {
-                self.offence = self.offence.into_iter().chain([offence]).min_by_key(|(_, _, at_ms)| *at_ms);
-                seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|(_, height, _)| *height);
+                self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);
+                seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
         if !seen.could_go_on && record.now_ms > limit_ms && fault.has_effect() {
@@ -89,11 +110,11 @@ impl Stall {
     }
 
     /// The chain made more blocks under the proven fault than a slow host can have held back.
-    fn went_on(&self, fault: &FaultState) -> Option<(usize, u64, u64)> {
+    fn went_on(&self, fault: &FaultState) -> Option<Offence> {
         let seen = self.seen.as_ref()?;
         let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
         let held_back = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
-        seen.highest.filter(|(_, height, at_ms)| *height > held_back && *at_ms > from_ms + REPORT_GRACE_MS)
+        seen.highest.filter(|highest| highest.height > held_back && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
@@ -107,12 +128,12 @@ impl Stall {
         let reported_ms = heal_ms.filter(|heal_ms| record.now_ms >= heal_ms.saturating_add(REPORT_GRACE_MS));
         // A node whose stream is disconnected may have had the block in time.
         if let Some(offence) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
-            let detail = |(node, height, at_ms): (usize, u64, u64)| {
+            let detail = |Offence { node, height, at_ms }| {
                 let after = seconds(at_ms.saturating_sub(applied_ms));
                 let node = record.nodes.name(node);
                 format!("{node} still finalized height {height} {after} after the fault's start")
             };
-            let window = Span::new(applied_ms, offence.2);
+            let window = Span::new(applied_ms, offence.at_ms);
             let measured_ms = Some(window.lasts_ms());
             // A slow host delays a few blocks. Whether more follow shows by the end of the fault.
             if record.excuse(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded) {
