@@ -38,7 +38,7 @@ use crate::load::Wallet;
 
 const PROGRAM: &str = "cometbft";
 
-// Not CometBFT's default ports. Faults act on the peer port.
+// Not CometBFT's default ports. Faults spare those of API and metrics.
 const PEER_PORT: u16 = 26_600;
 const RPC_PORT: u16 = 26_601;
 const METRICS_PORT: u16 = 26_602;

@@ -5,7 +5,7 @@
 //! lease), so the cut ends even if every process dies or hangs. Its effect is tested: probes sent from the
 //! nodes' own addresses must not arrive, while control probes, on a port that is never cut, must ([`proof`]).
 //!
-//! Only traffic between nodes is cut: the peer port, the probe port and ICMP. Of ICMPv6 only the messages of
+//! All traffic between two nodes is cut, but for a few [ports](PeerPorts::spared). Of ICMPv6 only the messages of
 //! `ping` are cut, since the others find neighbours. API, metrics and control probes pass. A testnet has
 //! addresses of one [`Family`]; peer traffic of the other one is dropped, so that none bypasses a cut.
 
