@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
-use netsplit_plan::experiment::{LoadObserved, Observed, Phase, State};
+use netsplit_plan::experiment::{LoadObserved, Observed, OtherFault, Phase, State};
 use netsplit_spec::{ValidExpectation, ValidExperiment};
 
 use crate::{
@@ -12,6 +12,7 @@ use crate::{
     audit::Auditor,
     cost::Meter,
     download::Trial,
+    faults::Fault,
     forks::{FINALS, Tree},
     graph::Graph,
     outcome::RunOutcome,
@@ -57,6 +58,7 @@ pub(crate) trait Collector: Send {
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
         Box::new(Load),
+        Box::new(OtherFaults),
         Box::new(Aim::new(session, valid)),
         Box::new(Tree::default()),
         Box::new(Meter::default()),
@@ -78,6 +80,21 @@ impl Collector for Load {
             not_sent: load.not_sent(),
             waiting: load.waiting.clone(),
         });
+    }
+}
+
+struct OtherFaults;
+
+impl Collector for OtherFaults {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+        let other = |fault: &Fault| {
+            Some(OtherFault {
+                applied_at_ms: fault.applied_at_ms.filter(|_| fault.owner != look.valid.name)?,
+                healed_at_ms: fault.healed_at_ms,
+                description: fault.description.clone(),
+            })
+        };
+        observed.other_faults = look.session.faults.watch().borrow().iter().filter_map(other).collect();
     }
 }
 

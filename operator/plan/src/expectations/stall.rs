@@ -151,6 +151,9 @@ impl Stall {
             let detail = "faults held every node, or others left no quorum: the silence proves no stall";
             return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
         }
+        if let Some(other) = record.other_fault(Span::new(applied_ms, heal_ms)) {
+            return Some(Ruling::lacks(other));
+        }
         let has_exited = |at_ms: u64| (record.zero_ms..=heal_ms).contains(&at_ms);
         if let Some(node) = record.nodes.list.iter().find(|node| node.exited_at_ms.is_some_and(has_exited)) {
             let detail = format!("{} exited, which may have stopped the chain", node.name);

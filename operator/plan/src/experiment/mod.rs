@@ -39,6 +39,7 @@ pub(crate) mod load;
 pub(crate) mod log;
 pub(crate) mod nodes;
 mod observed;
+mod others;
 mod phases;
 pub(crate) mod pressure;
 mod reason;
@@ -51,7 +52,7 @@ pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
     Audited, Branches, ConductObserved, Downloaded, FaultObserved, FinalBlock, Guesses, HostPressure,
-    LoadObserved, NodeObserved, Observed, Speeds,
+    LoadObserved, NodeObserved, Observed, OtherFault, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -69,6 +70,7 @@ use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
 use log::{Log, Timeline, seconds};
 use nodes::{Books, Hold, Nodes};
+use others::Others;
 use pressure::Pressure;
 use span::Span;
 use validity::Validity;
@@ -118,6 +120,8 @@ pub struct State {
     finality: Finality,
     #[serde(default, skip_serializing_if = "is_default")]
     gaps: Gaps,
+    #[serde(default, skip_serializing_if = "is_default")]
+    others: Others,
     /// Another process has taken over since the last step.
     #[serde(default, skip_serializing_if = "is_default")]
     is_resumed: bool,
@@ -178,6 +182,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         allow_exits: experiment.allow_exits,
         finality: experiment.finality.clone(),
         gaps: Gaps::default(),
+        others: Others::default(),
         is_resumed: false,
         closing: Closing::default(),
         ending: None,
@@ -321,6 +326,7 @@ impl State {
         }
         // A fault by hand continues whatever other links do.
         if !self.is_plain() {
+            self.others.see(log, self.started_ms, &observed.other_faults);
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(watched_ms, observed));
         }

@@ -13,6 +13,9 @@ pub struct Observed {
     pub nodes: Vec<NodeObserved>,
     /// One for each requested fault, from `ApplyFault` until the run's end.
     pub faults: Vec<FaultObserved>,
+    /// The faults of users and of other runs, also those that were healed lately.
+    #[serde(default)]
+    pub other_faults: Vec<OtherFault>,
     /// A link without a fault that differs from the testnet's `links`, as one sentence.
     #[serde(default)]
     pub link_problem: Option<String>,
@@ -194,6 +197,14 @@ pub struct FaultObserved {
     pub healed_at_ms: Option<u64>,
     /// Probes show that its links are open again, except those that another fault cuts.
     pub confirmed_open: bool,
+}
+
+/// A fault that is not the run's own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherFault {
+    pub description: String,
+    pub applied_at_ms: u64,
+    pub healed_at_ms: Option<u64>,
 }
 
 /// How busy the observer's host was since the last step.

@@ -175,6 +175,7 @@ impl State {
             faults: &self.faults,
             pressure: &self.pressure,
             gaps: &self.gaps,
+            others: &self.others,
             agreement: &self.agreement,
             validity: self.validity.as_ref(),
             load: &self.load,

@@ -55,6 +55,7 @@ pub enum Reason {
     RunEnded,
     AllNodesHeld,
     NodeHeldAgain,
+    OtherFault,
     NodeNotWatched,
     RunNotWatched,
     BlocksNotCompared,

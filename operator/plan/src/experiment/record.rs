@@ -12,6 +12,7 @@ use super::{
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
+    others::Others,
     pressure::Pressure,
     reason::{Problem, Reason},
     span::Span,
@@ -31,6 +32,7 @@ pub(crate) struct Record<'a> {
     pub faults: &'a [FaultState],
     pub pressure: &'a Pressure,
     pub gaps: &'a Gaps,
+    pub others: &'a Others,
     pub agreement: &'a Agreement,
     pub validity: Option<&'a Validity>,
     pub load: &'a LoadSeen,
@@ -103,8 +105,16 @@ impl Record<'_> {
         if let Some(gap) = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS) {
             return Some(self.not_driven(gap));
         }
-        let overload = self.pressure.excuse(window.from_ms, window.to_ms)?;
-        Some(Problem::new(Reason::HostOverloaded, overload))
+        self.other_fault(window).or_else(|| {
+            let overload = self.pressure.excuse(window.from_ms, window.to_ms)?;
+            Some(Problem::new(Reason::HostOverloaded, overload))
+        })
+    }
+
+    /// A fault from outside the run that may have caused what was seen in this time.
+    pub fn other_fault(&self, window: Span) -> Option<Problem> {
+        let text = format!("a fault from outside this run was in force ({})", self.others.during(window)?);
+        Some(Problem::new(Reason::OtherFault, text))
     }
 
     pub fn not_driven(&self, gap: Span) -> Problem {
@@ -150,6 +160,7 @@ impl Record<'_> {
             return parts.join("; ");
         }
         match during(window).collect::<Vec<_>>().as_slice() {
+            [] if self.others.during(window).is_some() => "no fault of this run was in force".to_owned(),
             [] => "no fault was in force".to_owned(),
             some => format!("for a part of that time: {}", names(some)),
         }

@@ -56,6 +56,15 @@ fn a_fault_that_has_lasted_too_long_leaves_the_run_invalid() {
 }
 
 #[test]
+fn a_fault_by_hand_neither_earns_a_stall_nor_fails_the_chain() {
+    for expect in ["stall: {within: 2s}", "progress: {within: 2s}"] {
+        let fields = format!("faults: [{{at: 5s, for: 6s, {SPLIT}}}]\n  expect: [{{{expect}}}]");
+        let beside = verdict(World { other_fault_at: Some(6_000), ..World::default() }, &fields);
+        ends(&beside, Phase::Invalid, &Reason::OtherFault, "(pause a)");
+    }
+}
+
+#[test]
 fn a_node_without_the_blocks_of_the_fault_leaves_the_run_invalid() {
     let fields = "faults: [{at: 5s, for: 5s, kill: [full-0]}]\n  expect: [agreement]";
     let stuck = verdict(World { lost_node: Some(4), ..World::default() }, fields);

@@ -58,6 +58,8 @@ pub struct World {
     pub emulation_faults: Box<dyn Fn(u64) -> Option<Vec<String>>>,
     /// The caller does not step at these times.
     pub asleep: When,
+    /// When a fault by hand begins.
+    pub other_fault_at: Option<u64>,
     pub loses_blocks: u64,
     pub branches: Branches,
     /// From then on they are counted anew.
@@ -158,6 +160,7 @@ impl Default for World {
             links_off: Box::new(|_| false),
             emulation_faults: Box::new(|_| Some(vec!["3 packets were lost long ago".to_owned()])),
             asleep: Box::new(|_| false),
+            other_fault_at: None,
             loses_blocks: 0,
             branches: Branches::default(),
             forgets_branches_at: None,
@@ -247,6 +250,12 @@ impl World {
                 continue;
             }
             let mut observed = self.observe(now);
+            let other = |at| netsplit_plan::experiment::OtherFault {
+                description: "pause a".to_owned(),
+                applied_at_ms: EPOCH + at,
+                healed_at_ms: None,
+            };
+            observed.other_faults.extend(self.other_fault_at.filter(|at| *at <= now).map(other));
             observed.audit = state.wants_audit().then(|| self.audit(&observed));
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;

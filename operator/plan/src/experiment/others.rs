@@ -1,0 +1,45 @@
+//! Faults that are not the run's own and began during it, such as those by hand. One that was in force before is
+//! part of what the baseline has shown to work.
+
+use serde::{Deserialize, Serialize};
+
+use super::{log::Log, observed::OtherFault, span::Span, verdict::TimelineKind};
+
+/// A further one extends the time of the last: the error is towards Invalid.
+const MAX_OTHERS: usize = 64;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Others(Vec<Other>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Other {
+    description: String,
+    span: Span,
+}
+
+impl Others {
+    pub fn see(&mut self, log: &mut Log<'_>, started_ms: u64, faults: &[OtherFault]) {
+        for fault in faults.iter().filter(|fault| fault.applied_at_ms >= started_ms) {
+            let span = Span::new(fault.applied_at_ms, fault.healed_at_ms.unwrap_or(log.now_ms));
+            let is_it =
+                |known: &Other| known.span.from_ms == span.from_ms && known.description == fault.description;
+            let place =
+                self.0.iter().position(is_it).or((self.0.len() == MAX_OTHERS).then_some(MAX_OTHERS - 1));
+            if let Some(place) = place {
+                let known = &mut self.0[place].span;
+                known.to_ms = known.to_ms.max(span.to_ms);
+            } else {
+                log.note(
+                    TimelineKind::Note,
+                    format!("a fault from outside this run began: {}", fault.description),
+                );
+                self.0.push(Other { description: fault.description.clone(), span });
+            }
+        }
+    }
+
+    /// The first that was in force for a part of this time.
+    pub fn during(&self, span: Span) -> Option<&str> {
+        self.0.iter().find(|other| other.span.overlaps(span)).map(|other| other.description.as_str())
+    }
+}
