@@ -78,6 +78,7 @@ impl Collector for Load {
             latencies: load.latencies.clone(),
             offered: load.offered,
             not_sent: load.not_sent(),
+            held_back: load.held_back(),
             waiting: load.waiting.clone(),
         });
     }

@@ -69,7 +69,12 @@ impl LoadReport {
 
     /// What was never sent for a reason that is not the chain's backlog.
     pub fn not_sent(&self) -> u64 {
-        self.dropped_total() - self.dropped.get(Dropped::InFlight.label()).unwrap_or(&0)
+        self.dropped_total() - self.held_back()
+    }
+
+    /// What was never sent because too many earlier transfers were not final.
+    pub fn held_back(&self) -> u64 {
+        self.dropped.get(Dropped::InFlight.label()).copied().unwrap_or(0)
     }
 }
 

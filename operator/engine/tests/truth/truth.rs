@@ -198,7 +198,12 @@ impl Past<'_> {
                     || window
                         .all(|at_ms| !self.could_go_on(healed_ms.max(at_ms - STEP_MS), None).contains(&true))
             }),
-            Expect::Progress | Expect::Agreement | Expect::Latency => false,
+            // A held node takes no transfers, which during a stall may have been the slow ones.
+            Expect::Latency => {
+                let holds_nodes = self.world.faults.iter().any(|fault| !matches!(fault.what, What::Split(_)));
+                holds_nodes && self.is_violated(Expect::Progress, -1_000)
+            }
+            Expect::Progress | Expect::Agreement => false,
         };
         let is_covered = |fault: usize, node: usize| {
             let others = |at_ms| self.history.in_force(self.world, at_ms, Some(fault));

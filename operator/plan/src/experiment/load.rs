@@ -82,6 +82,9 @@ pub(crate) struct LoadSeen {
     is_broken: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stragglers: Option<Stragglers>,
+    /// The transfers that could not be sent while the chain stood still.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    not_sent_in_stalls: u64,
 }
 
 /// The transfers that were sent, and not final, when the run began to close. A transfer's latency tells when
@@ -108,10 +111,19 @@ pub(crate) struct Window {
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
     pub waiting: u64,
+    /// Transfers that were not sent when they would have been slow: behind a backlog, or during a stall.
+    pub avoided: u64,
     spread: Spread,
 }
 
 impl LoadSeen {
+    /// To be called before [`Self::see`], at each step at which the chain stands still and the run does not close.
+    pub fn see_stall(&mut self, seen: Option<&LoadObserved>) {
+        if let (Some((_, before)), Some(seen)) = (&self.last, seen) {
+            self.not_sent_in_stalls += seen.not_sent.saturating_sub(before.not_sent);
+        }
+    }
+
     /// `closing_ms`: when the run began to close.
     pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, closing_ms: Option<u64>) {
         let Some(seen) = seen else {
@@ -163,6 +175,7 @@ impl LoadSeen {
             failed: last.failed.saturating_sub(first.failed),
             offered: offered(last).saturating_sub(offered(first)),
             waiting: waiting.total(),
+            avoided: last.held_back.saturating_sub(first.held_back) + self.not_sent_in_stalls,
             spread,
         })
     }
@@ -185,6 +198,12 @@ impl Window {
     /// The transfers whose latencies count.
     pub fn measured(&self) -> u64 {
         self.spread.total()
+    }
+
+    /// The quantile if each avoided transfer had been slower than all others; `None` if it is one of those.
+    pub fn worst_latency_ms(&self, share: f64) -> Option<f64> {
+        let share = share * (self.measured() + self.avoided) as f64 / self.measured().max(1) as f64;
+        self.latency_ms(share)
     }
 
     /// The quantile at `share`, in milliseconds.
@@ -227,6 +246,22 @@ mod tests {
         assert!(window.latency_ms(0.5).unwrap() >= 800.0, "the fast ones came before");
         load.see(12_000, Some(&seen(0, 10)), None);
         assert!(load.window().is_err(), "the load has restarted");
+    }
+
+    #[test]
+    fn transfers_that_a_backlog_or_a_stall_kept_from_being_sent_may_all_be_slow() {
+        let seen = |quick, not_sent, held_back| {
+            let mut latencies = Spread::default();
+            latencies.record(10_000, quick);
+            LoadObserved { latencies, not_sent, held_back, ..LoadObserved::default() }
+        };
+        let mut load = LoadSeen::default();
+        load.see(0, Some(&seen(0, 0, 0)), None);
+        load.see(1_000, Some(&seen(70, 500, 10)), None);
+        load.see_stall(Some(&seen(70, 520, 10)));
+        let window = load.window().unwrap();
+        assert_eq!(window.avoided, 30);
+        assert!(window.worst_latency_ms(0.5).is_some() && window.worst_latency_ms(0.9).is_none());
     }
 
     #[test]

@@ -178,6 +178,9 @@ pub struct LoadObserved {
     /// or the sender was too slow.
     #[serde(default, skip_serializing_if = "is_default")]
     pub not_sent: u64,
+    /// Those that were never sent because too many earlier ones were not final.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub held_back: u64,
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: Spread,
