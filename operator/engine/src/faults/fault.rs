@@ -92,6 +92,17 @@ impl Fault {
         self.effect.kind().link_sets().iter().map(pairs).sum()
     }
 
+    /// Whether it cuts the link between these two now, in either direction.
+    pub(crate) fn cuts_between(&self, one: &String, other: &String) -> bool {
+        let cut = self.effect.cut().filter(|_| self.healed_at_ms.is_none());
+        let covers = |from, to| {
+            cut.is_some_and(|cut| {
+                cut.link_sets.iter().any(|set| set.from.contains(from) && set.to.contains(to))
+            })
+        };
+        covers(one, other) || covers(other, one)
+    }
+
     /// Packets that its rules have dropped.
     pub fn dropped(&self) -> u64 {
         self.evidence.as_ref().map_or(0, |evidence| evidence.drops)
