@@ -106,7 +106,11 @@ impl Collector for Aim<'_> {
 }
 
 impl Collector for Tree {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        // Until then the observer may still hold a chain that the nodes have lost.
+        if !state.has_blocks() {
+            *self = Self::default();
+        }
         let chain = look.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
         observed.branches = self.see(&look.honest(), &chain.blocks);
     }
