@@ -58,11 +58,6 @@ impl Witness {
         self.lead_ms(api).is_some_and(|lead| lead.abs_diff(wanted_ms) < 400)
     }
 
-    fn until_at(&self, place: &impl Place, testnet: &str, node: &str, wanted_ms: i64) {
-        let api = place.api(place.lab().status(testnet).node(node));
-        until(&format!("{node} is {wanted_ms} ms ahead"), place.limit(), || self.is_at(api, wanted_ms));
-    }
-
     /// Of its final blocks up to a height: by how much a block's own time was ahead of the time at which the
     /// node finalized it, at most.
     fn furthest_ahead_ms(&self, api: SocketAddr, last: u64) -> i64 {
@@ -84,9 +79,8 @@ impl Witness {
 /// may be: its proposals are refused, and the others go on.
 pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &impl Place) {
     let (lab, witness) = (place.lab(), Witness::new());
-    let until_at = |node: &str, wanted_ms| witness.until_at(place, "clocks", node, wanted_ms);
     let faults = [
-        "{name: skew, at: 2s, for: 7s, clock: [validator-0], offset: 2s}",
+        "{name: skew, at: 2s, for: 9s, clock: [validator-0], offset: 2s}",
         "{name: crash, at: 4s, for: 2s, kill: [validator-0]}",
         "{name: late, at: 2s, for: 4s, clock: [validator-1], offset: -1500ms}",
         "{name: far, at: 11s, for: 5s, clock: [validator-2], offset: 1m}",
@@ -104,14 +98,19 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
     let found = (socket.mode() & 0o777, socket.uid(), socket.gid());
     assert_eq!(found, place.admin_rights(), "{:o}", found.0);
 
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("skew proven", place.limit());
+    // An offset lasts seconds, and a command can take as long: during the run only the witness is asked.
+    let before = lab.status("clocks");
+    let api = |node: &str| place.api(before.node(node));
+    let until_at = |node: &str, wanted_ms| {
+        until(&format!("{node} is {wanted_ms} ms ahead"), place.limit(), || {
+            witness.is_at(api(node), wanted_ms)
+        });
+    };
+    let run = lab.start(&["run", &file, "--json"]);
     until_at("validator-0", 2_000);
-    run.wait_for("crash healed", place.limit());
+    until("validator-0 is killed", place.limit(), || witness.lead_ms(api("validator-0")).is_none());
     until_at("validator-0", 2_000);
-    run.wait_for("skew healed", place.limit());
     until_at("validator-0", 0);
-    run.wait_for("far proven", place.limit());
     until_at("validator-2", 60_000);
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
