@@ -57,7 +57,7 @@ impl State {
     }
 
     /// Ends the run at once if nodes differ, if one has exited, or if there is a problem.
-    pub(super) fn end_early(&mut self, log: &mut Log<'_>, Troubles { spoiled, invalid, abort }: Troubles) {
+    pub(super) fn end_early(&mut self, log: &mut Log, Troubles { spoiled, invalid, abort }: Troubles) {
         if let Some(conflict) = self.conflict() {
             self.end_by_conflict(log, conflict);
         } else if self.ending.is_some() {
@@ -79,7 +79,7 @@ impl State {
     }
 
     /// A conflict replaces any other end, once.
-    fn end_by_conflict(&mut self, log: &mut Log<'_>, mut conflict: Problem) {
+    fn end_by_conflict(&mut self, log: &mut Log, mut conflict: Problem) {
         let is_reported =
             |ending: &Ending| ending.reasons.iter().any(|reason| reason.contains(&conflict.text));
         if self.ending.as_ref().is_some_and(is_reported) {
@@ -143,7 +143,7 @@ impl State {
     }
 
     /// Derives the outcome from the expectations, all of which are judged.
-    pub(super) fn conclude(&mut self, log: &mut Log<'_>) {
+    pub(super) fn conclude(&mut self, log: &mut Log) {
         let results: Vec<ExpectationResult> = self.expect.iter().map(Judge::result).collect();
         let problem = |result: &ExpectationResult| Problem {
             reason: result.reason.clone().unwrap_or(Reason::Unspecified),
@@ -183,7 +183,7 @@ impl State {
     }
 
     /// The verdict, once every fault is healed or [`PROOF_MS`] have passed.
-    pub(super) fn finish(&mut self, log: &mut Log<'_>, watched_ms: u64) -> Option<Verdict> {
+    pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64) -> Option<Verdict> {
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
         let phase = ending.phase;

@@ -149,7 +149,7 @@ impl FaultState {
     /// `up`: by node, whether the backend reports it as running; `None` for one that another fault holds.
     pub(crate) fn see(
         &mut self,
-        log: &mut Log<'_>,
+        log: &mut Log,
         watched_ms: u64,
         observed: &Observed,
         up: &[Option<bool>],
@@ -243,7 +243,7 @@ impl FaultState {
         seen.violations.first().cloned().or_else(again)
     }
 
-    fn see_heal(&mut self, log: &mut Log<'_>, seen: &FaultObserved, up: &[Option<bool>]) -> Option<Problem> {
+    fn see_heal(&mut self, log: &mut Log, seen: &FaultObserved, up: &[Option<bool>]) -> Option<Problem> {
         let now_ms = log.now_ms;
         if self.healed_at_ms.is_none()
             && let Some(at_ms) = seen.healed_at_ms
@@ -292,7 +292,7 @@ impl FaultState {
     }
 
     /// Requests the fault and its heal when they are due on the run's clock, whose zero is at `zero_ms`.
-    pub(crate) fn drive(&mut self, log: &mut Log<'_>, zero_ms: u64) {
+    pub(crate) fn drive(&mut self, log: &mut Log, zero_ms: u64) {
         let now_ms = log.now_ms;
         if self.requested_at_ms.is_none() {
             if now_ms < zero_ms.saturating_add(self.plan.at_ms) {
@@ -317,7 +317,7 @@ impl FaultState {
     }
 
     /// Gives the action whose effect is not observed yet, every [`REPEAT_MS`].
-    pub(crate) fn act(&mut self, log: &mut Log<'_>) {
+    pub(crate) fn act(&mut self, log: &mut Log) {
         let again = std::mem::take(&mut self.again);
         if !self.is_out() {
             return;

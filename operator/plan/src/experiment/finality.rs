@@ -9,7 +9,7 @@ use super::{
 };
 
 impl State {
-    pub(super) fn note_election(&mut self, log: &mut Log<'_>, now: &[String]) {
+    pub(super) fn note_election(&mut self, log: &mut Log, now: &[String]) {
         if now.is_empty() || now == self.validators {
             return;
         }
@@ -24,7 +24,7 @@ impl State {
     }
 
     /// Follows the chain's highest final height.
-    pub(super) fn note_finality(&mut self, log: &mut Log<'_>, fresh: &[Fresh]) {
+    pub(super) fn note_finality(&mut self, log: &mut Log, fresh: &[Fresh]) {
         let mut blocks: Vec<&Fresh> = fresh.iter().collect();
         blocks.sort_by_key(|block| (block.height, block.at_ms));
         for block in blocks {

@@ -13,38 +13,54 @@ pub(crate) struct Timeline {
     pub events: Vec<TimelineEvent>,
 }
 
+impl Timeline {
+    /// Adds the events of one step in order of time, and returns those that there was room for. The timeline is
+    /// printed as it grows, so none is dated before an event of an earlier step.
+    pub fn add(&mut self, mut events: Vec<TimelineEvent>) -> Vec<TimelineEvent> {
+        events.sort_by_key(|event| event.at_ms);
+        let last_ms = self.events.last().map_or(0, |last| last.at_ms);
+        events.retain_mut(|event| {
+            event.at_ms = event.at_ms.max(last_ms);
+            self.push(event)
+        });
+        events
+    }
+
+    fn push(&mut self, event: &TimelineEvent) -> bool {
+        let room = MAX_EVENTS.saturating_sub(self.events.len());
+        match room {
+            _ if event.kind == TimelineKind::Verdict => self.events.push(event.clone()),
+            0 => return false,
+            1 => self.events.push(TimelineEvent {
+                at_ms: event.at_ms,
+                kind: TimelineKind::Note,
+                text: "the timeline is full: later events are left out".to_owned(),
+            }),
+            _ => self.events.push(event.clone()),
+        }
+        true
+    }
+}
+
 /// The events and actions of one step.
-pub(crate) struct Log<'a> {
+pub(crate) struct Log {
     pub now_ms: u64,
-    timeline: &'a mut Timeline,
+    pub events: Vec<TimelineEvent>,
     pub actions: Vec<Action>,
 }
 
-impl<'a> Log<'a> {
-    pub fn new(now_ms: u64, timeline: &'a mut Timeline) -> Self {
-        Self { now_ms, timeline, actions: Vec::new() }
+impl Log {
+    pub fn new(now_ms: u64) -> Self {
+        Self { now_ms, events: Vec::new(), actions: Vec::new() }
     }
 
     pub fn note(&mut self, kind: TimelineKind, text: impl Into<String>) {
         self.note_at(self.now_ms, kind, text);
     }
 
-    /// For what was observed late. The timeline is printed as it grows, so no event is dated before the one
-    /// above it.
+    /// For what was observed late.
     pub fn note_at(&mut self, at_ms: u64, kind: TimelineKind, text: impl Into<String>) {
-        let at_ms = self.timeline.events.last().map_or(at_ms, |last| last.at_ms.max(at_ms));
-        let event = TimelineEvent { at_ms, kind, text: text.into() };
-        let events = &mut self.timeline.events;
-        match events.len() {
-            full if full >= MAX_EVENTS && kind != TimelineKind::Verdict => return,
-            last if last + 1 == MAX_EVENTS && kind != TimelineKind::Verdict => events.push(TimelineEvent {
-                at_ms,
-                kind: TimelineKind::Note,
-                text: "the timeline is full: later events are left out".to_owned(),
-            }),
-            _ => events.push(event.clone()),
-        }
-        self.actions.push(Action::Note(event));
+        self.events.push(TimelineEvent { at_ms: at_ms.min(self.now_ms), kind, text: text.into() });
     }
 }
 
@@ -63,4 +79,31 @@ pub(crate) fn listed(names: impl Iterator<Item = String>) -> String {
     }
     let last = names.pop().unwrap_or_default();
     if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn event(at_ms: u64, kind: TimelineKind) -> TimelineEvent {
+        TimelineEvent { at_ms, kind, text: at_ms.to_string() }
+    }
+
+    #[test]
+    fn a_full_timeline_says_so_and_still_takes_the_verdict() {
+        let mut timeline = Timeline::default();
+        let many = (0..2 * MAX_EVENTS as u64).map(|at_ms| event(at_ms, TimelineKind::NodeUp));
+        assert_eq!(timeline.add(many.collect()).len(), MAX_EVENTS);
+        timeline.add(vec![event(5_000, TimelineKind::Verdict)]);
+        let texts: Vec<&str> = timeline.events[MAX_EVENTS - 2..].iter().map(|event| &*event.text).collect();
+        assert_eq!(texts, ["998", "the timeline is full: later events are left out", "5000"]);
+    }
+
+    #[test]
+    fn a_long_list_is_cut_short() {
+        let of = |count: u32| listed((0..count).map(|n| n.to_string()));
+        let lists = ["", "0", "0 and 1", "0, 1, 2, 3, 4 and 5", "0, 1, 2, 3, 4 and 2 more"];
+        assert_eq!([0, 1, 2, 6, 7].map(of), lists);
+        assert_eq!([9_990, 10_000].map(seconds), ["9.99s", "10.0s"]);
+    }
 }

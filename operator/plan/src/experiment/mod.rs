@@ -216,14 +216,12 @@ pub fn step(state: &State, now_ms: u64, observed: &Observed) -> (State, Vec<Acti
         let actions = vec![Action::Finish(verdict.clone())];
         return (next, actions);
     }
-    let mut timeline = std::mem::take(&mut next.timeline);
     // The wall clock may have been set back.
     let now_ms = now_ms.max(next.last_step_ms);
-    let mut log = Log::new(now_ms, &mut timeline);
+    let mut log = Log::new(now_ms);
     let finish = next.advance(&mut log, observed);
-    let mut actions = log.actions;
-    actions.extend(finish.map(Action::Finish));
-    next.timeline = timeline;
+    let notes = next.timeline.add(log.events).into_iter().map(Action::Note);
+    let actions = notes.chain(log.actions).chain(finish.map(Action::Finish)).collect();
     next.last_step_ms = now_ms;
     (next, actions)
 }
@@ -299,7 +297,7 @@ impl State {
         self.expect.is_empty()
     }
 
-    fn advance(&mut self, log: &mut Log<'_>, observed: &Observed) -> Option<Verdict> {
+    fn advance(&mut self, log: &mut Log, observed: &Observed) -> Option<Verdict> {
         for text in std::mem::take(&mut self.notes) {
             log.note(TimelineKind::Note, text);
         }
@@ -380,13 +378,13 @@ impl State {
     }
 
     /// Notes why this step is late, if it is.
-    fn see_host(&mut self, log: &mut Log<'_>, observed: &Observed) {
+    fn see_host(&mut self, log: &mut Log, observed: &Observed) {
         let mut from_ms = self.last_step_ms;
         if std::mem::take(&mut self.is_resumed) {
             let span = Span::new(from_ms, log.now_ms);
             self.gaps.add(Gap { node: None, span });
             self.nodes.unwatched_since(from_ms, log.now_ms);
-            log.note(TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
+            log.note_at(from_ms, TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
             from_ms = log.now_ms;
         }
         if let Some(text) = self.pressure.record(from_ms, log.now_ms, &observed.host) {

@@ -122,7 +122,7 @@ impl Nodes {
     /// `holds` is by node.
     pub fn see(
         &mut self,
-        log: &mut Log<'_>,
+        log: &mut Log,
         observed: &Observed,
         holds: &[Hold],
         books: Books<'_>,
@@ -215,7 +215,7 @@ impl NodeState {
     }
 
     /// `is_ended`: by a fault of this run.
-    fn see(&mut self, log: &mut Log<'_>, seen: &NodeObserved, is_ended: bool) {
+    fn see(&mut self, log: &mut Log, seen: &NodeObserved, is_ended: bool) {
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
         let by_hand = self.restarts_by_hand.replace(seen.restarts_by_hand);
@@ -278,7 +278,6 @@ impl NodeState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::experiment::log::Timeline;
     use crate::experiment::observed::FinalBlock;
 
     /// Heights are contiguous: between 1 and 5 three blocks are missing.
@@ -286,8 +285,7 @@ mod tests {
     fn heights_left_out_are_blocks_that_were_not_compared() {
         let mut nodes = Nodes::new(&["a-0".to_owned()]);
         let mut agreement = Agreement::default();
-        let mut timeline = Timeline::default();
-        let mut log = Log::new(1_000, &mut timeline);
+        let mut log = Log::new(1_000);
         let mut report = |heights: &[u64], lost_blocks: u64| {
             let block = |height: &u64| FinalBlock {
                 height: *height,

@@ -18,7 +18,7 @@ struct Other {
 }
 
 impl Others {
-    pub fn see(&mut self, log: &mut Log<'_>, started_ms: u64, faults: &[OtherFault]) {
+    pub fn see(&mut self, log: &mut Log, started_ms: u64, faults: &[OtherFault]) {
         for fault in faults.iter().filter(|fault| fault.applied_at_ms >= started_ms) {
             let span = Span::new(fault.applied_at_ms, fault.healed_at_ms.unwrap_or(log.now_ms));
             let is_it =

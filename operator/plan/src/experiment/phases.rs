@@ -12,13 +12,13 @@ use super::{Outcome, Phase, State, TimelineKind};
 use crate::expectations::Judge;
 
 impl State {
-    fn enter(&mut self, log: &mut Log<'_>, phase: Phase, text: &str) {
+    fn enter(&mut self, log: &mut Log, phase: Phase, text: &str) {
         self.phase = phase;
         log.note(TimelineKind::Phase, format!("{phase}: {text}"));
     }
 
     /// Several phases may pass in one step.
-    pub(super) fn move_on(&mut self, log: &mut Log<'_>) {
+    pub(super) fn move_on(&mut self, log: &mut Log) {
         if self.phase == Phase::Pending {
             self.pending(log);
         }
@@ -32,7 +32,7 @@ impl State {
         }
     }
 
-    fn pending(&mut self, log: &mut Log<'_>) {
+    fn pending(&mut self, log: &mut Log) {
         let now_ms = log.now_ms;
         if self.is_plain() {
             self.zero_ms = Some(now_ms);
@@ -52,7 +52,7 @@ impl State {
         }
     }
 
-    fn baseline(&mut self, log: &mut Log<'_>) {
+    fn baseline(&mut self, log: &mut Log) {
         let now_ms = log.now_ms;
         let began_ms = self.zero_ms.unwrap_or(now_ms);
         let waited_ms = now_ms.saturating_sub(began_ms);
@@ -88,7 +88,7 @@ impl State {
         }
     }
 
-    fn run(&mut self, log: &mut Log<'_>, zero_ms: u64) {
+    fn run(&mut self, log: &mut Log, zero_ms: u64) {
         for (n, fault) in self.faults.iter_mut().enumerate() {
             let healing = fault.heal_requested_at_ms.is_some();
             fault.drive(log, zero_ms);
@@ -139,7 +139,7 @@ impl State {
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
     }
 
-    fn judge(&mut self, log: &mut Log<'_>, at_end: bool) {
+    fn judge(&mut self, log: &mut Log, at_end: bool) {
         self.with_judges(log.now_ms, at_end, |judge, record| {
             if judge.judge(record) {
                 let result = judge.result();

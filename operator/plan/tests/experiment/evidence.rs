@@ -2,7 +2,7 @@
 
 use netsplit_plan::experiment::{Branches, ConductObserved, HostPressure, Phase, Reason, Verdict};
 
-use crate::world::{Run, STEP, World, experiment, experiment_with, split_brain};
+use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
 
 const SPLIT: &str = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]";
 
@@ -167,4 +167,17 @@ fn forks_that_one_operator_has_counted_count_under_the_next() {
 fn the_timeline_is_in_order_of_time() {
     let run = split_brain(&mut World::default());
     assert!(run.state.timeline().is_sorted_by_key(|event| event.at_ms), "{:#?}", run.state.timeline());
+}
+
+#[test]
+fn what_happened_without_an_operator_has_its_own_time_in_the_timeline() {
+    let away = |now: u64| (10_000..25_000).contains(&now);
+    let mut world = World { asleep: Box::new(away), opens_at: Some(21_100), ..World::default() };
+    let run = world.run(&crate::world::split_brain_experiment(), &|tick| tick * STEP == 9_900);
+    let time = |part: &str| {
+        let event = run.state.timeline().iter().find(|event| event.text.contains(part));
+        event.map(|event| event.at_ms - EPOCH)
+    };
+    let times = ["no operator watched", "split healed", "finality resumed"].map(time);
+    assert_eq!(times, [Some(9_900), Some(21_100), Some(21_800)], "{:#?}", run.state.timeline());
 }
