@@ -54,7 +54,7 @@ pub fn validate(
     let namespace = experiment.namespace().unwrap_or_default();
     let testnet: Key = (namespace, spec.testnet.clone());
     let Some(followed) = fleet.testnet(&testnet) else {
-        return Err(Refused::Waits(awaited(&testnet, fleet)));
+        return Err(Refused::Waits(awaited(&testnet, fleet, experiment)));
     };
     let session = Arc::clone(&followed.session);
     let valid = match netsplit_spec::validate(&spec, &session.spec) {
@@ -85,10 +85,14 @@ pub fn validate(
 }
 
 /// Why a testnet is not followed.
-fn awaited((namespace, name): &Key, fleet: &Fleet) -> String {
+fn awaited((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> String {
+    let has_begun = experiment.status.as_ref().is_some_and(|status| status.started_at.is_some());
     let reference = ObjectRef::new(name).within(namespace);
     match fleet.stores().and_then(|stores| stores.testnets.get(&reference)) {
         None => format!("waits for testnet {name}, which does not exist"),
+        Some(_) if has_begun => {
+            format!("goes on when the new operator has reached the nodes of testnet {name}")
+        }
         Some(_) => format!(
             "waits for testnet {name}, which has not started: `kubectl -n {namespace} get testnets.netsplit.dev/{name} \
              -o wide` says why"

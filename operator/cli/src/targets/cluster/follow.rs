@@ -14,6 +14,8 @@ use crate::{problem::Usage, progress::to_event};
 pub struct Follower {
     /// How many events of the timeline were returned.
     events: usize,
+    /// The time of the last of them.
+    last_ms: u64,
     waits: Vec<String>,
 }
 
@@ -36,6 +38,7 @@ impl Follower {
         }
         self.waits = reasons.to_vec();
         let note = |text: &String| ExperimentEvent {
+            at_ms: self.last_ms,
             kind: "note".to_owned(),
             text: text.clone(),
             ..ExperimentEvent::default()
@@ -58,6 +61,7 @@ impl Follower {
     fn new_events(&mut self, timeline: &[TimelineEvent]) -> Result<Vec<ExperimentEvent>> {
         let fresh = timeline.get(self.events..).unwrap_or_default();
         self.events = self.events.max(timeline.len());
+        self.last_ms = fresh.last().map_or(self.last_ms, |last| last.at_ms);
         fresh.iter().map(to_event).collect()
     }
 
@@ -174,6 +178,8 @@ mod tests {
         assert_eq!(follower.see(&waits).unwrap()[0].text, "waits for testnet net");
         assert!(follower.see(&waits).unwrap().is_empty(), "returned already");
         assert_eq!(follower.new_events(&outcome(2).timeline).unwrap().len(), 2);
+        let again = object(&serde_json::json!({ "phase": "Waiting", "reasons": ["goes on later"] }));
+        assert_eq!(follower.see(&again).unwrap()[0].at_ms, outcome(2).timeline[1].at_ms);
         let text = serde_json::to_string(&outcome(3)).unwrap();
         let ended = object(
             &serde_json::json!({ "phase": "Passed", "finishedAt": "2026-01-01T00:00:05Z", "outcome": text }),
