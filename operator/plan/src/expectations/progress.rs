@@ -59,13 +59,12 @@ impl Progress {
         }
     }
 
-    /// A pause that began before the last heal may be the one that never ends, so the run waits for a block
-    /// after it, or for the limit.
+    /// The pause that is open when the run begins to close may be the one that never ends, so the run waits for
+    /// its end, or for the limit.
     pub fn can_end(&self, record: &Record<'_>) -> bool {
         let Pause { most, least_ms } = Self::open_pause(record);
-        let healed_ms = record.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
-        let goes_on = Some(most.from_ms) > healed_ms && most.lasts_ms() <= self.within_ms;
+        let goes_on = Some(most.from_ms) >= record.closing.began_ms && most.lasts_ms() <= self.within_ms;
         goes_on || least_ms > self.within_ms + grace_ms
     }
 

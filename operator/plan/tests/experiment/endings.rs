@@ -440,7 +440,7 @@ fn progress_allows_no_long_pause() {
     );
     let no_faults = World::default().run(&experiment("expect: [progress, agreement]"), &|_| false).verdict;
     assert_eq!(no_faults.phase, Phase::Passed, "{no_faults:#?}");
-    assert_eq!(no_faults.lasted_ms, 7_100);
+    assert_eq!(no_faults.lasted_ms, 7_400, "baseline, `settle`, and one more block");
 }
 
 #[test]

@@ -181,3 +181,10 @@ fn what_happened_without_an_operator_has_its_own_time_in_the_timeline() {
     let times = ["no operator watched", "split healed", "finality resumed"].map(time);
     assert_eq!(times, [Some(9_900), Some(21_100), Some(21_800)], "{:#?}", run.state.timeline());
 }
+
+#[test]
+fn a_chain_that_stops_for_good_misses_progress_however_soon_the_run_would_end() {
+    let dies = World { dead: Box::new(|now| now > 6_000), ..World::default() };
+    let verdict = verdict(dies, "expect: [{progress: {within: 30s}}]");
+    ends(&verdict, Phase::Failed, &Reason::NoBlockFinalized, "for 31.1s from 6.00s on");
+}
