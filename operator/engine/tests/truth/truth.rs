@@ -76,10 +76,7 @@ impl Past<'_> {
         let limit = |limit_ms: u64| limit_ms.saturating_add_signed(slack_ms);
         match expect {
             Expect::Agreement => self.has_forked(),
-            Expect::Progress => {
-                let times: Vec<u64> = self.firsts.values().copied().chain([self.history.end_ms]).collect();
-                times.windows(2).any(|pair| pair[1] > self.from_ms && pair[1] - pair[0] > limit(PROGRESS_MS))
-            }
+            Expect::Progress => self.has_paused(limit(PROGRESS_MS)),
             Expect::Stall(fault) => {
                 let Some(applied_ms) = self.history.applied_ms[fault] else { return false };
                 let healed_ms = self.history.healed_ms[fault].unwrap_or(self.history.end_ms);
@@ -104,6 +101,11 @@ impl Past<'_> {
                 (0..NODES).any(|node| self.has_not_recovered(fault, node, limit(RECOVER_MS)))
             }
         }
+    }
+
+    fn has_paused(&self, longer_than_ms: u64) -> bool {
+        let times: Vec<u64> = self.firsts.values().copied().chain([self.history.end_ms]).collect();
+        times.windows(2).any(|pair| pair[1] > self.from_ms && pair[1] - pair[0] > longer_than_ms)
     }
 
     /// Until it was final on the first node; for ever if it is lost.
@@ -201,7 +203,7 @@ impl Past<'_> {
             // A held node takes no transfers, which during a stall may have been the slow ones.
             Expect::Latency => {
                 let holds_nodes = self.world.faults.iter().any(|fault| !matches!(fault.what, What::Split(_)));
-                holds_nodes && self.is_violated(Expect::Progress, -1_000)
+                holds_nodes && self.has_paused(LATENCY_MS - STEP_MS)
             }
             Expect::Progress | Expect::Agreement => false,
         };

@@ -50,13 +50,14 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }
-    let is_sure = |(_, share, limit): (_, f64, std::time::Duration)| {
-        window.worst_latency_ms(share).is_some_and(|ms| ms <= limit.as_secs_f64() * 1_000.0)
-    };
-    if !limits.given().all(is_sure) {
-        let avoided = window.avoided;
-        let why = format!("{detail}; but {avoided} more were not sent, behind a backlog or during a stall");
-        return Some(Ruling::invalid(Reason::LoadNotSent, why));
+    for (_, share, limit) in limits.given() {
+        // A pause of one block time is no stall, however low the limit.
+        let avoided = window.avoided((limit.as_millis() as u64).max(2 * record.block_time_ms));
+        if window.worst_latency_ms(share, avoided).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0) {
+            let why =
+                format!("{detail}; but {avoided} more were not sent, behind a backlog or during a stall");
+            return Some(Ruling::invalid(Reason::LoadNotSent, why));
+        }
     }
     Some(Ruling::passed_with(record, &[Need::Streams], detail, None))
 }

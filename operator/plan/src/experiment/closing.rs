@@ -79,8 +79,8 @@ impl Closing {
 
     /// Whether the blocks that are still missing will not come. A node that fetches blocks which are final on
     /// others has time for as long as it advances.
-    pub fn gives_up(&self, record: &Record<'_>, block_time_ms: u64) -> bool {
-        let finality_ms = block_time_ms * (u64::from(record.finality.depth) + 1);
+    pub fn gives_up(&self, record: &Record<'_>) -> bool {
+        let finality_ms = record.block_time_ms * (u64::from(record.finality.depth) + 1);
         let catches_up = record.nodes.height >= self.needed_height
             && record.honest().any(|(_, node)| {
                 let has_advanced = node.last_final_at_ms.is_some_and(|at| at + CLOSING_MS > record.now_ms);

@@ -82,9 +82,27 @@ pub(crate) struct LoadSeen {
     is_broken: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stragglers: Option<Stragglers>,
-    /// The transfers that could not be sent while the chain stood still.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    not_sent_in_stalls: u64,
+    unsent: Unsent,
+}
+
+/// The transfers that could not be sent, by how long the chain's pause was in which they were due.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Unsent {
+    in_ended_pauses: Spread,
+    in_open_pause: u64,
+    /// How long that one has lasted.
+    open_ms: u64,
+}
+
+impl Unsent {
+    fn by_pause(&self) -> Spread {
+        let mut all = self.in_ended_pauses.clone();
+        if self.in_open_pause > 0 {
+            all.record(self.open_ms * 1_000, self.in_open_pause);
+        }
+        all
+    }
 }
 
 /// The transfers that were sent, and not final, when the run began to close. A transfer's latency tells when
@@ -111,17 +129,24 @@ pub(crate) struct Window {
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
     pub waiting: u64,
-    /// Transfers that were not sent when they would have been slow: behind a backlog, or during a stall.
-    pub avoided: u64,
+    /// Transfers that were not sent because too many earlier ones were not final.
+    held_back: u64,
+    /// See [`Unsent`].
+    unsent: Spread,
     spread: Spread,
 }
 
 impl LoadSeen {
-    /// To be called before [`Self::see`], at each step at which the chain stands still and the run does not close.
-    pub fn see_stall(&mut self, seen: Option<&LoadObserved>) {
-        if let (Some((_, before)), Some(seen)) = (&self.last, seen) {
-            self.not_sent_in_stalls += seen.not_sent.saturating_sub(before.not_sent);
+    /// To be called at each step, before [`Self::see`]. `silent_ms`: the age of the chain's last block.
+    pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_closing: bool) {
+        let (Some((_, before)), Some(seen)) = (&self.last, seen) else { return };
+        if !is_closing {
+            self.unsent.in_open_pause += seen.not_sent.saturating_sub(before.not_sent);
         }
+        if silent_ms < self.unsent.open_ms {
+            self.unsent = Unsent { in_ended_pauses: self.unsent.by_pause(), ..Unsent::default() };
+        }
+        self.unsent.open_ms = silent_ms;
     }
 
     /// `closing_ms`: when the run began to close.
@@ -175,7 +200,8 @@ impl LoadSeen {
             failed: last.failed.saturating_sub(first.failed),
             offered: offered(last).saturating_sub(offered(first)),
             waiting: waiting.total(),
-            avoided: last.held_back.saturating_sub(first.held_back) + self.not_sent_in_stalls,
+            held_back: last.held_back.saturating_sub(first.held_back),
+            unsent: self.unsent.by_pause(),
             spread,
         })
     }
@@ -200,9 +226,14 @@ impl Window {
         self.spread.total()
     }
 
-    /// The quantile if each avoided transfer had been slower than all others; `None` if it is one of those.
-    pub fn worst_latency_ms(&self, share: f64) -> Option<f64> {
-        let share = share * (self.measured() + self.avoided) as f64 / self.measured().max(1) as f64;
+    /// Transfers that were not sent when they may have taken so long: behind a backlog, or in such a pause.
+    pub fn avoided(&self, slow_ms: u64) -> u64 {
+        self.held_back + self.unsent.at_least_ms(slow_ms).total()
+    }
+
+    /// The quantile if so many more transfers had been slower than all others; `None` if it is one of those.
+    pub fn worst_latency_ms(&self, share: f64, avoided: u64) -> Option<f64> {
+        let share = share * (self.measured() + avoided) as f64 / self.measured().max(1) as f64;
         self.latency_ms(share)
     }
 
@@ -256,12 +287,15 @@ mod tests {
             LoadObserved { latencies, not_sent, held_back, ..LoadObserved::default() }
         };
         let mut load = LoadSeen::default();
-        load.see(0, Some(&seen(0, 0, 0)), None);
-        load.see(1_000, Some(&seen(70, 500, 10)), None);
-        load.see_stall(Some(&seen(70, 520, 10)));
+        for (silent_ms, not_sent) in [(0, 0), (200, 500), (0, 500), (900, 520), (0, 520), (2_000, 523)] {
+            let seen = seen(not_sent.min(70), not_sent, not_sent.min(7));
+            load.see_silence(silent_ms, Some(&seen), false);
+            load.see(0, Some(&seen), None);
+        }
+        load.see_silence(2_100, Some(&seen(70, 999, 7)), true);
         let window = load.window().unwrap();
-        assert_eq!(window.avoided, 30);
-        assert!(window.worst_latency_ms(0.5).is_some() && window.worst_latency_ms(0.9).is_none());
+        assert_eq!([100, 800, 2_050, 3_000].map(|slow_ms| window.avoided(slow_ms)), [530, 30, 10, 7]);
+        assert!(window.worst_latency_ms(0.7, 29).is_some() && window.worst_latency_ms(0.7, 31).is_none());
     }
 
     #[test]

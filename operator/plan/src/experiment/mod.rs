@@ -338,9 +338,8 @@ impl State {
             if had_faults {
                 self.closing.need(self.nodes.height.max(observed.branches.top));
             }
-            if self.silent && self.closing.began_ms.is_none() {
-                self.load.see_stall(observed.load.as_ref());
-            }
+            let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(log.now_ms));
+            self.load.see_silence(silent_ms, observed.load.as_ref(), self.closing.began_ms.is_some());
             self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
         }

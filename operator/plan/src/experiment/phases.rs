@@ -133,9 +133,8 @@ impl State {
         let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
         let has_blocks =
             record.evidence(&[Need::Blocks]).is_ok() && self.closing.lost_blocks(&record).is_none();
-        let is_final = has_blocks
-            || (has_failed && self.closing.is_audited())
-            || self.closing.gives_up(&record, self.block_time_ms);
+        let is_final =
+            has_blocks || (has_failed && self.closing.is_audited()) || self.closing.gives_up(&record);
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
     }
 
@@ -170,6 +169,7 @@ impl State {
             started_ms: self.started_ms,
             zero_ms: self.zero_ms.unwrap_or(now_ms),
             at_end,
+            block_time_ms: self.block_time_ms,
             finality: &self.finality,
             nodes: &self.nodes,
             faults: &self.faults,

@@ -27,6 +27,7 @@ pub(crate) struct Record<'a> {
     pub zero_ms: u64,
     /// The run is over: judge now.
     pub at_end: bool,
+    pub block_time_ms: u64,
     pub finality: &'a Finality,
     pub nodes: &'a Nodes,
     pub faults: &'a [FaultState],
