@@ -15,6 +15,7 @@ use crate::{
     faults::Fault,
     forks::{FINALS, Tree},
     graph::Graph,
+    honest_peer,
     outcome::RunOutcome,
     standing::Aim,
 };
@@ -59,6 +60,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
     vec![
         Box::new(Load),
         Box::new(OtherFaults),
+        Box::new(HonestPeers),
         Box::new(Aim::new(session, valid)),
         Box::new(Tree::default()),
         Box::new(Meter::default()),
@@ -96,6 +98,22 @@ impl Collector for OtherFaults {
             })
         };
         observed.other_faults = look.session.faults.watch().borrow().iter().filter_map(other).collect();
+    }
+}
+
+struct HonestPeers;
+
+impl Collector for HonestPeers {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+        for expected in &look.valid.expect {
+            let ValidExpectation::HonestPeer { of, .. } = expected else { continue };
+            let names = of.iter().map(|node| &look.valid.nodes[*node]);
+            for view in names.filter_map(|name| look.views.iter().find(|view| view.name == *name)) {
+                if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
+                    seen.has_honest_peer = honest_peer::has_one(look.session, view);
+                }
+            }
+        }
     }
 }
 

@@ -18,6 +18,7 @@ pub mod faults;
 pub mod forks;
 pub mod graph;
 pub mod histogram;
+mod honest_peer;
 mod identities;
 pub mod lease;
 pub mod links;

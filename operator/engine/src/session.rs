@@ -23,12 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    RunView,
-    faults::{Fault, FaultTable},
-    identities::Identities,
-    links::LinkBook,
-    load::LoadSlot,
-    spies::Spies,
+    RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot, spies::Spies,
 };
 
 /// How often the backend's nodes are read.
@@ -329,7 +324,6 @@ impl Session {
                 seen.is_held_down = status.held.is_some_and(Hold::is_down);
             }
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
-            seen.has_honest_peer = self.has_honest_peer(view, &self.faults.watch().borrow());
             seen.conduct = match planned.role {
                 _ if !planned.is_honest() => ConductObserved::Byzantine(view.attack_acts),
                 Role::Light => ConductObserved::Light,
@@ -346,21 +340,6 @@ impl Session {
             phase => Some(format!("the testnet is {}: {}", phase.as_str(), state.problem)),
         };
         observed
-    }
-
-    /// With discovery, inbound peers have chosen themselves: they count only if no honest node is left to dial.
-    /// A peer behind a cut is none, though its session takes seconds to time out.
-    fn has_honest_peer(&self, view: &NodeView, faults: &[Fault]) -> bool {
-        let is_honest = |name: &String| {
-            let is_cut = faults.iter().any(|fault| fault.cuts_between(&view.name, name));
-            !is_cut && self.plan.node(name).is_some_and(PlannedNode::serves_honestly)
-        };
-        let mut others =
-            self.plan.nodes.iter().filter(|node| node.serves_honestly() && node.name != view.name);
-        if self.plan.discovery.is_none() || others.all(|node| view.neighbours.contains(&node.name)) {
-            return view.neighbours.iter().any(is_honest);
-        }
-        view.dialled.iter().filter_map(|peer| self.identities.name_of(peer)).any(is_honest)
     }
 
     /// The lock of a running experiment, if none runs.

@@ -52,7 +52,7 @@ pub struct Fault {
 
 impl Fault {
     /// A fault that is not applied yet. `lasts`: `None` until it is healed.
-    pub(super) fn new(owner: &str, name: &str, effect: Effect<String>, lasts: Option<Duration>) -> Self {
+    pub(crate) fn new(owner: &str, name: &str, effect: Effect<String>, lasts: Option<Duration>) -> Self {
         let since_ms = unix_ms();
         Self {
             id: format!("{owner}/{name}"),
@@ -90,17 +90,6 @@ impl Fault {
             (link_set.from.len() * link_set.to.len() - both) as u64
         };
         self.effect.kind().link_sets().iter().map(pairs).sum()
-    }
-
-    /// Whether it cuts the link between these two now, in either direction.
-    pub(crate) fn cuts_between(&self, one: &String, other: &String) -> bool {
-        let cut = self.effect.cut().filter(|_| self.healed_at_ms.is_none());
-        let covers = |from, to| {
-            cut.is_some_and(|cut| {
-                cut.link_sets.iter().any(|set| set.from.contains(from) && set.to.contains(to))
-            })
-        };
-        covers(one, other) || covers(other, one)
     }
 
     /// Packets that its rules have dropped.

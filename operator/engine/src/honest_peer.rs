@@ -1,0 +1,60 @@
+//! Whether a node has an honest peer that it has chosen itself.
+
+use netsplit_observe::NodeView;
+use netsplit_plan::PlannedNode;
+
+use crate::{Session, faults::Fault};
+
+/// With discovery, inbound peers have chosen themselves: they count only if no honest node is left to dial.
+pub(crate) fn has_one(session: &Session, view: &NodeView) -> bool {
+    let plan = &session.plan;
+    let faults = session.faults.watch();
+    let faults = faults.borrow();
+    let is_honest = |name: &String| {
+        can_reach(&faults, &view.name, name) && plan.node(name).is_some_and(PlannedNode::serves_honestly)
+    };
+    let mut others = plan.nodes.iter().filter(|node| node.serves_honestly() && node.name != view.name);
+    if plan.discovery.is_none() || others.all(|node| view.neighbours.contains(&node.name)) {
+        return view.neighbours.iter().any(is_honest);
+    }
+    view.dialled.iter().filter_map(|peer| session.identities.name_of(peer)).any(is_honest)
+}
+
+/// A peer that hangs, or is behind a cut in either direction, is none, though its session takes seconds to time
+/// out.
+fn can_reach(faults: &[Fault], node: &String, peer: &String) -> bool {
+    let is_in_the_way = |fault: &Fault| {
+        let mut cuts = fault.effect.cut().into_iter().flat_map(|cut| &cut.link_sets);
+        let is_held = fault.effect.process().is_some_and(|process| process.nodes.contains(peer));
+        is_held
+            || cuts.any(|cut| {
+                let covers = |from, to| cut.from.contains(from) && cut.to.contains(to);
+                covers(node, peer) || covers(peer, node)
+            })
+    };
+    !faults.iter().filter(|fault| fault.healed_at_ms.is_none()).any(is_in_the_way)
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_plan::{CutFault, Effect, LinkSet, ProcessFault};
+    use netsplit_spec::NodeFault;
+
+    use super::*;
+
+    #[test]
+    fn a_peer_that_is_cut_off_or_hangs_counts_again_after_the_heal() {
+        let [node, cut_off, hung, free] = ["node", "cut-off", "hung", "free"].map(str::to_owned);
+        let link_sets = vec![LinkSet { from: vec![cut_off.clone()], to: vec![node.clone()] }];
+        let pause = ProcessFault { what: NodeFault::Pause, nodes: vec![hung.clone()] };
+        let effects = [Effect::Cut(CutFault { link_sets }), Effect::Process(pause)];
+        let mut faults = effects.map(|effect| Fault::new("user", "1", effect, None));
+        let reached = |faults: &[Fault]| [&cut_off, &hung, &free].map(|peer| can_reach(faults, &node, peer));
+        assert_eq!(reached(&faults), [false, false, true]);
+        assert!(!can_reach(&faults, &cut_off, &node), "a session needs both directions");
+        for fault in &mut faults {
+            fault.healed_at_ms = Some(1);
+        }
+        assert_eq!(reached(&faults), [true; 3]);
+    }
+}
