@@ -175,13 +175,15 @@ impl Collector for Audit {
     }
 }
 
-/// The nodes as they were before the first fault.
+/// The nodes as they were before the first fault, or the first exit.
 #[derive(Default)]
 struct BeforeFaults(Option<Vec<NodeView>>);
 
 impl Collector for BeforeFaults {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, _: &mut Observed) {
-        if state.faults().next().is_none() {
+        let watched = |views: &[NodeView]| views.iter().filter(|view| view.following).count();
+        let has_lost_nodes = self.0.as_deref().is_some_and(|before| watched(&look.views) < watched(before));
+        if state.faults().next().is_none() && !has_lost_nodes {
             self.0 = Some(look.views.clone());
         }
     }
