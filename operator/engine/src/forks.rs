@@ -42,6 +42,9 @@ pub struct Fork {
     pub height: u64,
     pub won: Vec<ForkBlock>,
     pub lost: Vec<ForkBlock>,
+    /// The branches differ at `height` already: the blocks at which they parted were not seen.
+    #[serde(default, rename = "isDeeper", skip_serializing_if = "std::ops::Not::not")]
+    pub is_deeper: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -54,7 +57,15 @@ pub struct ForkBlock {
 impl std::fmt::Display for Fork {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let undone: u32 = self.lost.iter().map(|block| block.transfers).sum();
-        write!(f, "a fork after block {}, {} deep: {undone} transfers undone", self.height, self.lost.len())
+        let (height, depth) = (self.height, self.lost.len());
+        if self.is_deeper {
+            write!(
+                f,
+                "a fork before block {height}, more than {depth} deep: at least {undone} transfers undone"
+            )
+        } else {
+            write!(f, "a fork after block {height}, {depth} deep: {undone} transfers undone")
+        }
     }
 }
 
@@ -89,6 +100,12 @@ fn branch(view: &NodeView) -> impl Iterator<Item = (u64, Id)> {
     let find = |id: Id| view.consensus.unfinal.iter().find(|block| block.id == id);
     std::iter::successors(view.consensus.tip.and_then(find), move |block| find(block.parent))
         .map(|block| (block.height, block.id))
+}
+
+/// Whether a losing branch, of which only the part beside the winning one counts, has left that one earlier.
+fn is_deeper(lost: &[&MinedBlock], won: &[&MinedBlock]) -> bool {
+    let firsts = lost.first().zip(won.first());
+    firsts.is_some_and(|(lost, won)| lost.height == won.height && lost.parent != won.parent)
 }
 
 impl Tree {
@@ -212,6 +229,7 @@ impl Tree {
                     .map(listed)
                     .collect(),
                 lost: branch.iter().map(listed).collect(),
+                is_deeper: is_deeper(branch, &won),
             }
         };
         Some(Mining { miners: miners.collect(), forks: lost.iter().take(MAX_LISTED).map(fork).collect() })
@@ -254,6 +272,17 @@ mod tests {
             tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])], &[]),
             Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2, unseen: 0 }
         );
+    }
+
+    #[test]
+    fn a_fork_that_is_older_than_what_was_seen_is_deeper() {
+        for (rival, expected) in [([1, 12, 13], false), ([11, 12, 13], true)] {
+            let mut tree = Tree::default();
+            tree.see(&[&node(&[1])], &[]);
+            tree.see(&[&node(&[1, 2, 3, 4]), &node(&rival)], &[]);
+            let (won, lost) = tree.sorted();
+            assert_eq!(is_deeper(&lost[0], &won), expected);
+        }
     }
 
     #[test]

@@ -34,7 +34,9 @@ fn tree(fork: &Fork) -> Markup {
                     text.tick x=(x(blocks.len()) + 14) y=(y + 4) { (word) }
                 }
                 circle cx=(x(0)) cy="50" r="6" {}
-                text.tick x=(x(0) - 12) y="54" text-anchor="end" { "#" (fork.height) }
+                text.tick x=(x(0) - 12) y="54" text-anchor="end" {
+                    @if fork.is_deeper { "earlier" } @else { "#" (fork.height) }
+                }
             }
         }
     }
