@@ -7,6 +7,9 @@ use netsplit_chains::{Bar, LoadReport};
 use netsplit_plan::experiment::TimelineEvent;
 use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 
+/// How a reason among the refusals begins that is none: no node has seen those transfers.
+pub const NOT_SENT: &str = "not sent";
+
 /// An event of an experiment's timeline.
 pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
     let kind = serde_json::to_value(event.kind).context("cannot write an event as JSON")?;
@@ -22,7 +25,7 @@ pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
 pub fn to_progress(report: &LoadReport, done: bool) -> LoadProgress {
     let mut refused_by_reason: HashMap<String, u64> = report.refused.clone().into_iter().collect();
     for (reason, count) in &report.dropped {
-        refused_by_reason.insert(format!("not sent, {reason}"), *count);
+        refused_by_reason.insert(format!("{NOT_SENT}, {reason}"), *count);
     }
     let bar = |bar: &Bar| LatencyBar { up_to_ms: bar.up_to_ms, count: bar.count };
     LoadProgress {

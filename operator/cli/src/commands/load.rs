@@ -12,6 +12,7 @@ use super::screen;
 use crate::{
     cli::LoadArgs,
     problem::ChainFailed,
+    progress::NOT_SENT,
     targets::{self, Target},
 };
 
@@ -50,7 +51,8 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
             );
         }
         for (reason, count) in last.refused_by_reason.iter().filter(|(_, count)| **count > 0) {
-            println!("  refused, {reason}: {count}");
+            let refused = if reason.starts_with(NOT_SENT) { "" } else { "refused, " };
+            println!("  {refused}{reason}: {count}");
         }
     }
     let was_sent = last.accepted + last.refused + last.committed + last.failed > 0;
