@@ -4,6 +4,7 @@ mod clocks;
 mod disks;
 mod endings;
 mod evidence;
+mod expectations;
 mod forks;
 mod links;
 mod node_faults;

@@ -13,6 +13,7 @@ const BLOCK: u64 = 500;
 const NODES: usize = 6;
 
 pub type When = Box<dyn Fn(u64) -> bool>;
+pub type Edit = Box<dyn Fn(u64, &mut Observed)>;
 
 /// What happens; times are milliseconds since the start. By default the chain is healthy and every fault
 /// works.
@@ -73,6 +74,8 @@ pub struct World {
     pub load_latency_ms: Option<u64>,
     /// The fault of an earlier run with the same name is still reported.
     pub reports_earlier_fault: bool,
+    /// Changes what is observed at a time.
+    pub edit: Edit,
     /// Checks at every step that the state survives being persisted; else only where the caller dies.
     pub thorough: bool,
 
@@ -169,6 +172,7 @@ impl Default for World {
             conduct: ConductObserved::Honest,
             load_latency_ms: None,
             reports_earlier_fault: false,
+            edit: Box::new(|_, _| ()),
             thorough: true,
             now: Now {
                 faults: Vec::new(),
@@ -257,6 +261,7 @@ impl World {
             };
             observed.other_faults.extend(self.other_fault_at.filter(|at| *at <= now).map(other));
             observed.audit = state.wants_audit().then(|| self.audit(&observed));
+            (self.edit)(now, &mut observed);
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;
             if self.thorough || crashes(tick) {

@@ -1,0 +1,223 @@
+//! Each expectation at its limit, and beyond it.
+
+use netsplit_plan::experiment::{
+    ConductObserved, Downloaded, Guesses, LoadObserved, Observed, Speeds, Spread,
+};
+use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
+
+use crate::world::{STEP, World, experiment};
+
+const CUT: &str = "faults: [{name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";
+
+/// The chain goes on under the cut.
+fn edited(edit: impl Fn(u64, &mut Observed) + 'static) -> World {
+    World { edit: Box::new(edit), ignores_cuts: true, ..World::default() }
+}
+
+fn expecting(expect: &str) -> ValidExperiment {
+    experiment(&format!("{CUT}\n  expect: [{{{expect}}}]"))
+}
+
+/// The outcome of the first expectation, its code and its sentence. `takeover_ms`: when another operator
+/// takes over, or 0.
+fn said_with(mut world: World, valid: &ValidExperiment, takeover_ms: u64) -> String {
+    let verdict = world.run(valid, &|tick| tick * STEP == takeover_ms).verdict;
+    let result = &verdict.expectations[0];
+    let code = result.reason.as_ref().map_or("met".to_owned(), ToString::to_string);
+    format!("{:?} {code}: {}", result.outcome, result.detail)
+}
+
+fn said(world: World, expect: &str) -> String {
+    said_with(world, &expecting(expect), 0)
+}
+
+/// Node 4 has no honest peer in this time.
+fn eclipsed(from_ms: u64, to_ms: u64) -> World {
+    edited(move |now, observed| {
+        for (index, node) in observed.nodes.iter_mut().enumerate() {
+            node.has_honest_peer = index != 4 || !(from_ms..to_ms).contains(&now);
+        }
+    })
+}
+
+const HONEST_PEER: &str = "honestPeer: {of: [full], within: 2s}";
+
+#[test]
+fn honest_peer_allows_so_long_without_one() {
+    let met = "Passed met: the longest time without one was 2.00s";
+    assert_eq!(said(eclipsed(6_000, 8_100), HONEST_PEER), met);
+    let missed = "Failed NoHonestPeer: full-0 had no honest outbound peer for 2.10s";
+    assert_eq!(said(eclipsed(6_000, 8_200), HONEST_PEER), missed);
+    assert_eq!(said(eclipsed(12_000, u64::MAX), HONEST_PEER), missed, "the run waits for the limit");
+    let killed =
+        experiment(&format!("faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{HONEST_PEER}}}]"));
+    assert!(said_with(eclipsed(5_200, 10_000), &killed, 0).starts_with("Passed"), "a fault held it");
+}
+
+#[test]
+fn honest_peer_is_not_judged_without_a_view_of_the_node() {
+    let following = Box::new(|node, now| node != 4 || !(6_000..9_000).contains(&now));
+    let unwatched = said(World { following, ..eclipsed(0, 0) }, HONEST_PEER);
+    assert_eq!(unwatched, "Invalid NodeNotWatched: the block stream of full-0 was disconnected");
+    let away = |to_ms| World { asleep: Box::new(move |now| (6_100..to_ms).contains(&now)), ..eclipsed(0, 0) };
+    assert!(said_with(away(8_000), &expecting(HONEST_PEER), 6_000).starts_with("Passed"));
+    let gap = "Invalid RunNotWatched: no operator watched the run for 2.10s from 6.00s on";
+    assert_eq!(said_with(away(8_100), &expecting(HONEST_PEER), 6_000), gap);
+    let late = World { asleep: Box::new(|now| (6_100..7_500).contains(&now)), ..eclipsed(5_500, 8_000) };
+    let unjudged = "Invalid RunNotWatched: no honest peer was seen for 2.40s after a change of operator";
+    assert_eq!(said_with(late, &expecting(HONEST_PEER), 6_000), unjudged);
+}
+
+#[test]
+fn anonymity_counts_the_guesses_of_the_run_and_needs_fifty() {
+    let guessed_at_most: Share = serde_json::from_str("\"30%\"").unwrap();
+    let expect = vec![ValidExpectation::Anonymity { guessed_at_most }];
+    let valid = ValidExperiment { expect, ..expecting("agreement: {}") };
+    let of = |all: u64, right: u64| {
+        let world = edited(move |now, observed| {
+            let times = u64::from(now > 7_000);
+            observed.guesses = Guesses { all: 900 + times * all, right: 800 + times * right };
+        });
+        said_with(world, &valid, 0)
+    };
+    assert_eq!(of(50, 15), "Passed met: 30.0%: the spies were right about 15 of 50 transfers");
+    assert_eq!(of(50, 16), "Failed OriginsGuessed: 32.0%: the spies were right about 16 of 50 transfers");
+    assert!(of(49, 0).starts_with("Invalid TooFewGuesses: the spies saw 49 transfers"));
+}
+
+#[test]
+fn download_is_judged_when_it_has_ended() {
+    let wanted = serde_json::from_str(r#"{"size": "1MB", "within": "30s", "honestKeep": "90%"}"#).unwrap();
+    let valid =
+        ValidExperiment { expect: vec![ValidExpectation::Download(wanted)], ..expecting("agreement: {}") };
+    let ends = |how: Downloaded| {
+        edited(move |now, observed| observed.downloaded = (now == 20_000).then(|| how.clone()))
+    };
+    let whole = |honest| Downloaded::Whole {
+        speeds: Speeds { honest, leechers: 450_000, took_ms: 1_500 },
+        alone: Some(2_000_000),
+    };
+    let of = |how| said_with(ends(how), &valid, 0);
+    let met = "Passed met: all honest nodes had it after 1.5s, at 1.8 MB/s: 90.0% of their speed without leechers; \
+               leechers got 25.0% of it";
+    assert_eq!(of(whole(1_800_000)), met);
+    assert!(of(whole(1_700_000)).starts_with("Failed LeechersNotChoked"));
+    assert_eq!(of(Downloaded::Late("full-0 has half".to_owned())), "Failed NotDownloaded: full-0 has half");
+    assert_eq!(of(Downloaded::NotBegun("no answer".to_owned())), "Invalid FileNotAdded: no answer");
+    let unwatched =
+        World { following: Box::new(|node, now| node != 4 || now < 15_000), ..ends(whole(1_800_000)) };
+    assert!(said_with(unwatched, &valid, 0).starts_with("Invalid NodeNotWatched"));
+}
+
+/// All have block 30 from the start, and block 31 from this time on. The heal is at 10,205 ms.
+fn converges_at(at_ms: u64) -> World {
+    edited(move |now, observed| {
+        observed.branches.agreed = if now < at_ms { 30 } else { 31 };
+        observed.branches.top = if now < 10_300 { 30 } else { 33 };
+    })
+}
+
+const CONVERGE: &str = "converge: {within: 1995ms}";
+
+#[test]
+fn converge_needs_a_new_block_that_all_have_in_time() {
+    let met = "Passed met: the nodes agree on block 31, at depth 2, 2.00s after the heal";
+    assert_eq!(said(converges_at(12_200), CONVERGE), met);
+    let late = "Failed NotConverged: the nodes agree on block 31, at depth 2, 2.10s after the heal";
+    assert_eq!(said(converges_at(12_300), CONVERGE), late);
+    assert!(said(converges_at(u64::MAX), CONVERGE).ends_with("2.10s after the heal, and on none above 30"));
+}
+
+#[test]
+fn converge_needs_every_honest_node() {
+    let is_there = |node, now| node != 4 || now < 8_000;
+    let unwatched = World { following: Box::new(is_there), ..converges_at(11_000) };
+    assert!(said(unwatched, CONVERGE).starts_with("Invalid NodeNotWatched"));
+    let valid = ValidExperiment { allow_exits: true, ..expecting(CONVERGE) };
+    let exited = World { up: Box::new(is_there), ..converges_at(11_000) };
+    assert_eq!(said_with(exited, &valid, 0), "Failed NotConverged: full-0 does not run");
+    let faults = CUT.replace("}}]", "}}, {at: 6s, for: 9s, kill: [validator-3]}]");
+    let held = experiment(&format!("{faults}\n  expect: [{{converge: {{within: 2s, after: cut}}}}]"));
+    let later = "Passed met: the nodes agree on block 31, at depth 2, 1.00s after the other faults";
+    assert_eq!(said_with(converges_at(16_500), &held, 0), later);
+}
+
+#[test]
+fn agreement_needs_two_honest_nodes() {
+    let alone = edited(|_, observed| {
+        for node in &mut observed.nodes[1..] {
+            node.conduct = ConductObserved::Byzantine(1);
+        }
+    });
+    let lacks = "Invalid BlocksNotCompared: no two honest nodes reported a block of one height";
+    assert_eq!(said(alone, "agreement: {}"), lacks);
+}
+
+/// A load of 20 transfers a second, of which `count` changes the figures by the number that are due.
+fn loaded(count: impl Fn(u64, u64, &mut LoadObserved) + 'static) -> World {
+    edited(move |now, observed| {
+        let due = now / 50;
+        let mut load = LoadObserved { offered: due, committed: due, ..LoadObserved::default() };
+        count(now, due, &mut load);
+        load.latencies = Spread::default();
+        load.latencies.record(100_000, load.committed);
+        observed.load = Some(load);
+    })
+}
+
+#[test]
+fn throughput_blames_the_chain_only_for_what_it_was_offered() {
+    let with = |sent_percent: u64, final_percent: u64| {
+        let world = loaded(move |_, due, load| {
+            load.not_sent = due - due * sent_percent / 100;
+            load.committed = due * final_percent / 100;
+        });
+        said(world, "throughput: {atLeast: 20/s}")
+    };
+    assert_eq!(with(100, 100), "Passed met: 20.0/s: 142 transfers finalized in 7.10s");
+    assert!(with(100, 95).starts_with("Failed ThroughputTooLow: 19.0/s"));
+    assert!(with(50, 47).starts_with("Invalid LoadNotSent: netsplit could send only 10.0/s; 9."));
+    assert!(with(50, 43).starts_with("Failed ThroughputTooLow"));
+}
+
+const LATENCY: &str = "latency: {p90: 1200ms}";
+
+#[test]
+fn latency_says_what_it_could_not_measure() {
+    let unsent = loaded(|_, due, load| (load.not_sent, load.committed) = (due, 0));
+    assert_eq!(said(unsent, LATENCY), "Invalid LoadNotSent: netsplit could send no transfer");
+    let failing = loaded(|_, due, load| (load.failed, load.committed) = (due, 0));
+    let none = "Failed NoTransferFinalized: no transfer was finalized; 142 more failed in their blocks";
+    assert_eq!(said(failing, LATENCY), none);
+    let ended = edited(|now, observed| observed.load = (now < 8_000).then(LoadObserved::default));
+    assert!(said(ended, LATENCY).starts_with("Invalid LoadReplaced"));
+    let backlog = loaded(|_, due, load| load.held_back = due / 2);
+    assert!(
+        said(backlog, LATENCY).ends_with("but 71 more were not sent, behind a backlog or during a stall")
+    );
+}
+
+#[test]
+fn latency_counts_transfers_that_never_become_final() {
+    let stuck = |count| {
+        loaded(move |now, _, load| load.waiting.record(now.saturating_sub(12_000).max(1) * 1_000, count))
+    };
+    let few = said(stuck(3), LATENCY);
+    assert!(few.starts_with("Passed") && few.ends_with("3 still wait and count with their age"), "{few}");
+    assert!(said(stuck(30), LATENCY).starts_with("Failed LatencyTooHigh"));
+}
+
+/// Nothing can be sent from 6 s to 8 s.
+#[test]
+fn latency_does_not_pass_by_a_short_stall_in_which_nothing_could_be_sent() {
+    let world = |dead_until_ms| World {
+        dead: Box::new(move |now| (6_100..dead_until_ms).contains(&now)),
+        ..loaded(|now, due, load| {
+            load.not_sent = (now.clamp(6_000, 8_000) - 6_000) / 50;
+            load.committed = due - load.not_sent;
+        })
+    };
+    assert!(said(world(8_000), LATENCY).starts_with("Invalid LoadNotSent"));
+    assert!(said(world(8_000), "latency: {p90: 3s}").starts_with("Passed"), "they would have been in time");
+    assert!(said(world(0), "latency: {p90: 200ms}").starts_with("Passed"), "the chain went on");
+}
