@@ -23,5 +23,6 @@ mod observe;
 mod peers;
 mod ping;
 mod topologies;
+mod validity;
 mod verdicts;
 mod wallet;

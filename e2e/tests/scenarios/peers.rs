@@ -24,7 +24,8 @@ fn the_victim_of_an_eclipse_keeps_an_honest_peer_unless_it_is_cut_off() {
     let cut_off = ECLIPSE
         .replace("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
         .replace("[victim], within: 10s", "[victim], within: 1s");
-    let (_, outcome) = lab.decided(&lab.write("cut-off.yaml", &cut_off));
+    let (code, outcome) = lab.decided(&lab.write("cut-off.yaml", &cut_off));
+    assert_eq!(code, exit::FAILED, "{}", outcome.words());
     assert!(outcome.words().contains("victim-0 had no honest outbound peer"), "{}", outcome.words());
 }
 

@@ -1,0 +1,41 @@
+//! A node that computes another state than the others from the same block.
+
+use std::{path::Path, time::Duration};
+
+use netsplit_core::{decode, encode, ledger::Account};
+use netsplit_e2e::{Experiment, Lab, Testnet, exit};
+use netsplit_store::{Batch, Column, RocksStore, Store as _};
+
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// The damage shows only when a block touches one of those accounts.
+#[test]
+fn a_node_whose_balances_were_damaged_misses_validity() {
+    let lab = Lab::new();
+    let testnet = lab.write("testnet.yaml", &Testnet { full: 1, ..Testnet::new("damaged") }.yaml());
+    lab.ok(&["up", "-f", &testnet, "--detach"]);
+    lab.ok(&["kill", "full-0"]);
+    add_to_each_balance(&lab.state().join("damaged/nodes/full-0/data/db"));
+    lab.ok(&["heal"]);
+
+    let fault = "cut: {from: [validator-0], to: [validator-1]}".to_owned();
+    let experiment = Experiment { fault, lasts: 60, ..Experiment::halves("damaged") }.expect("validity: {}");
+    let mut run = lab.start(&["run", &lab.write("validity.yaml", &experiment.yaml()), "--json"]);
+    run.wait_for("every node finalizes blocks", LIMIT);
+    lab.ok(&["load", "--rate", "20/s", "--for", "1s"]);
+    let (code, outcome) = run.verdict();
+    let words = outcome.words();
+    assert_eq!(code, exit::FAILED, "{words}");
+    assert!(words.contains("different states: after height ") && words.contains(" of full-0 is "), "{words}");
+}
+
+fn add_to_each_balance(database: &Path) {
+    let store = RocksStore::open(database).expect("the node is down, so its store is free");
+    let mut batch = Batch::default();
+    for (key, value) in store.scan(Column::State, b"a", b"b", usize::MAX).expect("the store can be read") {
+        let mut account: Account = decode("account", &value).expect("these keys are those of accounts");
+        account.balance += 1;
+        batch.put(Column::State, key.to_vec(), encode(&account));
+    }
+    store.commit(batch).and_then(|()| store.sync()).expect("the store can be written");
+}
