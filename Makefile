@@ -117,10 +117,13 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|kubernetes, SEED=2)
+soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
 	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
-ifneq ($(SOAK_ONLY),kubernetes)
+ifeq ($(filter-out examples,$(SOAK_ONLY)),)
+	scripts/soak-examples.sh $(BIN)
+endif
+ifeq ($(filter examples kubernetes,$(SOAK_ONLY)),)
 	$(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif

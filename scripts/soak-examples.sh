@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Runs each experiment of examples/ several times, each time on a new testnet. Every run must end with the verdict that
+# the example's comment says; nothing is repeated.
+# Usage: soak-examples.sh FOLDER_OF_BINARIES [RUNS [EXAMPLE...]]
+set -euo pipefail
+netsplit=$(realpath "$1")/netsplit
+runs=${2:-5}
+cd "$(dirname "${BASH_SOURCE[0]}")/../examples"
+examples=("${@:3}")
+# swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
+[ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)
+
+declare -A fails=([majority]=1 [selfish]=1 [exposed]=1)
+NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
+NETSPLIT_STATE_DIR=$(mktemp -d)
+export NETSPLIT_COMETBFT NETSPLIT_STATE_DIR
+trap 'rm -rf "$NETSPLIT_STATE_DIR"' EXIT
+
+experiments() { awk '/^kind:/ {is = $2 == "Experiment"} is && sub(/^(metadata: *\{| +)name: */, "") {sub(/[},].*/, ""); print; is = 0}' "$1"; }
+
+code=0
+for example in "${examples[@]}"; do
+    names=$(experiments "$example")
+    [ -n "$names" ] || { echo "$example has no experiment" >&2; exit 2; }
+    for name in $names; do
+        right=0
+        for ((run = 0; run < runs; run++)); do
+            ended=0
+            printed=$("$netsplit" run "$example" --name "$name" 2>&1) || ended=$?
+            if [ $ended = "${fails[$name]-0}" ]; then
+                right=$((right + 1))
+            else
+                echo "$printed" >&2
+                code=1
+            fi
+        done
+        echo "$right of $runs with exit code ${fails[$name]-0}: $example, $name"
+    done
+done
+exit $code
