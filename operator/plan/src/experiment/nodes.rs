@@ -236,8 +236,12 @@ impl NodeState {
         if self.was_up && went && is_expected {
             log.note(TimelineKind::NodeDown, format!("{} is down by a fault", self.name));
         } else if self.was_up && (restarted || went) && !is_expected {
-            let how = if restarted { "exited and was restarted" } else { "exited" };
-            log.note(TimelineKind::NodeDown, format!("{} {how} without a fault", self.name));
+            let how = match seen.ending {
+                _ if restarted => "exited and was restarted without a fault",
+                Some(_) => "exited without a fault",
+                None => "is no longer seen running",
+            };
+            log.note(TimelineKind::NodeDown, format!("{} {how}", self.name));
         } else if self.was_up && !self.up && seen.up {
             log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
         }
