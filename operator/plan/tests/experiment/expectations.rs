@@ -1,11 +1,11 @@
 //! Each expectation at its limit, and beyond it.
 
 use netsplit_plan::experiment::{
-    ConductObserved, Downloaded, Guesses, LoadObserved, Observed, Speeds, Spread,
+    Branches, ConductObserved, Downloaded, Guesses, LoadObserved, Observed, Speeds, Spread,
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 
-use crate::world::{STEP, World, experiment};
+use crate::world::{STEP, World, experiment, experiment_with};
 
 const CUT: &str = "faults: [{name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";
 
@@ -220,4 +220,41 @@ fn latency_does_not_pass_by_a_short_stall_in_which_nothing_could_be_sent() {
     assert!(said(world(8_000), LATENCY).starts_with("Invalid LoadNotSent"));
     assert!(said(world(8_000), "latency: {p90: 3s}").starts_with("Passed"), "they would have been in time");
     assert!(said(world(0), "latency: {p90: 200ms}").starts_with("Passed"), "the chain went on");
+}
+
+#[test]
+fn each_expectation_is_named_with_its_limits() {
+    let all = [
+        ("progress: {within: 2s}", "progress every 2s"),
+        ("stall: {within: 2s}", "stall within 2s of `cut`"),
+        ("recover: {within: 2s}", "recover within 2s of the heal of `cut`"),
+        ("converge: {within: 2s}", "converge within 2s of the heal of `cut`"),
+        ("forks: {deepest: 2, stale: 10%}", "forks at most 2 blocks deep and 10% of all blocks"),
+        ("latency: {p50: 20s, p99: 30s}", "latency p50 20s, p99 30s"),
+        ("throughput: {atLeast: 20/s}", "throughput of at least 20/s"),
+        (HONEST_PEER, "an honest peer within 2s"),
+    ];
+    let fields = format!("{CUT}\n  expect: [{{{}}}]", all.map(|(field, _)| field).join("}, {"));
+    let mut valid = experiment_with(("pow", "miner"), &fields);
+    let wanted = serde_json::from_str(r#"{"size": "1MB", "within": "30s", "honestKeep": "90%"}"#).unwrap();
+    valid.expect.extend([
+        ValidExpectation::Anonymity { guessed_at_most: Share::ALL },
+        ValidExpectation::Download(wanted),
+    ]);
+    let verdict = World { abort_at: Some(0), ..World::default() }.run(&valid, &|_| false).verdict;
+    let texts: Vec<&str> = verdict.expectations.iter().map(|result| result.text.as_str()).collect();
+    assert_eq!(texts[..all.len()], all.map(|(_, text)| text));
+    let others = ["at most 100% of origins guessed", "download 1MB within 30s, honest nodes keep 90%"];
+    assert_eq!(texts[all.len()..], others);
+}
+
+#[test]
+fn forks_add_up_over_operators() {
+    let valid = experiment_with(("pow", "miner"), "expect: [{forks: {stale: 50%}}]");
+    let of = |branches| said_with(World { branches, ..World::default() }, &valid, 6_000);
+    let many = Branches { mined: 10, stale: 6, deepest: 2, ..Branches::default() };
+    assert_eq!(of(many), "Failed TooManyStaleBlocks: 12 of 20 blocks have lost, at most 2 in a row");
+    let unseen = Branches { mined: 10, unseen: 3, ..Branches::default() };
+    assert!(of(unseen).starts_with("Invalid BlocksNotCompared: 6 of 20 blocks were final before"));
+    assert!(of(Branches::default()).contains("no block was mined"));
 }

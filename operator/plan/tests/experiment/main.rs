@@ -1,5 +1,6 @@
 //! Experiments from their first step to the verdict, in simulated worlds.
 
+mod callers;
 mod clocks;
 mod disks;
 mod endings;
@@ -12,5 +13,6 @@ mod preview;
 mod reasons;
 mod restarts;
 mod stored;
+mod timelines;
 mod validity;
 mod world;
