@@ -35,6 +35,11 @@ impl<'a> Aim<'a> {
         if self.session.plan.consensus.is_some() {
             observed.validators =
                 standing.powers.iter().map(|(node, _)| self.valid.nodes[*node].clone()).collect();
+            for (node, power) in &standing.powers {
+                if let Some(seen) = observed.nodes.get_mut(*node) {
+                    seen.power = *power;
+                }
+            }
         }
         for (place, fault) in self.valid.faults.iter().enumerate() {
             let Some(live) = &fault.live else { continue };

@@ -86,6 +86,11 @@ impl FaultState {
         self.requested_at_ms.is_some() && self.open_at_ms.is_none()
     }
 
+    pub(crate) fn had_effect_at(&self, at_ms: u64) -> bool {
+        self.requested_at_ms.is_some_and(|from_ms| from_ms <= at_ms)
+            && self.open_at_ms.is_none_or(|to_ms| at_ms < to_ms)
+    }
+
     fn kind(&self) -> &dyn Kind<NodeIndex> {
         self.plan.effect.kind()
     }

@@ -42,6 +42,7 @@ mod observed;
 mod others;
 mod phases;
 pub(crate) mod pressure;
+mod reach;
 mod reason;
 pub(crate) mod record;
 pub(crate) mod span;

@@ -23,6 +23,7 @@ pub(crate) struct Nodes {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub(crate) struct NodeState {
     pub name: String,
     pub up: bool,
@@ -41,6 +42,11 @@ pub(crate) struct NodeState {
     /// Of a Byzantine node, of which nothing else is believed or expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attack_acts: Option<u64>,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub is_light: bool,
+    /// Its votes, where validators are elected.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub power: u64,
     /// What has ended its process, or is about to; `None` again once a new process runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
@@ -134,6 +140,10 @@ impl Nodes {
             let seen = observed.nodes.iter().find(|seen| seen.name == node.name).unwrap_or(&gone);
             let hold = holds.get(index).copied().unwrap_or_default();
             node.see(log, seen, hold.is_ended);
+            node.is_light |= seen.conduct == ConductObserved::Light;
+            if !observed.validators.is_empty() {
+                node.power = seen.power;
+            }
             if let ConductObserved::Byzantine(acts) = seen.conduct {
                 node.attack_acts = node.attack_acts.max(Some(acts));
                 continue;
@@ -193,6 +203,11 @@ impl Nodes {
 impl NodeState {
     pub fn is_honest(&self) -> bool {
         self.attack_acts.is_none()
+    }
+
+    /// Whether it can be counted on to vote, and to pass votes and blocks on.
+    pub fn relays(&self) -> bool {
+        self.is_honest() && !self.is_light
     }
 
     pub fn has_reported(&self, height: u64) -> bool {

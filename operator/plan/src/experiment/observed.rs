@@ -79,6 +79,9 @@ pub struct NodeObserved {
     /// It has skipped the blocks before this height, so their absence is no loss.
     pub joined_height: u64,
     pub conduct: ConductObserved,
+    /// Its votes, if it is among [`Observed::validators`].
+    #[serde(default)]
+    pub power: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

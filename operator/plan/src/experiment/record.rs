@@ -14,10 +14,12 @@ use super::{
     nodes::{NodeState, Nodes},
     others::Others,
     pressure::Pressure,
+    reach,
     reason::{Problem, Reason},
     span::Span,
     validity::Validity,
 };
+use crate::faults::Effect;
 
 pub(crate) struct Record<'a> {
     pub now_ms: u64,
@@ -76,28 +78,20 @@ impl Record<'_> {
             && self.has_backlog_before(self.now_ms)
     }
 
-    /// By node, whether faults other than this one keep it from making progress now: they hold it, or cut it
-    /// off from the nodes that can make blocks. Where they leave no such nodes, all are excused.
+    /// By node, whether faults other than this one keep it from making progress now.
     pub fn excused(&self, except: usize) -> Vec<bool> {
-        let count = self.nodes.list.len();
-        let others = self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.has_effect());
-        let others: Vec<&FaultState> = others.map(|(_, fault)| fault).collect();
+        self.excused_at(except, self.now_ms)
+    }
+
+    /// The same for an earlier time of the run.
+    pub fn excused_at(&self, except: usize, at_ms: u64) -> Vec<bool> {
+        let others =
+            self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.had_effect_at(at_ms));
+        let others: Vec<&Effect> = others.map(|(_, fault)| &fault.plan.effect).collect();
         if others.is_empty() {
-            return vec![false; count];
+            return vec![false; self.nodes.list.len()];
         }
-        let sides = sides(count, &others);
-        let mut makers = vec![0_usize; count];
-        for side in self.finality.makers.iter().filter_map(|node| sides[*node]) {
-            makers[side] += 1;
-        }
-        let most = makers.iter().copied().max().unwrap_or_default();
-        let is_alone = makers.iter().filter(|makers| **makers == most).count() == 1;
-        let goes_on = |side: usize| match self.finality.quorum {
-            Some(quorum) => makers[side] >= quorum,
-            // A state of an earlier release names no makers.
-            None => self.finality.makers.is_empty() || (makers[side] == most && most > 0 && is_alone),
-        };
-        sides.iter().map(|side| !side.is_some_and(goes_on)).collect()
+        reach::go_on(&self.nodes.list, self.finality, &others).into_iter().map(|goes_on| !goes_on).collect()
     }
 
     /// Why a miss in this time says nothing about the chain.
@@ -194,28 +188,4 @@ impl Record<'_> {
 
 fn names(faults: &[&FaultState]) -> String {
     listed(faults.iter().map(|fault| format!("`{}`", fault.plan.id)))
-}
-
-/// By node, the lowest node that it reaches over links that work both ways; `None` for one that is held.
-/// Every pair counts as linked, whatever the topology. Takes N * N steps while a cut is among the faults.
-fn sides(count: usize, faults: &[&FaultState]) -> Vec<Option<usize>> {
-    let mut left: Vec<NodeIndex> = (0..count).rev().collect();
-    left.retain(|node| !faults.iter().any(|fault| fault.holds(*node)));
-    let mut is_cut = Vec::new();
-    for link_set in faults.iter().filter_map(|fault| fault.plan.effect.cut()).flat_map(|cut| &cut.link_sets) {
-        is_cut.resize(count * count, false);
-        for (from, to) in link_set.from.iter().flat_map(|from| link_set.to.iter().map(move |to| (from, to))) {
-            is_cut[from * count + to] = true;
-            is_cut[to * count + from] = true;
-        }
-    }
-    let mut sides = vec![None; count];
-    while let Some(first) = left.pop() {
-        let mut reached = vec![first];
-        while let Some(node) = reached.pop() {
-            sides[node] = Some(first);
-            reached.extend(left.extract_if(.., |other| is_cut.get(node * count + *other) != Some(&true)));
-        }
-    }
-    sides
 }

@@ -1,6 +1,6 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
-use netsplit_plan::experiment::{Branches, ConductObserved, HostPressure, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{Branches, ConductObserved, HostPressure, Observed, Phase, Reason, Verdict};
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
 
@@ -187,4 +187,23 @@ fn a_chain_that_stops_for_good_misses_progress_however_soon_the_run_would_end() 
     let dies = World { dead: Box::new(|now| now > 6_000), ..World::default() };
     let verdict = verdict(dies, "expect: [{progress: {within: 30s}}]");
     ends(&verdict, Phase::Failed, &Reason::NoBlockFinalized, "for 31.1s from 6.00s on");
+}
+
+#[test]
+fn a_fault_that_takes_the_stake_of_a_quorum_leaves_another_no_stall_to_prove() {
+    let fields = "faults: [{at: 2s, for: 20s, kill: [validator-0]}, {name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]\n  \
+                  expect: [{stall: {within: 2s, after: cut}}]";
+    let mut valid = experiment(fields);
+    valid.finality.quorum = None;
+    let with = |first: u64| {
+        let edit = Box::new(move |_, observed: &mut Observed| {
+            for (node, power) in observed.nodes.iter_mut().zip([first, 1, 1, 1]) {
+                node.power = power;
+                observed.validators.push(node.name.clone());
+            }
+        });
+        World { edit, ..World::default() }.run(&valid, &|_| false).verdict
+    };
+    assert_eq!(with(1).phase, Phase::Passed);
+    ends(&with(9), Phase::Invalid, &Reason::AllNodesHeld, "no quorum");
 }

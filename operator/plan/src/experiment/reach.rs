@@ -1,0 +1,144 @@
+//! Which nodes can make progress under some faults. Every pair counts as linked, whatever the topology. Takes
+//! N * N steps while a cut is among the faults.
+
+use netsplit_spec::{Finality, NodeIndex};
+
+use super::nodes::NodeState;
+use crate::faults::Effect;
+
+/// By node, whether it runs and reaches the validators or miners that can make blocks. A chain may not count on
+/// a Byzantine node for a vote, nor on it or on a light one to pass a message on.
+pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
+    let cuts = Cuts::of(nodes.len(), faults);
+    let is_held = |node: &NodeIndex| {
+        faults.iter().filter_map(|fault| fault.process()).any(|held| held.nodes.contains(node))
+    };
+    let free = (0..nodes.len()).filter(|node| !is_held(node));
+    let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) = free.partition(|node| nodes[*node].relays());
+    let sides = cuts.sides(relays);
+    let going = going(&sides, nodes, finality);
+    let mut go_on = vec![false; nodes.len()];
+    for node in &going {
+        go_on[*node] = true;
+    }
+    for node in others {
+        go_on[node] = going.iter().any(|relay| cuts.is_open(node, *relay));
+    }
+    go_on
+}
+
+/// The nodes of the side that makes blocks.
+fn going(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> Vec<NodeIndex> {
+    let makers =
+        |side: &[NodeIndex]| side.iter().filter(|node| finality.makers.binary_search(node).is_ok()).count();
+    let power = |side: &[NodeIndex]| side.iter().map(|node| u128::from(nodes[*node].power)).sum::<u128>();
+    let all_power: u128 = nodes.iter().map(|node| u128::from(node.power)).sum();
+    let goes_on = |side: &&Vec<NodeIndex>| match finality.quorum {
+        Some(quorum) => makers(side) >= quorum,
+        None if all_power > 0 => 3 * power(side) > 2 * all_power,
+        // A state of an earlier release names no makers.
+        None if finality.makers.is_empty() => true,
+        None => makers(side) > 0 && sides.iter().all(|other| other == *side || makers(other) < makers(side)),
+    };
+    sides.iter().filter(goes_on).flatten().copied().collect()
+}
+
+/// The links that are cut in either direction.
+struct Cuts {
+    count: usize,
+    /// Empty without a cut.
+    is_cut: Vec<bool>,
+}
+
+impl Cuts {
+    fn of(count: usize, faults: &[&Effect]) -> Self {
+        let mut is_cut = Vec::new();
+        for link_set in faults.iter().filter_map(|fault| fault.cut()).flat_map(|cut| &cut.link_sets) {
+            is_cut.resize(count * count, false);
+            for (from, to) in
+                link_set.from.iter().flat_map(|from| link_set.to.iter().map(move |to| (from, to)))
+            {
+                is_cut[from * count + to] = true;
+                is_cut[to * count + from] = true;
+            }
+        }
+        Self { count, is_cut }
+    }
+
+    fn is_open(&self, one: NodeIndex, other: NodeIndex) -> bool {
+        self.is_cut.get(one * self.count + other) != Some(&true)
+    }
+
+    /// Groups these nodes by whom they reach over each other.
+    fn sides(&self, mut left: Vec<NodeIndex>) -> Vec<Vec<NodeIndex>> {
+        let mut sides = Vec::new();
+        while let Some(first) = left.pop() {
+            let mut side = Vec::new();
+            let mut reached = vec![first];
+            while let Some(node) = reached.pop() {
+                side.push(node);
+                reached.extend(left.extract_if(.., |other| self.is_open(node, *other)));
+            }
+            sides.push(side);
+        }
+        sides
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_spec::NodeFault;
+
+    use super::*;
+    use crate::faults::{CutFault, LinkSet, ProcessFault};
+
+    /// Nodes 0 to 3 make blocks, and node 4 does not.
+    fn who(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
+        let mut nodes = vec![NodeState::default(); 5];
+        change(&mut nodes);
+        let go_on = go_on(&nodes, &Finality { makers: vec![0, 1, 2, 3], quorum, depth: 0 }, &[fault]);
+        (0..5).filter(|node| go_on[*node]).collect()
+    }
+
+    fn kill(nodes: &[NodeIndex]) -> Effect {
+        Effect::Process(ProcessFault { what: NodeFault::Kill, nodes: nodes.to_vec() })
+    }
+
+    fn cut(from: &[NodeIndex], to: &[NodeIndex]) -> Effect {
+        Effect::Cut(CutFault { link_sets: vec![LinkSet { from: from.to_vec(), to: to.to_vec() }] })
+    }
+
+    #[test]
+    fn elected_validators_go_on_with_more_than_two_thirds_of_the_power() {
+        let staked = |nodes: &mut [NodeState]| {
+            for (node, power) in nodes.iter_mut().zip([6, 2, 1]) {
+                node.power = power;
+            }
+        };
+        assert_eq!(who(staked, None, &kill(&[0])), [0; 0]);
+        assert_eq!(who(staked, None, &kill(&[1, 2])), [0; 0]);
+        assert_eq!(who(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
+    }
+
+    #[test]
+    fn the_side_with_most_miners_goes_on() {
+        assert_eq!(who(|_| (), None, &cut(&[0, 4], &[1, 2, 3])), [1, 2, 3]);
+        assert_eq!(who(|_| (), None, &cut(&[0, 1, 4], &[2, 3])), [0; 0]);
+        assert_eq!(who(|_| (), None, &kill(&[0, 1, 2, 3])), [0; 0]);
+    }
+
+    #[test]
+    fn a_byzantine_validator_is_no_part_of_a_quorum() {
+        assert_eq!(who(|_| (), Some(3), &kill(&[0])), [1, 2, 3, 4]);
+        assert_eq!(who(|nodes| nodes[3].attack_acts = Some(0), Some(3), &kill(&[0])), [0; 0]);
+    }
+
+    #[test]
+    fn a_light_node_follows_the_chain_and_is_no_bridge() {
+        let light = |nodes: &mut [NodeState]| nodes[4].is_light = true;
+        assert_eq!(who(|_| (), Some(3), &cut(&[0, 1], &[2, 3])), [0, 1, 2, 3, 4]);
+        assert_eq!(who(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
+        assert_eq!(who(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
+        assert_eq!(who(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
+    }
+}
