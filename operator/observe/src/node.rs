@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netsplit_chains::{BlockSeen, ConsensusState, Id, NodeState};
+use netsplit_plan::experiment::limits::MUTE_MS;
 use serde::Serialize;
 
 use crate::offset::Offset;
@@ -152,6 +153,13 @@ pub(crate) struct News {
     pub lost: u64,
     /// The stream still delivers blocks from before the observer's start.
     pub has_backlog: bool,
+}
+
+impl NodeView {
+    pub(crate) fn is_mute(&self, now_ms: u64) -> bool {
+        self.asked_at_ms > self.answered_at_ms
+            && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)
+    }
 }
 
 impl Node {

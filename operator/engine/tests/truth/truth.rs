@@ -6,8 +6,8 @@ use crate::{
     Played,
     chain::{History, Transfer, can_go_on},
     world::{
-        BASELINE_MS, Defect, Expect, LATENCY_MS, NODES, PROGRESS_MS, RECOVER_MS, SETTLE_MS, STALL_MS,
-        STEP_MS, What, World,
+        BASELINE_MS, BLOCK_MS, Defect, Expect, LATENCY_MS, NODES, PROGRESS_MS, RECOVER_MS, SETTLE_MS,
+        STALL_MS, STEP_MS, What, World,
     },
 };
 
@@ -55,6 +55,7 @@ impl Truth {
             (past.has_forked(), "the chain has forked"),
             (past.has_forked_under_faults(), "the chain has forked while faults were in force"),
             (history.has_leaked, "a split has leaked"),
+            (past.has_void_stall(), "other faults left the chain no time for a block"),
         ];
         must_not_pass.extend(facts.iter().filter(|(holds, _)| *holds).map(|(_, fact)| (*fact).to_owned()));
         Self {
@@ -183,14 +184,26 @@ impl Past<'_> {
         })
     }
 
+    /// How long, after the limit of a `stall`, only its own fault can have kept the chain from going on.
+    fn time_to_go_on_ms(&self, fault: usize) -> u64 {
+        let is_free = |at_ms: &u64| {
+            let goes_on = self.could_go_on(*at_ms, Some(fault));
+            (0..NODES).any(|node| goes_on[node] && !holds(&self.world.faults[fault].what, node))
+        };
+        self.during(fault, STALL_MS).filter(is_free).count() as u64 * STEP_MS
+    }
+
+    fn has_void_stall(&self) -> bool {
+        let is_void = |expect: &Expect| matches!(*expect, Expect::Stall(fault) if self.time_to_go_on_ms(fault) < BLOCK_MS);
+        self.world.expect.iter().any(is_void)
+    }
+
     /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
     /// to show.
     fn has_void_fault(&self) -> bool {
         let void_expectation = |expect: &Expect| match *expect {
-            Expect::Stall(fault) => self.during(fault, STALL_MS + STEP_MS).all(|at_ms| {
-                let goes_on = self.could_go_on(at_ms, Some(fault));
-                (0..NODES).all(|node| !goes_on[node] || holds(&self.world.faults[fault].what, node))
-            }),
+            // Nodes need a moment until they are seen running again.
+            Expect::Stall(fault) => self.time_to_go_on_ms(fault) < 2 * BLOCK_MS + 4 * STEP_MS,
             Expect::Recover(fault) => self.history.healed_ms[fault].is_some_and(|healed_ms| {
                 let mut window = (healed_ms..=healed_ms + RECOVER_MS).step_by(STEP_MS as usize);
                 let at_heal = self.could_go_on(healed_ms, None);

@@ -122,7 +122,7 @@ impl Judge {
     /// At each step after the baseline, once the record has this step's observations.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         match &mut self.rule {
-            Rule::Stall(rule) => rule.see(record, fresh),
+            Rule::Stall(rule) => rule.see(record, observed, fresh),
             Rule::Recover(rule) => rule.see(record, fresh),
             Rule::HonestPeer(rule) => rule.see(record, observed),
             Rule::Anonymity(rule) => rule.see(observed.guesses),

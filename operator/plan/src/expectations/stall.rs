@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
 use crate::experiment::{
-    Reason,
+    Observed, Problem, Reason,
     evidence::Need,
     faults::FaultState,
-    limits::{IN_FLIGHT_HEIGHTS, REPORT_GRACE_MS, UNWATCHED_MS},
+    limits::{FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
     nodes::Fresh,
     record::Record,
@@ -37,11 +37,89 @@ struct Seen {
     highest: Option<Offence>,
     /// The highest block that may be from the time of the stall, but has no known time; and its node.
     untimed: Option<(u64, usize)>,
-    /// For some time after the limit an honest node ran that other faults did not keep from making progress.
-    could_go_on: bool,
+    /// How long after the limit other faults have let an honest node make progress, as of `checked_ms`.
+    #[serde(default)]
+    free_ms: u64,
+    #[serde(default)]
+    checked_ms: u64,
+    /// An honest node that runs and does not answer. Once that has lasted [`MUTE_MS`], it is kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mute: Option<Mute>,
     /// The highest block that was final on some node before both the limit and the fault's proof had come.
     #[serde(default)]
     proven_height: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Mute {
+    node: usize,
+    during: Span,
+}
+
+impl Seen {
+    /// Silence shows a stall only where the chain had time for a block.
+    fn could_go_on(&self, record: &Record<'_>) -> bool {
+        self.free_ms >= FREE_BLOCKS * record.block_time_ms
+    }
+
+    /// `so_far`: from the limit until now, or until the heal. It may be seen late, after a change of operator.
+    fn see_others(&mut self, record: &Record<'_>, fault: usize, so_far: Span) {
+        let step = Span::new(self.checked_ms.max(so_far.from_ms), so_far.to_ms);
+        if self.could_go_on(record) || step.lasts_ms() == 0 {
+            return;
+        }
+        let held = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
+        let is_free = |at_ms| {
+            let excused = record.excused_at(fault, at_ms);
+            record.honest().any(|(node, _)| !excused[node] && !held.contains(&node))
+        };
+        if is_free(step.from_ms) && is_free(step.to_ms) {
+            self.free_ms += step.lasts_ms();
+        }
+        self.checked_ms = step.to_ms;
+    }
+
+    /// Silence proves a stall only on nodes that run and report, and only if the fault is its one cause.
+    fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
+        if !self.could_go_on(record) {
+            let text = "faults held every node, or others left no quorum: the silence proves no stall";
+            return Some(Problem::new(Reason::AllNodesHeld, text));
+        }
+        let exited = || {
+            let is_before_heal = |at_ms: u64| (record.zero_ms..=fault.to_ms).contains(&at_ms);
+            let node = record.nodes.list.iter().find(|node| node.exited_at_ms.is_some_and(is_before_heal))?;
+            Some(Problem::new(
+                Reason::NodeExited,
+                format!("{} exited, which may have stopped the chain", node.name),
+            ))
+        };
+        let hung = || {
+            let Mute { node, during } = self.hung()?;
+            let text =
+                format!("{} did not answer, which may have stopped the chain", record.nodes.name(node));
+            Some(match record.excuse(during) {
+                Some(excuse) => Problem::new(excuse.reason, format!("{}; {text}", excuse.text)),
+                None => Problem::new(Reason::NodeNotWatched, text),
+            })
+        };
+        record.other_fault(fault).or_else(exited).or_else(hung)
+    }
+
+    fn hung(&self) -> Option<Mute> {
+        self.mute.filter(|mute| mute.during.lasts_ms() >= MUTE_MS)
+    }
+
+    /// The stream of a node that hangs stays connected.
+    fn see_mute(&mut self, record: &Record<'_>, observed: &Observed) {
+        let is_mute = |name: &str| observed.nodes.iter().any(|seen| seen.is_mute && seen.name == name);
+        let mut running =
+            record.honest().filter(|(index, node)| node.is_watched() && !record.is_held(*index));
+        let mute = running.find(|(_, node)| is_mute(&node.name)).map(|(node, _)| {
+            let from_ms = self.mute.filter(|mute| mute.node == node).map(|mute| mute.during.from_ms);
+            Mute { node, during: Span::new(from_ms.unwrap_or(record.now_ms), record.now_ms) }
+        });
+        self.mute = self.hung().or(mute);
+    }
 }
 
 /// A block after the limit. It is stored as a list of its fields, as earlier releases read it.
@@ -74,7 +152,7 @@ impl Stall {
         Self { within_ms: within.as_millis() as u64, fault, offence: None, last_ms: None, seen: None }
     }
 
-    pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         let fault = &record.faults[self.fault];
         let seen = self.seen.get_or_insert_default();
         let Some(applied_ms) = fault.applied_at_ms else {
@@ -103,9 +181,9 @@ impl Stall {
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
-        if !seen.could_go_on && record.now_ms > limit_ms && fault.has_effect() {
-            let excused = record.excused(self.fault);
-            seen.could_go_on = record.honest().any(|(node, _)| !excused[node] && !fault.holds(node));
+        seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
+        if fault.is_active() {
+            seen.see_mute(record, observed);
         }
     }
 
@@ -146,18 +224,8 @@ impl Stall {
         }
         let heal_ms = reported_ms?;
         let seen = self.seen.as_ref()?;
-        // Silence proves a stall only on nodes that run and report, and only if the fault is its one cause.
-        if !seen.could_go_on {
-            let detail = "faults held every node, or others left no quorum: the silence proves no stall";
-            return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
-        }
-        if let Some(other) = record.other_fault(Span::new(applied_ms, heal_ms)) {
-            return Some(Ruling::lacks(other));
-        }
-        let has_exited = |at_ms: u64| (record.zero_ms..=heal_ms).contains(&at_ms);
-        if let Some(node) = record.nodes.list.iter().find(|node| node.exited_at_ms.is_some_and(has_exited)) {
-            let detail = format!("{} exited, which may have stopped the chain", node.name);
-            return Some(Ruling::invalid(Reason::NodeExited, detail));
+        if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms)) {
+            return Some(Ruling::lacks(doubt));
         }
         let evidence = match record.evidence(&[Need::Proof(self.fault), Need::Streams]) {
             // A stream that was just connected again may still deliver blocks.
@@ -170,11 +238,15 @@ impl Stall {
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
         let silent_ms = heal_ms.saturating_sub(self.last_ms.unwrap_or(applied_ms));
-        let detail = format!(
-            "the last block was finalized {} after the fault's start, then none for {}",
-            seconds(stopped_ms),
-            seconds(silent_ms)
-        );
+        let silent = seconds(silent_ms);
+        let detail = if self.last_ms.is_some() {
+            format!(
+                "the last block was finalized {} after the fault's start, then none for {silent}",
+                seconds(stopped_ms)
+            )
+        } else {
+            format!("no block was finalized for {silent} from the fault's start on")
+        };
         Some(Ruling::passed(evidence, detail, Some(stopped_ms)))
     }
 }

@@ -28,6 +28,10 @@ pub const REPEAT_MS: u64 = 1_000;
 pub const REPORT_GRACE_MS: u64 = 1_000;
 /// Messages that were sent before a fault can finalize so many more heights, however slowly they are read.
 pub const IN_FLIGHT_HEIGHTS: u64 = 2;
+/// A `stall` is shown only if other faults leave the chain so many block times to go on.
+pub const FREE_BLOCKS: u64 = 2;
+/// A node is mute after so long without an answer, and hangs when it has been mute for as long again.
+pub const MUTE_MS: u64 = 1_250;
 /// A node whose block stream is disconnected for longer cannot be judged.
 pub const UNWATCHED_MS: u64 = 10_000;
 /// A stream that is disconnected for longer leaves a gap in the record. A node that has just been started needs

@@ -65,6 +65,9 @@ pub struct NodeObserved {
     pub restarts_by_hand: u32,
     /// Its block stream is connected: without new blocks, the node has finalized none.
     pub following: bool,
+    /// It is called, and has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
+    #[serde(default)]
+    pub is_mute: bool,
     /// Highest final height it reported, ever.
     pub final_height: u64,
     /// Newly final blocks since the last step, ascending. A block may be reported again.

@@ -276,6 +276,20 @@ fn stalls() {
     runs.add("and after it", &allowing_exits(stall.clone()), exited(11_500..11_900));
     let all = of("{at: 5s, for: 6s, pause: [validator, full]}", "{stall: {within: 1s}}");
     runs.add("every node is paused", &all, w());
+    let beside = |lasts: &str| {
+        let faults = format!(
+            "{{name: kill, at: 5s, for: 6s, kill: [full]}}, {{at: 5s, for: {lasts}, pause: [validator]}}"
+        );
+        of(&faults, "{stall: {within: 1s, after: kill}}")
+    };
+    for lasts in ["6s", "4700ms", "4600ms"] {
+        let stands = World { dead: between(5_200..11_200), ..w() };
+        runs.add(&format!("another fault holds the validators for {lasts}"), &beside(lasts), stands);
+    }
+    let mute = |time: Range<u64>| of_one(move |now, node| node.is_mute = time.contains(&now));
+    runs.add("a node is mute for a moment", &stall, mute(7_000..8_300));
+    runs.add("a node hangs", &stall, mute(7_000..8_400));
+    runs.add("and one after the heal", &stall, mute(10_000..12_500));
     let by_hand = |time: Range<u64>| {
         edited(move |now, observed| {
             let healed_at_ms = Some(EPOCH + time.end).filter(|_| now >= time.end);
