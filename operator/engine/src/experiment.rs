@@ -232,10 +232,8 @@ fn outcome(
     let started_ms = state.started_ms();
     let (series, links) = recorder.finish();
     let seen = session.faults.watch();
-    let unaffected = |fault: &Fault| {
-        let node = state.faults().find(|judged| judged.plan.id == fault.name)?.unaffected_node()?;
-        Some(format!("no effect on {}, which was down or held for its whole time", valid.nodes.get(node)?))
-    };
+    let unaffected =
+        |fault: &Fault| state.no_effect(state.faults().find(|judged| judged.plan.id == fault.name)?);
     let fault = |fault: &Fault| FaultOutcome {
         id: fault.id.clone(),
         description: fault.description.clone(),

@@ -247,11 +247,12 @@ impl LinkBook {
         let some = |count: u64, how: &str| {
             if count > 0 { format!(", {count} {how}") } else { String::new() }
         };
+        let range = latencies().reduce(f64::min).zip(latencies().reduce(f64::max));
+        let range =
+            range.map_or(String::new(), |(least, most)| format!("{least:.2} to {most:.2} ms one way, "));
         format!(
-            "{} links measured: {:.2} to {:.2} ms one way, {received} of {sent} probes arrived{}{}",
+            "{} links measured: {range}{received} of {sent} probes arrived{}{}",
             links.len(),
-            latencies().fold(f64::INFINITY, f64::min),
-            latencies().fold(0.0, f64::max),
             some(links.iter().map(|link| link.duplicated).sum(), "duplicated"),
             some(links.iter().map(|link| link.reordered).sum(), "reordered"),
         )

@@ -1,5 +1,5 @@
-//! Whether a fault on nodes does anything to each of them. The backend proves the state of a node, but not
-//! which fault has caused it: a node that is dead already looks killed, paused or wiped.
+//! Whether a fault does anything. The backend proves the state of a node, but not which fault has caused it: a
+//! node that is dead already looks killed, paused or wiped. And a link that is cut cannot be slow.
 
 use netsplit_spec::{NodeFault, NodeIndex};
 
@@ -8,6 +8,7 @@ use super::{
     faults::FaultState,
     reason::{Problem, Reason},
 };
+use crate::faults::LinkSet;
 
 impl State {
     /// To be called at each step, after faults were requested.
@@ -17,14 +18,27 @@ impl State {
                 let mut left = std::mem::take(&mut self.faults[n].unaffected);
                 left.retain(|node| !self.affects(n, *node));
                 self.faults[n].unaffected = left;
+                self.faults[n].is_covered = self.faults[n].is_covered && self.are_all_links_cut(n);
             }
         }
+    }
+
+    fn are_all_links_cut(&self, fault: usize) -> bool {
+        let cuts =
+            self.faults.iter().filter(|other| other.is_out()).filter_map(|other| other.plan.effect.cut());
+        let cuts: Vec<&LinkSet> = cuts.flat_map(|cut| &cut.link_sets).collect();
+        let has = |nodes: &[NodeIndex], node| nodes.binary_search(node).is_ok();
+        let is_cut = |from, to| from == to || cuts.iter().any(|cut| has(&cut.from, from) && has(&cut.to, to));
+        let link_sets = self.faults[fault].plan.effect.kind().link_sets();
+        link_sets.iter().all(|set| set.from.iter().all(|from| set.to.iter().all(|to| is_cut(from, to))))
     }
 
     fn affects(&self, fault: usize, node: NodeIndex) -> bool {
         let others = || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.has(node));
         let is_ended = others().any(|(_, other)| other.ends(node));
-        let is_paused = others().any(|(_, other)| !other.ends(node) && other.applied_at_ms.is_some());
+        let is_held = others().next().is_some();
+        // Of two pauses that begin together, neither finds the node paused.
+        let is_paused = others().any(|(_, other)| other.applied_at_ms.is_some());
         let node = &self.nodes.list[node];
         match self.faults[fault].plan.effect.process().map(|process| process.what) {
             // To keep a node down that another fault has released is an effect, too.
@@ -33,19 +47,25 @@ impl State {
             }
             // A running node has to do these itself.
             Some(NodeFault::Join | NodeFault::FullDisk) => node.up && !is_ended,
-            Some(NodeFault::Pause) | None => node.up && !is_ended && !is_paused,
+            Some(NodeFault::Pause) => node.up && !is_ended && !is_paused,
+            None => node.up && !is_held,
         }
     }
 
-    /// A fault whose time is over, and that has left one of its nodes as it was.
+    /// Why a fault whose time is over is not proven, though its nodes or links were as it asked.
+    pub fn no_effect(&self, fault: &FaultState) -> Option<String> {
+        fault.heal_requested_at_ms?;
+        let on_node = fault.unaffected.first().map(|node| {
+            format!("no effect on {}, which was down or held for its whole time", self.nodes.name(*node))
+        });
+        on_node.or_else(|| {
+            fault.is_covered.then(|| "no effect, since all its links were cut for its whole time".to_owned())
+        })
+    }
+
     pub(super) fn without_effect(&self) -> Option<Problem> {
-        let text = |fault: &FaultState| {
-            let node = self.nodes.name(fault.unaffected_node()?);
-            Some(format!(
-                "fault `{}` had no effect on {node}, which was down or held for its whole time",
-                fault.plan.id
-            ))
-        };
+        let text =
+            |fault: &FaultState| Some(format!("fault `{}` had {}", fault.plan.id, self.no_effect(fault)?));
         self.faults.iter().find_map(text).map(|text| Problem::new(Reason::FaultNotProven, text))
     }
 }

@@ -41,6 +41,9 @@ pub struct FaultState {
     /// Those of its nodes on which it has had no effect so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unaffected: Vec<NodeIndex>,
+    /// It changes links, and so far all of them were cut.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(crate) is_covered: bool,
 }
 
 impl FaultState {
@@ -58,6 +61,7 @@ impl FaultState {
             given_at_ms: None,
             again: false,
             unaffected: Vec::new(),
+            is_covered: false,
         }
     }
 
@@ -69,11 +73,6 @@ impl FaultState {
     /// Whether it was ever proven.
     pub fn was_proven(&self) -> bool {
         self.proven_at_ms.is_some()
-    }
-
-    /// A node on which it had no effect in its whole time, which leaves it unproven.
-    pub fn unaffected_node(&self) -> Option<NodeIndex> {
-        self.heal_requested_at_ms.and(self.unaffected.first().copied())
     }
 
     /// From its start until its heal, or until now.
@@ -212,7 +211,7 @@ impl FaultState {
         if seen.proven {
             // A proof that lapses has as much time to return as the first one had.
             self.waited_ms = 0;
-            if self.proven_at_ms.is_none() {
+            if self.proven_at_ms.is_none() && self.unaffected.is_empty() && !self.is_covered {
                 self.proven_at_ms = Some(now_ms);
                 let after = seconds(now_ms.saturating_sub(applied_at_ms));
                 let proof = self.kind().words().proof;
@@ -305,6 +304,7 @@ impl FaultState {
             }
             self.requested_at_ms = Some(now_ms);
             self.unaffected = self.kind().nodes().to_vec();
+            self.is_covered = self.plan.effect.link().is_some();
         }
         let over = |applied_at_ms: u64| now_ms >= applied_at_ms.saturating_add(self.plan.lasts_ms);
         if self.heal_requested_at_ms.is_none() && self.applied_at_ms.is_some_and(over) {

@@ -127,6 +127,19 @@ fn faults() {
     runs.add("a paused node joins anew", &killed, w());
     let dead = World { up: but(4, 4_000..FOR_GOOD), ..w() };
     runs.add("a node that has exited is killed", &allowing_exits(kill), dead);
+    let together =
+        of("{at: 5s, for: 4s, clock: [full-0], offset: 2s}, {at: 5s, for: 4s, pause: [full-0]}", "agreement");
+    runs.add("a clock is off while its node is paused", &together, w());
+    let twice = of("{at: 5s, for: 4s, pause: [full-0]}, {at: 5s, for: 4s, pause: [full]}", "agreement");
+    runs.add("two pauses begin together", &twice, w());
+    for (to, lasts) in [("full-1", "6s"), ("full", "6s"), ("full-1", "8s"), ("validator", "6s")] {
+        let link = format!("{{at: 5s, for: {lasts}, link: {{from: [full-0], to: [{to}], latency: 50ms}}}}");
+        runs.add(
+            &format!("a link to {to} is slow for {lasts}, in a split"),
+            &of(&format!("{SPLIT}, {link}"), "agreement"),
+            w(),
+        );
+    }
     runs.are_as_kept("faults");
 }
 
