@@ -106,8 +106,8 @@ impl Seen<'_> {
         };
         let is_running = status.state == NodeState::Running;
         if what == NodeFault::Pause {
-            if !is_running && status.held.is_some_and(Hold::is_down) {
-                // Another fault has ended the process, so there is nothing to pause.
+            if status.held.is_some_and(Hold::is_down) {
+                // Another fault has ended the process, or has resumed it so that it can end.
                 return Proof::Proven;
             }
             if !is_running {
@@ -216,6 +216,8 @@ mod tests {
             "it was resumed by another program"
         );
         assert!(matches!(judge(&killed(), &silent(), true), Proof::Proven), "there is nothing to pause");
+        let joins = NodeStatus { held: Some(Hold::Failed), ..runs };
+        assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
         let exited = NodeStatus { held: Some(Hold::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
     }
