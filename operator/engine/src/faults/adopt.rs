@@ -52,7 +52,10 @@ impl Adopted {
             until: Some((now + Duration::from_millis(until_ms.saturating_sub(now_ms)), until_ms)),
             applied_at_ms: self.applied_at_ms,
             was_proven: self.proven,
-            proof: "proven before another operator took over".to_owned(),
+            proof: format!(
+                "{}proven before another operator took over",
+                if self.proven { "" } else { "not " }
+            ),
             ..Fault::new(&self.owner, &self.name, self.effect.clone(), Some(self.lasts))
         }
     }
@@ -157,6 +160,7 @@ mod tests {
             let over = Adopted { proven, is_over: true, ..left(1_100_000) };
             let mut fault = adopt(over, 1_123_999);
             fault.evidence = Some(evidence(&fault, CutState::Open, Proof::Proven));
+            assert_eq!(fault.proof_text().starts_with("not proven"), !proven);
             (fault.is_open(), fault.observed().proven)
         };
         assert_eq!((over(true), over(false)), ((true, true), (true, false)));

@@ -44,7 +44,7 @@ pub struct Fault {
     pub(super) measured_at: Option<Instant>,
     /// It was proven once, and not contradicted since.
     pub was_proven: bool,
-    /// The evidence that proved it, kept after its heal.
+    /// The evidence that proved it, or else the last from its time; kept after its heal.
     pub(super) proof: String,
     /// It ended before this process adopted or healed it. No agent has a rule of it, so its links are open.
     pub(super) has_ended_by_itself: bool,
@@ -72,7 +72,7 @@ impl Fault {
             evidence: None,
             measured_at: None,
             was_proven: false,
-            proof: String::new(),
+            proof: "no evidence".to_owned(),
             has_ended_by_itself: false,
         }
     }
@@ -179,7 +179,8 @@ impl Fault {
 
     /// The evidence that proved it, or why it is unproven.
     pub fn proof_text(&self) -> String {
-        if self.was_proven { self.proof.clone() } else { self.evidence_text() }
+        let is_past = self.healed_at_ms.is_some() && self.violations.is_empty();
+        if self.was_proven || is_past { self.proof.clone() } else { self.evidence_text() }
     }
 
     pub(super) fn take(&mut self, evidence: CutEvidence) {
@@ -188,8 +189,8 @@ impl Fault {
         }
         self.evidence = Some(evidence);
         self.measured_at = Some(Instant::now());
-        if self.is_proven() {
-            self.was_proven = true;
+        if self.is_proven() || !self.was_proven {
+            self.was_proven = self.is_proven();
             self.proof = self.evidence_text();
         }
     }

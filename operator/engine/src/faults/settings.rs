@@ -118,6 +118,11 @@ impl FaultTable {
                 expired.push(fault.id.clone());
                 continue;
             }
+            let is_right = |node: &&String| entries.given.get(*node).is_some_and(|given| !given.is_set());
+            let proof = match fault.nodes().iter().find(is_right) {
+                Some(node) => Proof::Unproven(format!("the offsets of the faults on {node} add up to 0")),
+                None => proof,
+            };
             fault.measured = measured;
             fault.take(evidence(fault, CutState::Active, proof));
         }
