@@ -107,10 +107,12 @@ impl Collector for HonestPeers {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
         for expected in &look.valid.expect {
             let ValidExpectation::HonestPeer { of, .. } = expected else { continue };
+            let mute = observed.nodes.iter().filter(|seen| seen.is_mute);
+            let mute: Vec<String> = mute.map(|seen| seen.name.clone()).collect();
             let names = of.iter().map(|node| &look.valid.nodes[*node]);
             for view in names.filter_map(|name| look.views.iter().find(|view| view.name == *name)) {
                 if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
-                    seen.has_honest_peer = honest_peer::has_one(look.session, view);
+                    seen.has_honest_peer = honest_peer::has_one(look.session, view, &mute);
                 }
             }
         }

@@ -6,12 +6,15 @@ use netsplit_plan::PlannedNode;
 use crate::{Session, faults::Fault};
 
 /// With discovery, inbound peers have chosen themselves: they count only if no honest node is left to dial.
-pub(crate) fn has_one(session: &Session, view: &NodeView) -> bool {
+/// The nodes in `mute` hang.
+pub(crate) fn has_one(session: &Session, view: &NodeView, mute: &[String]) -> bool {
     let plan = &session.plan;
     let faults = session.faults.watch();
     let faults = faults.borrow();
     let is_honest = |name: &String| {
-        can_reach(&faults, &view.name, name) && plan.node(name).is_some_and(PlannedNode::serves_honestly)
+        !mute.contains(name)
+            && can_reach(&faults, &view.name, name)
+            && plan.node(name).is_some_and(PlannedNode::serves_honestly)
     };
     let mut others = plan.nodes.iter().filter(|node| node.serves_honestly() && node.name != view.name);
     if plan.discovery.is_none() || others.all(|node| view.neighbours.contains(&node.name)) {
