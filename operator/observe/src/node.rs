@@ -241,6 +241,7 @@ impl Node {
         let view = &mut inner.view;
         view.following = false;
         view.dialled = Arc::default();
+        view.peers = 0;
         view.error = Some(reason.to_owned());
     }
 
