@@ -3,7 +3,7 @@
 use super::ending::End;
 use super::evidence::Need;
 use super::faults::FaultState;
-use super::limits::{BASELINE_WAIT_MS, FRESH_MS, PENDING_MS};
+use super::limits::{BASELINE_WAIT_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
 use super::reason::{Problem, Reason};
 use super::record::Record;
@@ -38,9 +38,13 @@ impl State {
             self.zero_ms = Some(now_ms);
             self.enter(log, Phase::Running, "no expectations; faults start at once");
         } else if let Some(node) = self.nodes.list.iter().find(|node| !node.is_watched()) {
+            if (self.last_step_ms..now_ms).contains(&(self.started_ms + PENDING_NOTE_MS)) {
+                let what = if node.up { "has not reported its blocks" } else { "does not run" };
+                log.note(TimelineKind::Note, format!("waits for {}, which {what}", node.name));
+            }
             if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
-                let what = if node.up { "answered" } else { "ran" };
-                let why = format!("{} never {what} within {}", node.name, seconds(PENDING_MS));
+                let what = if node.up { "never answered" } else { "did not run" };
+                let why = format!("{} {what} within {}", node.name, seconds(PENDING_MS));
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
             }
         } else {

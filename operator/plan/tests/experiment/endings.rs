@@ -159,7 +159,7 @@ fn a_run_that_proves_nothing_is_invalid() {
         World { up: Box::new(|node, _| node != 3), ..w() },
         Phase::Invalid,
         [N; 3],
-        "validator-3 never ran within 60.0s",
+        "validator-3 did not run within 60.0s",
     );
     ends(
         "never applied",
