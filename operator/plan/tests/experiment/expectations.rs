@@ -204,6 +204,11 @@ fn latency_counts_transfers_that_never_become_final() {
     };
     let few = said(stuck(3), LATENCY);
     assert!(few.starts_with("Passed") && few.ends_with("3 still wait and count with their age"), "{few}");
+    let both = loaded(|now, due, load| {
+        load.waiting.record(now.saturating_sub(12_000).max(1) * 1_000, 10);
+        load.held_back = due / 14;
+    });
+    assert!(said(both, LATENCY).starts_with("Invalid LoadNotSent"), "neither kind alone is a tenth");
     assert!(said(stuck(30), LATENCY).starts_with("Failed LatencyTooHigh"));
 }
 
@@ -220,6 +225,7 @@ fn latency_does_not_pass_by_a_short_stall_in_which_nothing_could_be_sent() {
     assert!(said(world(8_000), LATENCY).starts_with("Invalid LoadNotSent"));
     assert!(said(world(8_000), "latency: {p90: 3s}").starts_with("Passed"), "they would have been in time");
     assert!(said(world(0), "latency: {p90: 200ms}").starts_with("Passed"), "the chain went on");
+    assert!(said(world(6_900), "latency: {p90: 200ms}").starts_with("Passed"), "and nearly so");
 }
 
 #[test]
@@ -257,4 +263,17 @@ fn forks_add_up_over_operators() {
     let unseen = Branches { mined: 10, unseen: 3, ..Branches::default() };
     assert!(of(unseen).starts_with("Invalid BlocksNotCompared: 6 of 20 blocks were final before"));
     assert!(of(Branches::default()).contains("no block was mined"));
+}
+
+#[test]
+fn converge_waits_its_time_for_other_faults_to_leave_a_quorum() {
+    let beside = |lasts: &str| {
+        let faults =
+            CUT.replace("}}]", &format!("}}}}, {{at: 6s, for: {lasts}, kill: [validator-2, validator-3]}}]"));
+        let valid =
+            experiment(&format!("{faults}\n  expect: [{{converge: {{within: 1995ms, after: cut}}}}]"));
+        said_with(converges_at(13_000), &valid, 0)
+    };
+    assert!(beside("5600ms").starts_with("Passed"));
+    assert!(beside("5800ms").starts_with("Invalid AllNodesHeld"));
 }

@@ -2,7 +2,7 @@
 //!
 //! Blocks come every 500 ms, a fault at `5s` is applied at 5,105 ms, and nodes 0 to 3 are validators.
 
-use std::{fmt::Write as _, ops::Range};
+use std::ops::Range;
 
 use netsplit_plan::experiment::{
     ConductObserved, HostPressure, NodeObserved, Observed, OtherFault, TimelineKind,
@@ -15,7 +15,7 @@ const SPLIT: &str = "{name: split, at: 5s, for: 6s, partition: [[validator-0, va
 
 /// The runs of one snapshot.
 #[derive(Default)]
-struct Runs(String);
+struct Runs(Vec<String>);
 
 impl Runs {
     fn add(&mut self, name: &str, valid: &ValidExperiment, world: World) {
@@ -27,24 +27,23 @@ impl Runs {
         let last_step = away.start.checked_sub(STEP);
         let mut world = World { asleep: between(away), thorough: false, ..world };
         let run = world.run(valid, &|tick| Some(tick * STEP) == last_step);
-        writeln!(self.0, "== {name}").unwrap();
+        self.0.push(format!("== {name}"));
         let is_routine = |kind| {
             use TimelineKind::{FaultApplied, FaultHealed, FaultProven, Phase};
             matches!(kind, Phase | FaultApplied | FaultProven | FaultHealed)
         };
         for event in run.state.timeline().iter().filter(|event| !is_routine(event.kind)) {
-            writeln!(self.0, "{:6} {}", event.at_ms - EPOCH, event.text).unwrap();
+            self.0.push(format!("{:6} {}", event.at_ms - EPOCH, event.text));
         }
         for (code, reason) in run.verdict.reason_codes.iter().zip(&run.verdict.reasons) {
             let is_said = run.verdict.expectations.iter().any(|one| reason.starts_with(&one.text));
-            writeln!(self.0, "       {code}{}", if is_said { String::new() } else { format!(": {reason}") })
-                .unwrap();
+            self.0.push(if is_said { format!("       {code}") } else { format!("       {code}: {reason}") });
         }
     }
 
     fn are_as_kept(&self, name: &str) {
         insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
-            insta::assert_snapshot!(name, self.0);
+            insta::assert_snapshot!(name, self.0.join("\n"));
         });
     }
 }
@@ -247,6 +246,12 @@ fn closings() {
         }
     });
     runs.add("a fork of two", &quiet, World { forks_at: Some(15), ..lone });
+    let three = edited(|_, observed| {
+        observed.nodes[2..5].iter_mut().for_each(|node| node.conduct = ConductObserved::Byzantine(1));
+    });
+    runs.add("a fork of three", &quiet, World { forks_at: Some(15), ..three });
+    let newcomer = edited(|_, observed| observed.nodes[0].new_blocks.retain(|block| block.height >= 15));
+    runs.add("a fork at a node's first block", &quiet, World { forks_at: Some(15), ..newcomer });
     runs.add("a fork from the first block on", &quiet, World { forks_at: Some(1), ..w() });
     runs.add("a fork under a fault", &of(kill, "agreement"), World { forks_at: Some(30), ..w() });
     let long = mined("{at: 5s, for: 25s, kill: [full-0]}", "agreement");
@@ -296,7 +301,7 @@ fn stalls() {
         of(&faults, "{stall: {within: 1s, after: kill}}")
     };
     for lasts in ["6s", "4700ms", "4600ms"] {
-        let stands = World { dead: between(5_200..11_200), ..w() };
+        let stands = World { dead: between(5_200..11_400), ..w() };
         runs.add(&format!("another fault holds the validators for {lasts}"), &beside(lasts), stands);
     }
     let mute = |time: Range<u64>| of_one(move |now, node| node.is_mute = time.contains(&now));
