@@ -156,7 +156,8 @@ impl LoadSeen {
             return;
         };
         let before = self.last.as_ref().map(|(_, last)| last);
-        self.is_broken |= before.is_some_and(|before| seen.committed < before.committed);
+        self.is_broken |=
+            before.is_some_and(|before| seen.committed < before.committed || seen.offered < before.offered);
         let (Some(closing_ms), Some(before)) = (closing_ms, before) else {
             self.first.get_or_insert_with(|| (now_ms, seen.clone()));
             self.last = Some((now_ms, seen.clone()));

@@ -191,6 +191,11 @@ fn latency_says_what_it_could_not_measure() {
     assert_eq!(said(failing, LATENCY), none);
     let ended = edited(|now, observed| observed.load = (now < 8_000).then(LoadObserved::default));
     assert!(said(ended, LATENCY).starts_with("Invalid LoadReplaced"));
+    let anew = loaded(|now, due, load| (load.offered, load.committed) = (due % 160, u64::from(now > 9_000)));
+    assert!(
+        said(anew, LATENCY).starts_with("Invalid LoadReplaced"),
+        "though the first had finalized nothing"
+    );
     let backlog = loaded(|_, due, load| load.held_back = due / 2);
     assert!(
         said(backlog, LATENCY).ends_with("but 71 more were not sent, behind a backlog or during a stall")
