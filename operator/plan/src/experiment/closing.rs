@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     agreement::Agreement,
-    limits::{CLOSING_FINALITIES, CLOSING_MS},
+    limits::{CLOSING_FINALITIES, CLOSING_MS, REPORT_GRACE_MS},
     nodes::Nodes,
     observed::Audited,
     reason::{Problem, Reason},
@@ -16,6 +16,9 @@ use super::{
 pub(crate) struct Closing {
     /// The highest block, final or not, that was made before the last heal; at least one of this run.
     pub needed_height: u64,
+    /// Mined blocks from before the last heal may be shown as late as this: they are polled, not streamed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mined_until_ms: Option<u64>,
     /// When `settle` was over, and every expectation with a limit of its own was decided.
     pub began_ms: Option<u64>,
     /// The highest final block at that time.
@@ -29,6 +32,19 @@ pub(crate) struct Closing {
 impl Closing {
     pub fn need(&mut self, height: u64) {
         self.needed_height = self.needed_height.max(height);
+    }
+
+    /// To be called at each step after the baseline. `had_faults`: at the step before, some were not over.
+    pub fn see_heights(&mut self, now_ms: u64, had_faults: bool, final_height: u64, top: u64) {
+        if had_faults {
+            self.need(final_height);
+            self.mined_until_ms = Some(now_ms + REPORT_GRACE_MS);
+        }
+        // A new operator may have seen no branch yet.
+        if let Some(until_ms) = self.mined_until_ms.filter(|_| top > final_height) {
+            self.need(top);
+            self.mined_until_ms = Some(until_ms).filter(|until_ms| now_ms < *until_ms);
+        }
     }
 
     pub fn begin(&mut self, now_ms: u64, nodes: &Nodes) {

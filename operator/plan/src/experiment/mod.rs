@@ -336,9 +336,8 @@ impl State {
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
-            if had_faults {
-                self.closing.need(self.nodes.height.max(observed.branches.top));
-            }
+            let top = if self.finality.depth > 0 { observed.branches.top } else { 0 };
+            self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
             let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(log.now_ms));
             self.load.see_silence(silent_ms, observed.load.as_ref(), self.closing.began_ms.is_some());
             self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);

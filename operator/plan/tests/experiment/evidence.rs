@@ -84,6 +84,21 @@ fn a_mined_chain_is_judged_when_the_blocks_of_the_fault_are_final() {
     ends(&run(200, None), Phase::Invalid, &Reason::BlocksNotCompared, "up to height 200");
 }
 
+/// The last fault is over at 10.6 s.
+#[test]
+fn a_mined_block_that_is_shown_late_is_waited_for_too() {
+    let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [agreement]");
+    let run = |before: u64, shown_ms: u64| {
+        let edit = Box::new(move |now, observed: &mut Observed| {
+            observed.branches.top = if now < shown_ms { before } else { 45 }
+        });
+        let mut world = World { edit, forks_at: Some(44), ignores_cuts: true, ..World::default() };
+        world.run(&experiment_with(("pow", "miner"), &fields), &|_| false).verdict.phase
+    };
+    assert_eq!([run(40, 11_600), run(40, 11_700)], [Phase::Failed, Phase::Passed]);
+    assert_eq!(run(0, 12_000), Phase::Failed, "no branch was seen until then");
+}
+
 #[test]
 fn an_overloaded_host_excuses_a_fork_of_miners_only() {
     let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
