@@ -310,8 +310,9 @@ impl State {
         let hold = |node| Hold {
             is_held: self.faults.iter().any(|fault| fault.holds(node)),
             is_ended: self.faults.iter().any(|fault| fault.ends(node)),
+            stays_ended: false,
         };
-        let holds: Vec<Hold> = (0..self.nodes.list.len()).map(hold).collect();
+        let mut holds: Vec<Hold> = (0..self.nodes.list.len()).map(hold).collect();
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
@@ -322,6 +323,9 @@ impl State {
             if !healing && fault.heal_requested_at_ms.is_some() {
                 self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
             }
+        }
+        for (node, hold) in holds.iter_mut().enumerate() {
+            hold.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
         }
         // A fault by hand continues whatever other links do.
         if !self.is_plain() {

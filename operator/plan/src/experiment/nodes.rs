@@ -86,6 +86,8 @@ pub(crate) struct Hold {
     pub is_held: bool,
     /// It has no process then.
     pub is_ended: bool,
+    /// The same after this step, whose observations may have shown that the fault is over.
+    pub stays_ended: bool,
 }
 
 /// What the nodes' reports are added to.
@@ -139,7 +141,7 @@ impl Nodes {
         for (index, node) in self.list.iter_mut().enumerate() {
             let seen = observed.nodes.iter().find(|seen| seen.name == node.name).unwrap_or(&gone);
             let hold = holds.get(index).copied().unwrap_or_default();
-            node.see(log, seen, hold.is_ended);
+            node.see(log, seen, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
             if !observed.validators.is_empty() {
                 node.power = seen.power;
@@ -229,13 +231,13 @@ impl NodeState {
         !self.up && self.ended == Some(Ended::AsAsked)
     }
 
-    /// `is_ended`: by a fault of this run.
-    fn see(&mut self, log: &mut Log, seen: &NodeObserved, is_ended: bool) {
+    fn see(&mut self, log: &mut Log, seen: &NodeObserved, Hold { is_ended, stays_ended, .. }: Hold) {
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
         let by_hand = self.restarts_by_hand.replace(seen.restarts_by_hand);
-        let is_asked =
-            is_ended || seen.is_held_down || by_hand.is_some_and(|before| seen.restarts_by_hand > before);
+        let is_asked_by_others =
+            seen.is_held_down || by_hand.is_some_and(|before| seen.restarts_by_hand > before);
+        let is_asked = is_ended || is_asked_by_others;
         if is_asked && self.ended.is_none() {
             self.ended = Some(Ended::Asked);
         }
@@ -266,7 +268,7 @@ impl NodeState {
             self.ended = Some(Ended::ByItself);
             self.exit.get_or_insert_with(|| Exit { at_ms: log.now_ms, how: how.to_owned() });
         }
-        if seen.up && !is_asked && self.ended != Some(Ended::Asked) {
+        if seen.up && !stays_ended && !is_asked_by_others && self.ended != Some(Ended::Asked) {
             self.ended = None;
         }
         self.up = seen.up;
