@@ -221,4 +221,19 @@ mod tests {
         assert_eq!(see(0, 22, 2_200), Some(2_200));
         assert_eq!(see(0, 23, 2_300), Some(2_200), "the first one counts");
     }
+
+    #[test]
+    fn the_target_has_a_time_once_a_node_has_reported_it_from_before_the_heal() {
+        let mut recover = Recover::new(Duration::from_secs(5), 0, 5);
+        recover.heal_requested(0, 20);
+        let mut see = |node, height, earliest_ms, at_ms| {
+            recover.see_blocks(&[Fresh { node, height, earliest_ms, at_ms }], 2_000);
+            recover.untimed
+        };
+        assert_eq!(see(0, 22, 2_000, 2_000), None, "a block at the heal is a new one");
+        assert_eq!(see(1, 21, 1_000, 2_500), Some(1));
+        assert_eq!(see(2, 20, 1_500, 1_500), Some(1), "another block");
+        assert_eq!(see(3, 21, 1_000, 2_000), Some(1), "it may be from after the heal");
+        assert_eq!(see(4, 21, 1_900, 1_900), None);
+    }
 }

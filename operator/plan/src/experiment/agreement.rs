@@ -123,16 +123,29 @@ mod tests {
         seen.see(1, 0, 7, "a");
         assert_eq!((seen.conflict(), seen.compared()), (None, 1));
         seen.see(2, 0, 7, "b");
+        seen.see(3, 0, 7, "b");
+        seen.see(3, 7, 7, "b");
         seen.see(2, 7, 8, "c");
         seen.see(0, 7, 8, "d");
         let conflict = Conflict {
             height: 7,
             nodes: (0, 2),
             reports: ("a".to_owned(), "b".to_owned()),
-            dissenters: Vec::new(),
+            dissenters: vec![3],
             is_next: false,
         };
         assert_eq!(seen.conflict(), Some(&conflict));
+    }
+
+    #[test]
+    fn a_conflict_follows_a_common_block_only_if_the_node_has_left_none_out() {
+        let is_next = |highest| {
+            let mut seen = Agreement::default();
+            (5..=7).for_each(|height| seen.see(0, height - 1, height, "a"));
+            seen.see(1, highest, 7, "b");
+            seen.conflict().unwrap().is_next
+        };
+        assert_eq!([6, 5].map(is_next), [true, false]);
     }
 
     #[test]
@@ -163,8 +176,8 @@ mod tests {
             seen.see(1, height - 1, height, "a");
             seen.prune(height);
         }
-        assert_eq!(seen.first.len() as u64, TAIL + 1);
         seen.see(0, 1_000, 3, "a");
+        assert_eq!(seen.first.len() as u64, TAIL + 1);
         assert_eq!((seen.uncompared(), seen.compared()), (0, 1_000));
     }
 }

@@ -113,3 +113,21 @@ impl Closing {
         Some(Problem::new(Reason::FinalBlocksLost, text))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mined_blocks_are_needed_until_branches_were_seen_after_the_last_heal() {
+        let mut closing = Closing::default();
+        let mut see = |now_ms, had_faults, top| {
+            closing.see_heights(now_ms, had_faults, 10, top);
+            closing.needed_height
+        };
+        assert_eq!(see(1_000, true, 10), 10);
+        assert_eq!(see(5_000, false, 10), 10, "a new operator has seen no branch yet");
+        assert_eq!(see(5_100, false, 16), 16);
+        assert_eq!(see(5_200, false, 17), 16);
+    }
+}

@@ -328,4 +328,22 @@ mod tests {
         assert_eq!(report(&[50], 2), (1, 5), "a gap that the observer has counted is counted once");
         assert_eq!(report(&[], 1), (0, 6));
     }
+
+    #[test]
+    fn a_light_node_that_left_blocks_out_has_reported_only_those_since() {
+        let mut nodes = Nodes::new(&["a-0".to_owned()]);
+        let block = |height| FinalBlock { height, ..FinalBlock::default() };
+        let node = NodeObserved {
+            name: "a-0".to_owned(),
+            conduct: ConductObserved::Light,
+            new_blocks: [3, 4, 7, 8].map(block).into(),
+            ..NodeObserved::default()
+        };
+        let books =
+            Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
+        nodes.see(&mut Log::new(0), &Observed { nodes: vec![node], ..Observed::default() }, &[], books);
+        let node = &nodes.list[0];
+        assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
+        assert!(!node.relays());
+    }
 }

@@ -43,3 +43,22 @@ impl Others {
         self.0.iter().find(|other| other.span.overlaps(span)).map(|other| other.description.as_str())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_of_one_description_keep_their_own_times_and_the_list_is_bounded() {
+        let fault = |n: u64| OtherFault {
+            description: "cut".to_owned(),
+            applied_at_ms: n * 1_000,
+            healed_at_ms: Some(n * 1_000 + 100),
+        };
+        let mut others = Others::default();
+        others.see(&mut Log::new(200_000), 0, &(0..100).map(fault).collect::<Vec<_>>());
+        assert_eq!(others.0.len(), MAX_OTHERS);
+        let was_in_force = |at_ms| others.during(Span::new(at_ms, at_ms)).is_some();
+        assert_eq!([500, 1_050, 98_500, 99_500].map(was_in_force), [false, true, true, false]);
+    }
+}

@@ -143,6 +143,7 @@ mod tests {
         assert!(seen.excuse(1_100, 1_300).is_none(), "a burst is no overload");
         seen.record(1_400, 2_000, &pressure(0.95));
         assert!(seen.excuse(1_100, 1_300).is_some());
+        assert!(seen.excuse(1_900, 2_100).is_some(), "it covers half of the window");
         assert!(seen.excuse(1_950, 2_150).is_none(), "it ended early in the window");
     }
 
@@ -164,6 +165,11 @@ mod tests {
     fn limits_are_exclusive_and_a_gap_counts() {
         let mut seen = Pressure::default();
         seen.record(0, STEP_GAP_MS, &pressure(CPU_PRESSURE));
+        seen.record(
+            0,
+            100,
+            &HostPressure { lag_p99_ms: LAG_MS, steal: Some(STEAL), ..HostPressure::default() },
+        );
         assert!(seen.busy.is_empty());
         assert!(seen.record(1_000, 2_001, &HostPressure::default()).is_some());
         assert!(seen.excuse(1_500, 1_600).is_some());

@@ -93,7 +93,7 @@ mod tests {
     use crate::faults::{CutFault, LinkSet, ProcessFault};
 
     /// Nodes 0 to 3 make blocks, and node 4 does not.
-    fn who(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
+    fn going_on(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
         let mut nodes = vec![NodeState::default(); 5];
         change(&mut nodes);
         let go_on = go_on(&nodes, &Finality { makers: vec![0, 1, 2, 3], quorum, depth: 0 }, &[fault]);
@@ -115,30 +115,36 @@ mod tests {
                 node.power = power;
             }
         };
-        assert_eq!(who(staked, None, &kill(&[0])), [0; 0]);
-        assert_eq!(who(staked, None, &kill(&[1, 2])), [0; 0]);
-        assert_eq!(who(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
+        assert_eq!(going_on(staked, None, &kill(&[0])), [0; 0]);
+        assert_eq!(going_on(staked, None, &kill(&[1, 2])), [0; 0]);
+        assert_eq!(going_on(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
     }
 
     #[test]
     fn the_side_with_most_miners_goes_on() {
-        assert_eq!(who(|_| (), None, &cut(&[0, 4], &[1, 2, 3])), [1, 2, 3]);
-        assert_eq!(who(|_| (), None, &cut(&[0, 1, 4], &[2, 3])), [0; 0]);
-        assert_eq!(who(|_| (), None, &kill(&[0, 1, 2, 3])), [0; 0]);
+        assert_eq!(going_on(|_| (), None, &cut(&[0, 4], &[1, 2, 3])), [1, 2, 3]);
+        assert_eq!(going_on(|_| (), None, &cut(&[0, 1, 4], &[2, 3])), [0; 0]);
+        assert_eq!(going_on(|_| (), None, &kill(&[0, 1, 2, 3])), [0; 0]);
     }
 
     #[test]
     fn a_byzantine_validator_is_no_part_of_a_quorum() {
-        assert_eq!(who(|_| (), Some(3), &kill(&[0])), [1, 2, 3, 4]);
-        assert_eq!(who(|nodes| nodes[3].attack_acts = Some(0), Some(3), &kill(&[0])), [0; 0]);
+        assert_eq!(going_on(|_| (), Some(3), &kill(&[0])), [1, 2, 3, 4]);
+        assert_eq!(going_on(|nodes| nodes[3].attack_acts = Some(0), Some(3), &kill(&[0])), [0; 0]);
     }
 
     #[test]
     fn a_light_node_follows_the_chain_and_is_no_bridge() {
         let light = |nodes: &mut [NodeState]| nodes[4].is_light = true;
-        assert_eq!(who(|_| (), Some(3), &cut(&[0, 1], &[2, 3])), [0, 1, 2, 3, 4]);
-        assert_eq!(who(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
-        assert_eq!(who(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
-        assert_eq!(who(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
+        assert_eq!(going_on(|_| (), Some(3), &cut(&[0, 1], &[2, 3])), [0, 1, 2, 3, 4]);
+        assert_eq!(going_on(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
+        assert_eq!(going_on(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
+        assert_eq!(going_on(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
+    }
+
+    #[test]
+    fn without_makers_as_in_a_state_of_an_earlier_release_all_that_run_go_on() {
+        let nodes = vec![NodeState::default(); 2];
+        assert_eq!(go_on(&nodes, &Finality::default(), &[&kill(&[0])]), [false, true]);
     }
 }

@@ -99,4 +99,12 @@ mod tests {
         };
         assert_eq!(seen.conflict(), Some(&conflict));
     }
+
+    #[test]
+    fn states_that_all_nodes_have_reported_are_not_kept() {
+        let mut seen = Validity::default();
+        seen.see(0, 0, &block(7, Some("r")));
+        seen.prune(1_000);
+        assert_eq!(seen, Validity::default());
+    }
 }

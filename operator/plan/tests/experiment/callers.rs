@@ -9,11 +9,13 @@ use crate::world::{EPOCH, World, experiment, split_brain, split_brain_experiment
 
 #[test]
 fn a_state_tells_how_far_its_run_has_come() {
-    assert!(!start(&split_brain_experiment(), EPOCH).has_blocks());
+    let first = start(&split_brain_experiment(), EPOCH);
+    assert!(!first.has_blocks() && !first.phase().is_final());
+    assert_eq!(first.phase().to_string(), "Pending");
     let state = split_brain(&mut World { lost_node: Some(4), ..World::default() }).state;
     assert!(state.has_blocks());
     assert_eq!((state.started_ms(), state.last_step_ms()), (EPOCH, EPOCH + 26_400));
-    assert_eq!(["validator-0", "full-0", "nobody"].map(|node| state.final_height(node)), [31, 20, 0]);
+    assert_eq!(["validator-0", "full-0", "unknown-0"].map(|node| state.final_height(node)), [31, 20, 0]);
     let proven_ms = state.faults().next().and_then(netsplit_plan::experiment::FaultState::proven_at_ms);
     assert_eq!(proven_ms, Some(EPOCH + 6_000));
 }
@@ -58,6 +60,10 @@ fn an_action_without_effect_is_repeated_each_second() {
     split_brain(&mut world);
     let times: Vec<u64> = world.applied.iter().map(|(at_ms, ..)| *at_ms).collect();
     assert_eq!(times, [5_100, 6_100, 7_100, 8_100, 9_100, 10_100]);
+    let mut world = World { heals: false, abort_at: Some(7_000), ..World::default() };
+    split_brain(&mut world);
+    let times: Vec<u64> = world.healed.iter().map(|(at_ms, _)| *at_ms).collect();
+    assert_eq!(times, [7_000, 8_000, 9_000, 10_000, 11_000, 12_000]);
     let mut world = World::default();
     world.run(&split_brain_experiment(), &|tick| tick == 100);
     assert_eq!(world.applied.len(), 2, "a new operator renews the fault's lease");

@@ -153,6 +153,12 @@ fn agreement_needs_two_honest_nodes() {
     assert_eq!(said(alone, "agreement: {}"), lacks);
 }
 
+#[test]
+fn a_block_that_forks_is_no_recovery() {
+    let forks = World { forks_at: Some(21), ..World::default() };
+    assert!(said(forks, "recover: {within: 2s}").starts_with("NotJudged"));
+}
+
 /// A load of 20 transfers a second, of which `count` changes the figures by the number that are due.
 fn loaded(count: impl Fn(u64, u64, &mut LoadObserved) + 'static) -> World {
     edited(move |now, observed| {
@@ -181,6 +187,13 @@ fn throughput_blames_the_chain_only_for_what_it_was_offered() {
 }
 
 const LATENCY: &str = "latency: {p90: 1200ms}";
+
+#[test]
+fn latency_passes_just_below_its_limit() {
+    let taking = |ms| said(World { load_latency_ms: Some(ms), ..edited(|_, _| ()) }, LATENCY);
+    assert!(taking(1_150).starts_with("Passed"));
+    assert!(taking(1_201).starts_with("Failed LatencyTooHigh"));
+}
 
 #[test]
 fn latency_says_what_it_could_not_measure() {

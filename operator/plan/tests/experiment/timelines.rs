@@ -2,10 +2,10 @@
 //!
 //! Blocks come every 500 ms, a fault at `5s` is applied at 5,105 ms, and nodes 0 to 3 are validators.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use netsplit_plan::experiment::{
-    ConductObserved, HostPressure, NodeObserved, Observed, OtherFault, TimelineKind,
+    ConductObserved, FinalBlock, HostPressure, NodeObserved, Observed, OtherFault, TimelineKind,
 };
 use netsplit_spec::ValidExperiment;
 
@@ -124,8 +124,9 @@ fn faults() {
     runs.add("a paused node is paused", &paused, w());
     let killed = of("{at: 5s, for: 6s, pause: [full-0]}, {at: 6s, for: 3s, join: [full-0]}", "agreement");
     runs.add("a paused node joins anew", &killed, w());
-    let dead = World { up: but(4, 4_000..FOR_GOOD), ..w() };
-    runs.add("a node that has exited is killed", &allowing_exits(kill), dead);
+    let dead = || World { up: but(4, 4_000..FOR_GOOD), ..w() };
+    runs.add("a node that has exited is killed", &allowing_exits(kill), dead());
+    runs.add("or joins anew", &allowing_exits(of("{at: 5s, for: 3s, join: [full-0]}", "agreement")), dead());
     let together =
         of("{at: 5s, for: 4s, clock: [full-0], offset: 2s}, {at: 5s, for: 4s, pause: [full-0]}", "agreement");
     runs.add("a clock is off while its node is paused", &together, w());
@@ -204,7 +205,7 @@ fn nodes() {
     runs.add("attacks", &quiet, World { conduct: ConductObserved::Byzantine(7), ..w() });
     let elected = edited(|now, observed| {
         let seats: &[&str] = if now < 3_000 { &["a", "b"] } else { &["b", "c"] };
-        observed.validators = seats.iter().filter(|_| now != 4_000).map(|name| (*name).to_owned()).collect();
+        observed.validators = seats.iter().filter(|_| now != 2_900).map(|name| (*name).to_owned()).collect();
     });
     runs.add("is elected", &quiet, elected);
     runs.are_as_kept("nodes");
@@ -254,6 +255,12 @@ fn closings() {
     runs.add("a fork at a node's first block", &quiet, World { forks_at: Some(15), ..newcomer });
     runs.add("a fork from the first block on", &quiet, World { forks_at: Some(1), ..w() });
     runs.add("a fork under a fault", &of(kill, "agreement"), World { forks_at: Some(30), ..w() });
+    runs.add("and one after it", &of(SPLIT, "agreement"), World { forks_at: Some(22), ..w() });
+    runs.add(
+        "validators have no branches",
+        &of(SPLIT, "agreement"),
+        edited(|_, seen| seen.branches.top = 999),
+    );
     let long = mined("{at: 5s, for: 25s, kill: [full-0]}", "agreement");
     runs.add(
         "miners fork soon after an overload",
@@ -277,6 +284,17 @@ fn stalls() {
     }
     let unproven = World { in_flight: 2_900, host: busy(0..FOR_GOOD), proves: after(7_500), ..w() };
     runs.add("the same with a late proof", &stall, unproven);
+    let final_by = |at_ms: u64, node: &mut NodeObserved| {
+        for block in node.new_blocks.iter_mut().filter(|block| block.at_ms < EPOCH + 11_000) {
+            block.at_ms = block.at_ms.min(EPOCH + at_ms);
+        }
+    };
+    let burst = edited(move |_, observed| observed.nodes.iter_mut().for_each(|node| final_by(6_900, node)));
+    runs.add("the same in one burst", &stall, World { in_flight: 2_900, host: busy(0..FOR_GOOD), ..burst });
+    let first = of_one(move |_, node| final_by(5_900, node));
+    let first = World { in_flight: 1_400, following: but(4, 5_200..8_000), ..first };
+    runs.add("a node reports late that it had the last block in time", &stall, first);
+    runs.add("or before the fault", &stall, World { following: but(4, 4_900..5_600), ..w() });
     let fetches = World { in_flight: 500, following: but(4, 5_200..8_000), edit: untimed(), ..w() };
     runs.add("a node reports late what others had in time", &stall, fetches);
     runs.add_away(
@@ -308,6 +326,14 @@ fn stalls() {
     runs.add("a node is mute for a moment", &stall, mute(7_000..8_300));
     runs.add("a node hangs", &stall, mute(7_000..8_400));
     runs.add("and one after the heal", &stall, mute(10_000..12_500));
+    let connected = edited(|now, observed| {
+        for node in &mut observed.nodes[..2] {
+            node.following = true;
+            node.is_mute = (6_000..11_000).contains(&now);
+        }
+    });
+    let paused = of("{at: 5s, for: 6s, pause: [validator-0, validator-1]}", "{stall: {within: 1s}}");
+    runs.add("paused nodes are mute", &paused, connected);
     let by_hand = |time: Range<u64>| {
         edited(move |now, observed| {
             let healed_at_ms = Some(EPOCH + time.end).filter(|_| now >= time.end);
@@ -343,6 +369,23 @@ fn recoveries() {
     let across = Box::new(|_, now| !(11_000..12_100).contains(&now));
     let stops = World { following: across, dead: after(12_100), edit: untimed(), ..w() };
     runs.add("the last block has no time", &recover, stops);
+    runs.add_away(
+        "in time, while no operator runs",
+        &recover,
+        World { opens_at: Some(11_105), ..w() },
+        9_000..15_000,
+    );
+    let fetches = || {
+        let world = of_one(|now, node| {
+            let id = "a0021".to_owned();
+            let block = FinalBlock { height: 21, id, at_ms: EPOCH + now, ..FinalBlock::default() };
+            node.new_blocks.extend((now == 11_500).then_some(block));
+        });
+        World { dead: after(10_000), ..world }
+    };
+    let killed = of("{name: split, at: 5s, for: 6s, kill: [full-0]}", within);
+    runs.add("a node only fetches an old block", &killed, fetches());
+    runs.add("and its fault ends by a timer", &killed, World { opens_at: Some(10_905), ..fetches() });
     let and = |other: &str| of(&format!("{SPLIT}, {other}"), within);
     let held = and("{at: 6s, for: 9s, kill: [full-0]}");
     runs.add("a node is held for longer", &held, w());
@@ -404,6 +447,11 @@ fn pauses() {
     );
     runs.add_away("and with one", &long, w(), 7_000..10_000);
     runs.add_away("a change of operator takes a second", &long, dead(6_100..9_000), 7_000..7_900);
+    let earlier = World { not_stored: Some("misses"), ..dead(6_100..9_000) };
+    runs.add_away("an earlier release has seen the pause", &long, earlier, 12_000..12_100);
+    let slow = ValidExperiment { block_time: Duration::from_secs(2), ..long.clone() };
+    runs.add("slow blocks, and none from 1 s to 14 s", &slow, dead(1_100..14_000));
+    runs.add("and none at all", &slow, dead(0..FOR_GOOD));
     runs.add("under a cut", &of(SPLIT, within), w());
     let two = format!(
         "{SPLIT}, {{name: off, at: 5s, for: 6s, clock: [full-0], offset: 2s}}, {{name: down, at: 5s, for: 6s, kill: [full-1]}}"

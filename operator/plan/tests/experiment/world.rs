@@ -78,6 +78,8 @@ pub struct World {
     pub edit: Edit,
     /// Checks at every step that the state survives being persisted; else only where the caller dies.
     pub thorough: bool,
+    /// A field of the state that the caller does not store, as one of an earlier release.
+    pub not_stored: Option<&'static str>,
 
     pub now: Now,
     /// The requested faults: time, name, links.
@@ -174,6 +176,7 @@ impl Default for World {
             reports_earlier_fault: false,
             edit: Box::new(|_, _| ()),
             thorough: true,
+            not_stored: None,
             now: Now {
                 faults: Vec::new(),
                 height: 10,
@@ -268,7 +271,10 @@ impl World {
                 let text = serde_json::to_string(&state).expect("a state can be written");
                 let read: State = serde_json::from_str(&text).expect("a state can be read");
                 assert_eq!(read, state, "the state survives being persisted");
-                state = read;
+                state = self.not_stored.map_or(read, |field| {
+                    serde_json::from_str(&text.replace(&format!("\"{field}\":"), "\"unknown\":"))
+                        .expect("a state can be read without that field")
+                });
             }
             if phases.last() != Some(&state.phase()) {
                 phases.push(state.phase());
