@@ -154,6 +154,13 @@ fn agreement_needs_two_honest_nodes() {
 }
 
 #[test]
+fn a_miss_has_its_measured_time() {
+    let mut world = World { dead: Box::new(|now| (6_100..9_000).contains(&now)), ..edited(|_, _| ()) };
+    let verdict = world.run(&expecting("progress: {within: 2s}"), &|_| false).verdict;
+    assert_eq!(verdict.expectations[0].measured_ms, Some(3_000), "{verdict:#?}");
+}
+
+#[test]
 fn a_block_that_forks_is_no_recovery() {
     let forks = World { forks_at: Some(21), ..World::default() };
     assert!(said(forks, "recover: {within: 2s}").starts_with("NotJudged"));
