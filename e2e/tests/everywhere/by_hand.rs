@@ -155,7 +155,8 @@ pub fn a_command_runs_at_a_node(place: &impl Place) {
     let lab = place.lab();
     let program = place.program();
     let version = lab.ok(&["exec", "full-0", "--", &program, "--version"]);
-    assert_eq!(version, concat!("netsplit-node ", env!("CARGO_PKG_VERSION"), "\n"));
+    let begins = concat!("netsplit-node ", env!("CARGO_PKG_VERSION"), " (");
+    assert!(version.starts_with(begins) && version.ends_with(")\n"), "{version}");
     let ended = lab.run(&["exec", "full-0", "--", &program, "--nonsense"]);
     assert!(ended.code == Some(2) && ended.stderr.contains("'--nonsense'"), "{ended:#?}");
     assert!(ended.stdout.is_empty(), "{ended:#?}");

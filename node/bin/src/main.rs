@@ -15,7 +15,7 @@ use tracing_subscriber::EnvFilter;
 
 /// A netsplit node.
 #[derive(Debug, Parser)]
-#[command(version, args_conflicts_with_subcommands = true, arg_required_else_help = true)]
+#[command(version = netsplit_version::TEXT, args_conflicts_with_subcommands = true, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,

@@ -13,7 +13,7 @@ use crate::{
 #[derive(Debug, Parser)]
 #[command(
     name = "netsplit",
-    version,
+    version = netsplit_version::TEXT,
     about = "Launch a blockchain test network, break its links on purpose, get a verdict",
     after_help = "Exit codes: 0 passed or done, 1 the chain failed, 2 a mistake or something missing, found before \
                   anything was started, 3 invalid, aborted or not done.\n\n\

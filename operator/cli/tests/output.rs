@@ -61,7 +61,7 @@ impl Session {
         settings.set_prepend_module_to_snapshot(false);
         settings.set_omit_expression(true);
         settings.add_filter(r"/\S*/netsplit-output-\w+", "[FOLDER]");
-        settings.add_filter(r"(netsplit(-node)?[ :])\d+\.\d+\.\d+", "${1}[VERSION]");
+        settings.add_filter(r"(netsplit(-node)?[ :])\d+\.\d+\.\d+( \((dev|commit).*?\))?", "${1}[VERSION]");
         settings.bind(|| insta::assert_snapshot!(name, self.printed));
     }
 }
