@@ -10,6 +10,8 @@ TOOLS  := $(CACHE)/tools
 CARGO  ?= cargo
 # What people run is built as a release; tests and lints have the profile that is quick to build (Cargo.toml).
 RELEASE := --release --locked
+# With the flags that all release builds share.
+FLAGGED := scripts/release.sh
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
 BIN     := $(TARGET)/release
 IMAGES  := $(BIN)/images
@@ -44,8 +46,8 @@ cometbft: ## build CometBFT from its Go module, once, and print where: for testn
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft"
 
 build: setup ## build netsplit and netsplit-node
-	@echo "building (the first time: about nine minutes on two cores)"
-	$(CARGO) build $(RELEASE) --package netsplit --package netsplit-node
+	@echo "building (the first time: 11 to 18 minutes on two cores)"
+	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit --package netsplit-node
 
 install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/local)
 	install -d $(DESTDIR)$(PREFIX)/bin
@@ -109,12 +111,12 @@ test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and prop
 test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: a minute after an edit
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
-sim: setup ## more seeds of the consensus simulation (SEEDS=10000)
-	$(CARGO) run $(RELEASE) --package netsplit-sim -- $(or $(SEEDS),10000)
+sim: setup ## more seeds of the consensus simulation (SEEDS=10000, CONSENSUS=bft|dpos|pow)
+	$(FLAGGED) $(CARGO) run $(RELEASE) --package netsplit-sim -- $(or $(SEEDS),10000) $(if $(CONSENSUS),--consensus $(CONSENSUS))
 
 bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
 	$(call try,setup-bench)
-	$(CARGO) build $(RELEASE) --package netsplit-bench
+	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
 soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|kubernetes, SEED=2)

@@ -9,7 +9,8 @@ bin=$1 out=$2 tag=${NETSPLIT_IMAGE_TAG:-$(sed -n 's/^version = "\(.*\)"$/\1/p' "
 mkdir -p "$out"
 # The shim also runs in users' images, so it is linked statically. It has its own target folder: in a shared
 # one, each build would replace the other's binary.
-"${CARGO:-cargo}" rustc --quiet --release --locked --manifest-path "$here/../../Cargo.toml" --package netsplit-node-shim \
+"$here/../../scripts/release.sh" \
+    "${CARGO:-cargo}" rustc --quiet --release --locked --manifest-path "$here/../../Cargo.toml" --package netsplit-node-shim \
     --bin netsplit-keeper --target-dir "$out/static" -- -C target-feature=+crt-static
 
 python3 "$here/image.py" "$out/netsplit.tar" "localhost/netsplit:$tag" --libraries --user 65532:65532 \
