@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A real, single-node Kubernetes on this machine, for tests: no Docker, no systemd, no registry. Needs root.
+# A real Kubernetes on this machine, for tests: no Docker, no systemd, no registry. Needs root.
 #
 #   cluster.sh up [IMAGE.tar...]     bring it up (or keep the one that is up) and import images; prints how to use it
 #   cluster.sh down                  take it down; nothing remains
@@ -8,16 +8,19 @@
 #   cluster.sh tag IMAGE NAME        give an image that it knows another name
 #   cluster.sh hold [IMAGE.tar...]   as up; takes it down when standard input ends (not one that was up before)
 #   cluster.sh start|stop PART       start one part of it, or end it as a crash does: apiserver, kubelet, ...
+#   cluster.sh start|stop node-1     switch the second machine on, or off without a word to the network
+#   cluster.sh firewall on|off       between the machines: no UDP but DNS, and nothing from the API server to pods
 #   cluster.sh programs              install or build Kubernetes, CoreDNS and helm in the cache; prints their folder
 #
 # All of it lives in namespaces of its own (processes, mounts, network), so killing one process ends it.
 # State, logs and the kubeconfig lie on a tmpfs at /run/netsplit-cluster-0. NETSPLIT_CLUSTER_SLOT=1..15 gives
 # clusters beside it, NETSPLIT_CLUSTER_IPV6=1 one of both families, NETSPLIT_CLUSTER_VERSION=1.29 another version
-# (versions.txt), NETSPLIT_CLUSTER_HELM=3|4 another Helm.
+# (versions.txt), NETSPLIT_CLUSTER_HELM=3|4 another Helm, NETSPLIT_CLUSTER_MACHINES=2 a second machine (second.sh).
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/lib.sh"
 . "$here/config.sh"
+. "$here/second.sh"
 
 say() { echo "$*" >&2; }
 die() { say "$*"; exit 1; }
@@ -64,8 +67,8 @@ unlock() { exec 9<&-; }
 lives() { # IDENTITY, zombies excepted
     [ -n "$1" ] && [ "$(identity "${1%%:*}")" = "$1" ] && ! grep -q '^State:.Z' "/proc/${1%%:*}/status" 2>/dev/null
 }
-recorded() { cat "$STATE/$1" 2>/dev/null || true; }
-record() { cat >"$STATE/$1"; }
+recorded() { cat "$OWN/$1" 2>/dev/null || true; }
+record() { cat >"$OWN/$1"; }
 
 is_up() { [ -e "$STATE/ready" ] && lives "$(recorded init)"; }
 
@@ -81,11 +84,11 @@ make_cgroups() {
     local folder
     if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
         echo "+cpu +memory +pids +cpuset" >/sys/fs/cgroup/cgroup.subtree_control
-        mkdir -p "/sys/fs/cgroup/$NAME"
-        echo "+cpu +memory +pids +cpuset" >"/sys/fs/cgroup/$NAME/cgroup.subtree_control"
+        mkdir -p "/sys/fs/cgroup/$GROUP"
+        echo "+cpu +memory +pids +cpuset" >"/sys/fs/cgroup/$GROUP/cgroup.subtree_control"
         return
     fi
-    for folder in $(awk '$3 ~ /^cgroup2?$/ {print $2}' /proc/self/mounts); do mkdir -p "$folder/$NAME"; done
+    for folder in $(awk '$3 ~ /^cgroup2?$/ {print $2}' /proc/self/mounts); do mkdir -p "$folder/$GROUP"; done
 }
 
 cgroup_folders() { awk '$3 ~ /^cgroup2?$/ {print $2}' /proc/self/mounts | while read -r f; do [ ! -d "$f/$NAME" ] || echo "$f/$NAME"; done; }
@@ -93,17 +96,20 @@ cgroup_folders() { awk '$3 ~ /^cgroup2?$/ {print $2}' /proc/self/mounts | while 
 # Starts process 1 of new namespaces; records it and the helper that waits for it.
 start_init() {
     local programs=$1 script init
-    mkdir "$STATE/scripts"
-    cp "$here/lib.sh" "$here/inside.sh" "$STATE/scripts/"
-    script='. "$1" && identity $$ >"$STATE/helper" && shift && exec "$@"'
+    script='. "$1" && identity $$ >"$2" && shift 2 && exec "$@"'
     # The helper records its identity before it starts its only child, process 1: a kill at any time leaves no
     # unrecorded process.
-    setsid bash -c "$script" - "$STATE/scripts/lib.sh" \
+    setsid bash -c "$script" - "$STATE/scripts/lib.sh" "$OWN/helper" \
         unshare --mount --pid --net --ipc --fork --kill-child --mount-proc \
-        bash "$STATE/scripts/inside.sh" "$programs" >"$STATE/log/init.log" 2>&1 </dev/null 9<&- &
+        bash "$STATE/scripts/inside.sh" "$programs" "$NODE" >"$OWN/log/init.log" 2>&1 </dev/null 9<&- &
     init=$(first_child $!)
     identity "$init" | record init
-    ip link add "$VETH" type veth peer name eth0 netns "$init"
+}
+
+connect_host() {
+    local init
+    init=$(recorded init)
+    ip link add "$VETH" type veth peer name eth0 netns "${init%%:*}"
     ip address add "$HOST_ADDRESS/$LINK_BITS" dev "$VETH"
     ip link set "$VETH" up
     ip route add "$PODS" via "$NODE_ADDRESS"
@@ -121,14 +127,14 @@ first_child() {
         [ -z "$child" ] || { echo $((child)); return; }
         sleep 0.02
     done
-    die "cannot make namespaces: $(cat "$STATE/log/init.log")"
+    die "cannot make namespaces: $(cat "$OWN/log/init.log")"
 }
 
 await_ready() {
     local left=1800
-    until [ -e "$STATE/ready" ]; do
-        lives "$(recorded init)" || { say "the cluster did not come up:"; cat "$STATE/log/init.log" >&2; return 1; }
-        ((left-- > 0)) || { say "the cluster was not ready within 180 s:"; cat "$STATE/log/init.log" >&2; return 1; }
+    until [ -e "$OWN/ready" ]; do
+        lives "$(recorded init)" || { say "$NODE did not come up:"; cat "$OWN/log/init.log" >&2; return 1; }
+        ((left-- > 0)) || { say "$NODE was not ready within 180 s:"; cat "$OWN/log/init.log" >&2; return 1; }
         sleep 0.1
     done
 }
@@ -140,10 +146,14 @@ up() {
         if [ -n "${NETSPLIT_CLUSTER_VERSION-}${NETSPLIT_CLUSTER_HELM-}" ] && [ "$("$here/programs.sh")" != "$(recorded folder-of-programs)" ]; then
             die "a cluster of another version is up: 'make cluster-down' deletes it with all its data, NETSPLIT_CLUSTER_SLOT=1 gives one beside it"
         fi
+        if [ "$MACHINES" = 2 ] && ! has_second; then
+            die "a cluster of one machine is up: 'make cluster-down' deletes it with all its data, NETSPLIT_CLUSTER_SLOT=1 gives one beside it"
+        fi
         say "the cluster is up already"
-        import "$@"
+        on_each import "$@"
         return
     fi
+    [ "$MACHINES" = 1 ] || [ -z "$DUAL" ] || die "two machines have IPv4 only: unset NETSPLIT_CLUSTER_IPV6 or NETSPLIT_CLUSTER_MACHINES"
     demand_machine
     programs=$("$here/programs.sh")
     pause_image
@@ -154,11 +164,14 @@ up() {
     write_configuration
     make_cgroups
     echo "$programs" | record folder-of-programs
-    mkdir "$STATE/images"
+    mkdir "$STATE/images" "$STATE/scripts"
+    cp "$here/lib.sh" "$here/inside.sh" "$STATE/scripts/"
     cp "$cache/pause.tar" "$STATE/images/"
     for archive in "$@"; do cp "$archive" "$STATE/images/"; done
     start_init "$programs"
+    connect_host
     await_ready || exit 1
+    [ "$MACHINES" = 1 ] || add_second
     trap - EXIT
     rm -r "$STATE/images"
 }
@@ -196,11 +209,16 @@ remove_cgroups() {
     done
 }
 
+end_machine() {
+    end "$(recorded init)"
+    end "$(recorded helper)"
+}
+
 take_down() {
     # The kernel removes the routes with their device.
     ip link delete "$VETH" 2>/dev/null || true
-    end "$(recorded init)"
-    end "$(recorded helper)"
+    on_second end_machine
+    end_machine
     remove_cgroups
     if mountpoint -q "$STATE"; then umount "$STATE" 2>/dev/null || umount --lazy "$STATE"; fi
     [ ! -d "$STATE" ] || rmdir "$STATE"
@@ -290,10 +308,11 @@ case $verb in
 up) lock; await_holder; up "$@"; usage ;;
 down) lock; take_down ;;
 status) status ;;
-import) is_up || die "no cluster is up ($STATE)"; import "$@" ;;
-tag) is_up || die "no cluster is up ($STATE)"; tag "$@" ;;
+import) is_up || die "no cluster is up ($STATE)"; on_each import "$@" ;;
+tag) is_up || die "no cluster is up ($STATE)"; on_each tag "$@" ;;
 hold) hold "$@" ;;
-start | stop) control "$verb" "$@" ;;
+start | stop) if [ "${1-}" = "$SECOND" ]; then switch_second "$verb"; else control "$verb" "$@"; fi ;;
+firewall) firewall "$@" ;;
 programs) "$here/programs.sh" ;;
 *) sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//p}' "$0"; exit 2 ;;
 esac

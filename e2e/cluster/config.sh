@@ -25,7 +25,6 @@ write_certificates() {
         openssl req -x509 -new -key ca.key -subj /CN=netsplit-test-cluster -days 365 -out ca.crt 2>/dev/null
         certificate apiserver /CN=kube-apiserver extendedKeyUsage=serverAuth \
             "subjectAltName=IP:127.0.0.1,IP:$NODE_ADDRESS,IP:$FIRST_SERVICE,$names"
-        certificate kubelet "/CN=$NODE" extendedKeyUsage=serverAuth "subjectAltName=IP:$NODE_ADDRESS,DNS:$NODE"
         certificate admin /O=system:masters/CN=admin extendedKeyUsage=clientAuth
         new_key accounts
         openssl pkey -in accounts.key -pubout -out accounts.pub
@@ -67,13 +66,14 @@ YAML
 
 # Pods are routed, not bridged: no bridge filter is needed in the kernel, and no neighbour table is shared.
 write_cni() {
-    local ranges="[{\"subnet\": \"$PODS\"}]" routes='{"dst": "0.0.0.0/0"}'
+    local ranges="[{\"subnet\": \"$OWN_PODS\"}]" routes='{"dst": "0.0.0.0/0"}' mtu=''
+    [ "$MACHINES" = 1 ] || mtu=" \"mtu\": $SMALL_MTU,"
     [ -z "$DUAL" ] || { ranges+=", [{\"subnet\": \"$PODS6\"}]"; routes+=', {"dst": "::/0"}'; }
-    mkdir "$STATE/cni"
-    cat >"$STATE/cni/10-pods.conflist" <<JSON
+    mkdir "$OWN/cni"
+    cat >"$OWN/cni/10-pods.conflist" <<JSON
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [
-  {"type": "ptp", "ipMasq": false,
-   "ipam": {"type": "host-local", "dataDir": "$STATE/addresses", "ranges": [$ranges],
+  {"type": "ptp", "ipMasq": false,$mtu
+   "ipam": {"type": "host-local", "dataDir": "$OWN/addresses", "ranges": [$ranges],
             "routes": [$routes]}}]}
 JSON
 }
@@ -82,10 +82,10 @@ JSON
 write_containerd() {
     local cni
     for cni in /usr/lib/cni /opt/cni/bin; do [ -x "$cni/ptp" ] && break; done
-    cat >"$STATE/containerd.toml" <<TOML
+    cat >"$OWN/containerd.toml" <<TOML
 version = 2
-root = "$STATE/containerd"
-state = "$STATE/containerd-run"
+root = "$OWN/containerd"
+state = "$OWN/containerd-run"
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.internal.v1.tracing", "io.containerd.tracing.processor.v1.otlp"]
 [grpc]
   address = "$SOCKET"
@@ -98,7 +98,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.internal.v1.
   netns_mounts_under_state_dir = true
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "$cni"
-    conf_dir = "$STATE/cni"
+    conf_dir = "$OWN/cni"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
@@ -108,21 +108,25 @@ TOML
 
 write_dns() {
     echo "nameserver $DNS_ADDRESS" >"$STATE/resolv.conf"
-    # Answers live one second: a replaced pod is found at its new address at once.
+    # Answers live one second: a replaced pod is found at its new address at once. With two machines they are
+    # cached as long as by older kubeadm, also those that say that a name does not exist.
+    local ttl=1 cache=''
+    [ "$MACHINES" = 1 ] || { ttl=30; cache='cache 30'; }
     cat >"$STATE/Corefile" <<COREFILE
 .:53 {
     bind $DNS_ADDRESS
     errors
     kubernetes cluster.local {
         kubeconfig $KUBECONFIG_FILE $NAME
-        ttl 1
+        ttl $ttl
     }
+    $cache
 }
 COREFILE
 }
 
 write_kubelet() {
-    cat >"$STATE/kubelet.yaml" <<YAML
+    cat >"$OWN/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 address: $NODE_ADDRESS
@@ -130,20 +134,20 @@ healthzBindAddress: 127.0.0.1
 readOnlyPort: 0
 containerRuntimeEndpoint: unix://$SOCKET
 # A group of its own: a kubelet kills the processes in it that it does not know.
-cgroupRoot: /$NAME
+cgroupRoot: /$GROUP
 cgroupDriver: cgroupfs
 enforceNodeAllocatable: [pods]
 failCgroupV1: false
 failSwapOn: false
 authentication: {anonymous: {enabled: false}, webhook: {enabled: true}, x509: {clientCAFile: $STATE/pki/ca.crt}}
 authorization: {mode: Webhook}
-tlsCertFile: $STATE/pki/kubelet.crt
-tlsPrivateKeyFile: $STATE/pki/kubelet.key
+tlsCertFile: $STATE/pki/$NODE.crt
+tlsPrivateKeyFile: $STATE/pki/$NODE.key
 clusterDomain: cluster.local
 clusterDNS: [$DNS_ADDRESS]
 resolvConf: $STATE/resolv.conf
-podLogsDir: $STATE/pod-logs
-volumePluginDir: $STATE/volume-plugins
+podLogsDir: $OWN/pod-logs
+volumePluginDir: $OWN/volume-plugins
 serializeImagePulls: false
 maxPods: 250
 podPidsLimit: -1
@@ -156,13 +160,23 @@ evictionHard: {memory.available: 100Mi, nodefs.available: 1%, nodefs.inodesFree:
 YAML
 }
 
-write_configuration() {
-    mkdir "$STATE/log" "$STATE/pid"
-    write_certificates
-    write_kubeconfig
+# For the machine that `machine` has chosen.
+write_machine() {
+    mkdir -p "$OWN/log" "$OWN/pid"
+    (
+        umask 077
+        cd "$STATE/pki" || exit
+        certificate "$NODE" "/CN=$NODE" extendedKeyUsage=serverAuth "subjectAltName=IP:$NODE_ADDRESS,DNS:$NODE"
+    )
     write_cni
     write_containerd
-    write_dns
     write_kubelet
+}
+
+write_configuration() {
+    write_certificates
+    write_kubeconfig
+    write_dns
     write_audit
+    write_machine
 }

@@ -1,31 +1,32 @@
 #!/usr/bin/env bash
-# Process 1 of the cluster: brings Kubernetes up inside the namespaces it was started in, then starts and
+# Process 1 of a machine of the cluster: brings Kubernetes up inside the namespaces it was started in, then starts and
 # stops parts of it on demand (cluster.sh start|stop). When it dies the kernel ends every process, mount and
-# device of the cluster with it.
-# Usage: inside.sh FOLDER_OF_PROGRAMS
+# device of the machine with it.
+# Usage: inside.sh FOLDER_OF_PROGRAMS MACHINE
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 built=$1
+machine "$2"
 began=${EPOCHREALTIME/./}
 export KUBECONFIG=$KUBECONFIG_FILE HOME=/root
 
 die() { echo "$*" >&2; exit 1; }
-mark() { printf '%-22s %6d ms\n' "$1" $(((${EPOCHREALTIME/./} - began) / 1000)) | tee -a "$STATE/times"; }
+mark() { printf '%-22s %6d ms\n' "$1" $(((${EPOCHREALTIME/./} - began) / 1000)) | tee -a "$OWN/times"; }
 
 # === The machine as the cluster sees it ===
 
 # /run, /var and /tmp are the cluster's own, so that what containerd, kubelet and CNI write to fixed places
 # stays with them.
 hide_the_machine() {
-    mkdir -p "$PROGRAMS" "$STATE/root/run/$NAME" "$STATE/root/tmp" "$STATE"/root/var/{lib,log,tmp}
-    ln -s /run "$STATE/root/var/run"
-    chmod 1777 "$STATE/root/tmp" "$STATE/root/var/tmp"
+    mkdir -p "$PROGRAMS" "$OWN/root/run/$NAME" "$OWN/root/tmp" "$OWN"/root/var/{lib,log,tmp}
+    ln -sfn /run "$OWN/root/var/run"
+    chmod 1777 "$OWN/root/tmp" "$OWN/root/var/tmp"
     mount --bind "$built" "$PROGRAMS"
-    mount --rbind "$STATE" "$STATE/root/run/$NAME"
-    mount --rbind "$STATE/root/run" /run
-    mount --bind "$STATE/root/var" /var
-    mount --bind "$STATE/root/tmp" /tmp
+    mount --rbind "$STATE" "$OWN/root/run/$NAME"
+    mount --rbind "$OWN/root/run" /run
+    mount --bind "$OWN/root/var" /var
+    mount --bind "$OWN/root/tmp" /tmp
     cd /
     # kubelet and containerd hand mounts on to containers.
     mount --make-rshared /
@@ -35,10 +36,10 @@ hide_the_machine() {
 # so the machine keeps its own.
 pretend_kernel_settings() {
     local name value
-    mkdir "$STATE/sysctl"
+    mkdir -p "$OWN/sysctl"
     while read -r name value; do
-        echo "$value" >"$STATE/sysctl/${name//\//.}"
-        mount --bind "$STATE/sysctl/${name//\//.}" "/proc/sys/$name"
+        echo "$value" >"$OWN/sysctl/${name//\//.}"
+        mount --bind "$OWN/sysctl/${name//\//.}" "/proc/sys/$name"
     done <<'SETTINGS'
 vm/overcommit_memory 1
 vm/panic_on_oom 0
@@ -57,9 +58,13 @@ network() {
         sleep 0.02
     done
     ip link set lo up
-    ip address add "$DNS_ADDRESS/32" dev lo
     ip address add "$NODE_ADDRESS/$LINK_BITS" dev eth0
     ip link set eth0 up
+    if [ "$NODE" = "$SECOND" ]; then
+        ip route add default via "$SECOND_GATEWAY"
+    else
+        ip address add "$DNS_ADDRESS/32" dev lo
+    fi
     # A local connection to a service needs a route before its address is translated.
     ip route add "$SERVICES" dev eth0
     echo 1 >/proc/sys/net/ipv4/ip_forward
@@ -78,7 +83,7 @@ run_etcd() {
         --initial-cluster "$NODE=http://127.0.0.1:2380"
 }
 
-run_containerd() { exec containerd --config "$STATE/containerd.toml" --log-level warn; }
+run_containerd() { exec containerd --config "$OWN/containerd.toml" --log-level warn; }
 
 run_apiserver() {
     local pki=$STATE/pki
@@ -106,8 +111,8 @@ run_scheduler() {
 }
 
 run_kubelet() {
-    exec kubelet --config="$STATE/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$STATE/kubelet" \
-        --cert-dir="$STATE/kubelet/pki" --hostname-override="$NODE" --node-ip="$NODE_ADDRESS$(and6 "$NODE_ADDRESS6")"
+    exec kubelet --config="$OWN/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$OWN/kubelet" \
+        --cert-dir="$OWN/kubelet/pki" --hostname-override="$NODE" --node-ip="$NODE_ADDRESS$(and6 "$NODE_ADDRESS6")"
 }
 
 run_proxy() {
@@ -132,9 +137,9 @@ alive() { [ -n "${pids[$1]-}" ] && kill -0 "${pids[$1]}" 2>/dev/null; }
 start() {
     known "$1" || { echo "no part is called $1: ${PARTS[*]}" >&2; return 1; }
     alive "$1" && return
-    ( "run_$1" ) >>"$STATE/log/$1.log" 2>&1 </dev/null 3<&- &
+    ( "run_$1" ) >>"$OWN/log/$1.log" 2>&1 </dev/null 3<&- &
     pids[$1]=$!
-    echo $! >"$STATE/pid/$1"
+    echo $! >"$OWN/pid/$1"
 }
 
 # By SIGKILL, as in a crash.
@@ -143,7 +148,7 @@ stop() {
     alive "$1" || return 0
     kill -KILL "${pids[$1]}"
     wait "${pids[$1]}" 2>/dev/null || true
-    rm "$STATE/pid/$1"
+    rm "$OWN/pid/$1"
 }
 
 # until_ok SECONDS WHAT COMMAND...: retries a command until it succeeds. Fails at the deadline, or when a part
@@ -153,7 +158,7 @@ until_ok() {
     shift 2
     until "$@" >/dev/null 2>&1; do
         for part in "${!pids[@]}"; do
-            alive "$part" || die "$part ended while waiting for $what; its log ends:"$'\n'"$(tail -n 12 "$STATE/log/$part.log")"
+            alive "$part" || die "$part ended while waiting for $what; its log ends:"$'\n'"$(tail -n 12 "$OWN/log/$part.log")"
         done
         ((SECONDS < deadline)) || die "$what: not ready in time"
         sleep 0.05
@@ -164,8 +169,8 @@ until_ok() {
 import() {
     local archive
     for archive in "$@"; do
-        ctr --address "$SOCKET" --namespace k8s.io images import "$archive" >>"$STATE/log/import.log" 2>&1 \
-            || die "cannot import $archive:"$'\n'"$(tail -n 5 "$STATE/log/import.log")"
+        ctr --address "$SOCKET" --namespace k8s.io images import "$archive" >>"$OWN/log/import.log" 2>&1 \
+            || die "cannot import $archive:"$'\n'"$(tail -n 5 "$OWN/log/import.log")"
     done
 }
 
@@ -204,14 +209,25 @@ bring_up() {
     until_ok 10 "common objects" common_objects
 }
 
+# The second machine runs pods only. It keeps its images and its kubelet's files when it is started again.
+join() {
+    start containerd
+    until_ok 30 containerd ctr --address "$SOCKET" version
+    [ ! -d "$STATE/images" ] || import "$STATE"/images/*.tar
+    start kubelet
+    start proxy
+    until_ok 60 "kubelet" curl -fsS --max-time 2 http://127.0.0.1:10248/healthz
+    until_ok 60 "node Ready" kubectl wait --for=condition=Ready "node/$NODE" --timeout=10s
+}
+
 hide_the_machine
 pretend_kernel_settings
 network
 mark "network"
-bring_up
-mkfifo "$STATE/control"
-exec 3<>"$STATE/control"
-touch "$STATE/ready"
+if [ "$NODE" = "$SECOND" ]; then join; else bring_up; fi
+mkfifo "$OWN/control"
+exec 3<>"$OWN/control"
+touch "$OWN/ready"
 while read -r -u 3 verb part; do
     case $verb in
     start) start "$part" || true ;;

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # Names, addresses and folders of the test cluster. Sourced by cluster.sh (outside) and inside.sh (inside).
+# shellcheck disable=SC2034
 
 # Clusters of different slots share nothing; tests and `make cluster-up` use slot 0.
 SLOT=${NETSPLIT_CLUSTER_SLOT:-0}
@@ -8,21 +9,41 @@ SLOT=${NETSPLIT_CLUSTER_SLOT:-0}
 NAME=netsplit-cluster-$SLOT
 STATE=/run/$NAME          # a tmpfs: everything the cluster writes lies below it
 PROGRAMS=$STATE/programs  # the built programs, as they are seen inside
-SOCKET=$STATE/containerd.sock
 KUBECONFIG_FILE=$STATE/kubeconfig
-NODE=node-0
 VETH=nscluster$SLOT       # the host's end
 
 # 198.18.0.0/15 is reserved for network benchmarks (RFC 2544): no office network or VPN uses it.
 PREFIX=198.18.$((SLOT * 16))
 HOST_ADDRESS=$PREFIX.1
-NODE_ADDRESS=$PREFIX.2
+FIRST_ADDRESS=$PREFIX.2
 LINK_BITS=30
 DNS_ADDRESS=$PREFIX.10
 PODS=198.18.$((SLOT * 16 + 4)).0/22
 SERVICES=198.19.$((SLOT * 16)).0/20
 FIRST_SERVICE=198.19.$((SLOT * 16)).1
-API=https://$NODE_ADDRESS:6443
+API=https://$FIRST_ADDRESS:6443
+
+# NETSPLIT_CLUSTER_MACHINES=2 adds a machine behind the first one, and makes the network as poor as real ones are:
+# small packets, no fragments, cached names.
+MACHINES=${NETSPLIT_CLUSTER_MACHINES:-1}
+[[ $MACHINES == [12] ]] || { echo "NETSPLIT_CLUSTER_MACHINES is $MACHINES; it must be 1 or 2" >&2; exit 2; }
+SECOND=node-1
+SECOND_GATEWAY=$PREFIX.5  # the first machine's end of the link between them, its eth1
+SECOND_ADDRESS=$PREFIX.6
+SECOND_PODS=198.18.$((SLOT * 16 + 6)).0/23
+SMALL_MTU=1280
+
+# Sets what each machine has of its own: name, address, folder, control group, runtime and the addresses of its pods.
+machine() { # node-0|node-1
+    NODE=$1
+    if [ "$NODE" = "$SECOND" ]; then
+        NODE_ADDRESS=$SECOND_ADDRESS OWN=$STATE/$NODE GROUP=$NAME/$NODE OWN_PODS=$SECOND_PODS
+    else
+        NODE_ADDRESS=$FIRST_ADDRESS OWN=$STATE GROUP=$NAME OWN_PODS=${PODS%/*}/$((21 + MACHINES))
+    fi
+    SOCKET=$OWN/containerd.sock
+}
+machine node-0
 
 # NETSPLIT_CLUSTER_IPV6=1 gives nodes, pods and services IPv6 addresses, too. Pods then start a second later:
 # the kernel checks each such address for duplicates (RFC 4862).
