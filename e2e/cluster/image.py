@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes an OCI image archive without a registry or a container engine; `ctr images import` and `kind load` read it.
+"""Writes an OCI image archive without a registry or a container engine; `ctr images import` and skopeo read it.
 
 One layer, not compressed: the fastest to import. The same input gives the same bytes, wherever and whenever it is made.
 With --libraries, each program brings the shared libraries that it loads here, and nothing else: the system's to where they are, others
@@ -14,6 +14,7 @@ import os
 import platform
 import subprocess
 import tarfile
+import tempfile
 
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -26,6 +27,7 @@ def arguments():
     parser.add_argument("--entry", required=True, help="program that the image runs")
     parser.add_argument("--user", default="", help="UID:GID that it runs as (default: root)")
     parser.add_argument("--libraries", action="store_true", help="add the shared libraries that the files load")
+    parser.add_argument("--strip", action="store_true", help="leave out the symbols of the files that are programs")
     return parser.parse_args()
 
 
@@ -44,6 +46,13 @@ def libraries(program):
             place = path if path.startswith(SYSTEM) else "/lib/netsplit/" + os.path.basename(path)
             found[place] = os.path.realpath(path)
     return found
+
+
+def stripped(program: str, folder: str) -> str:
+    """A copy of a program in the folder, without its symbols. A panic still names its file and line."""
+    copy = os.path.join(tempfile.mkdtemp(dir=folder), "program")
+    subprocess.run(["strip", "-o", copy, program], check=True)
+    return copy
 
 
 def layer(files):
@@ -90,15 +99,17 @@ def main():
         "/etc/group": b"root:x:0:\nnonroot:x:65532:\n",
         "/etc/nsswitch.conf": b"hosts: files dns\n",
     }
-    for pair in options.files:
-        source, _, place = pair.partition("=")
-        files[place] = source
-        if options.libraries:
-            files.update(libraries(source))
+    with tempfile.TemporaryDirectory() as scratch:
+        for pair in options.files:
+            source, _, place = pair.partition("=")
+            is_program = os.access(source, os.X_OK)
+            files[place] = stripped(source, scratch) if options.strip and is_program else source
+            if options.libraries and is_program:
+                files.update(libraries(source))
+        content = layer(files)
     machine = platform.machine()
     target = {"architecture": ARCHITECTURES.get(machine, machine), "os": "linux"}
 
-    content = layer(files)
     config = json.dumps({
         **target,
         "created": "1970-01-01T00:00:00Z",
@@ -120,7 +131,10 @@ def main():
         "manifests": [descriptor(kind + "manifest.v1+json", manifest, platform=target, annotations=names)],
     }).encode()
 
-    parts = {"oci-layout": b'{"imageLayoutVersion":"1.0.0"}', "index.json": index}
+    # `docker load` before Docker 25, and with it minikube, reads only this list.
+    for_docker = [{"Config": "blobs/sha256/" + digest(config), "RepoTags": [options.name], "Layers": ["blobs/sha256/" + digest(content)]}]
+
+    parts = {"oci-layout": b'{"imageLayoutVersion":"1.0.0"}', "index.json": index, "manifest.json": json.dumps(for_docker).encode()}
     parts.update({"blobs/sha256/" + digest(data): data for data in (content, config, manifest)})
     whole = f"{options.out}.{os.getpid()}"
     with tarfile.open(whole, "w") as tar:
