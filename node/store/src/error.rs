@@ -37,6 +37,11 @@ pub enum StoreError {
     RootMismatch { height: Height, tree: Hash, recorded: Hash },
     #[error("the store has schema version {found}, this program knows {known} at most; use a newer program")]
     NewerSchema { found: u32, known: u32 },
+    #[error(
+        "a newer program wrote the store, which has columns that this one does not know ({}); use a newer program",
+        .unknown.join(", ")
+    )]
+    NewerColumns { unknown: Vec<String> },
     #[error("the store holds chain {stored}, the genesis file is of chain {wanted}; use another data folder")]
     OtherChain { stored: Hash, wanted: Hash },
     #[error("the genesis cannot be turned into a state")]

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
 use ::rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Env, IteratorMode,
-    LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
+    DEFAULT_COLUMN_FAMILY_NAME, Env, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 use bytes::Bytes;
 
@@ -50,13 +50,25 @@ impl RocksStore {
         let cache = Cache::new_lru_cache(CACHE);
         let families = Column::ALL
             .map(|column| ColumnFamilyDescriptor::new(column.name(), column_options(column, &cache)));
-        let db = DB::open_cf_descriptors(&database_options(&env), folder, families).map_err(fail)?;
+        let options = database_options(&env);
+        let db = DB::open_cf_descriptors(&options, folder, families)
+            .map_err(|error| newer_columns(&options, folder).unwrap_or_else(|| fail(error)))?;
         Ok(Self { db, recent: RwLock::new(Recent::new()) })
     }
 
     fn family(&self, column: Column) -> &ColumnFamily {
         self.db.cf_handle(column.name()).expect("every column was opened with the database")
     }
+}
+
+/// RocksDB opens a database only with all of its columns, so a program never gets to read the schema version of a
+/// store that has gained one. `None` if that is not why it failed.
+fn newer_columns(options: &Options, folder: &Path) -> Option<StoreError> {
+    let mut unknown = DB::list_cf(options, folder).ok()?;
+    unknown.retain(|name| {
+        name != DEFAULT_COLUMN_FAMILY_NAME && Column::ALL.iter().all(|column| column.name() != name)
+    });
+    (!unknown.is_empty()).then_some(StoreError::NewerColumns { unknown })
 }
 
 fn database_options(env: &Env) -> Options {

@@ -174,6 +174,25 @@ mod disk {
         open(folder.path());
     }
 
+    #[test]
+    fn a_store_with_a_column_of_a_newer_program_says_so_and_stays_whole() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut batch = Batch::default();
+        batch.put(Column::State, "key", "value");
+        open(folder.path()).commit(batch).unwrap();
+        let options = rocksdb::Options::default();
+        let open_as_newer = || {
+            let columns = rocksdb::DB::list_cf(&options, folder.path()).unwrap();
+            rocksdb::DB::open_cf(&options, folder.path(), columns).unwrap()
+        };
+        open_as_newer().create_cf("later", &options).unwrap();
+
+        let error = RocksStore::open(folder.path()).unwrap_err().to_string();
+        assert!(error.ends_with("does not know (later); use a newer program"), "{error}");
+        open_as_newer().drop_cf("later").unwrap();
+        assert_eq!(open(folder.path()).get(Column::State, b"key").unwrap().unwrap(), "value");
+    }
+
     fn fixture() -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schema-v1")
     }
