@@ -13,6 +13,7 @@ RELEASE := --release --locked
 # With the flags that all release builds share.
 FLAGGED := scripts/release.sh
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
+DIST    := $(TARGET)/dist
 BIN     := $(TARGET)/release
 IMAGES  := $(BIN)/images
 
@@ -42,6 +43,9 @@ setup-observe: ## install what the tests of metrics, dashboards and the live pag
 setup-bench: ## install what the baseline of the benchmarks needs (Debian packages)
 	@scripts/setup.sh bench
 
+setup-dist: ## install what packing needs (Debian packages)
+	@scripts/setup.sh dist
+
 cometbft: ## build CometBFT from its Go module, once, and print where: for testnets with `chain: {cometbft: {}}`
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft"
 
@@ -50,10 +54,22 @@ build: setup ## build netsplit and netsplit-node
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit --package netsplit-node
 
 install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/local)
-	install -d $(DESTDIR)$(PREFIX)/bin
-	install -m 0755 $(BIN)/netsplit $(BIN)/netsplit-node $(DESTDIR)$(PREFIX)/bin/
-	@folder=$$(scripts/rocksdb.sh 2>/dev/null) && [ -z "$$folder" ] \
-		|| install -D -m 0644 -t $(DESTDIR)$(PREFIX)/lib/netsplit "$$folder/librocksdb.so"
+	scripts/dist/install.sh $(BIN) "$(DESTDIR)$(PREFIX)"
+
+dist: setup-dist build ## write the archive, a .deb, the packaged chart, the images and their checksums into target/dist
+	scripts/dist/pack.sh $(BIN) $(DIST)
+	scripts/dist/paths.sh $(DIST)
+
+dist-try: ## run the main job from the archive of `make dist`, as a user without privileges, within a minute
+	scripts/dist/try.sh $(DIST)
+
+release: export TAG ?=
+release: ## upload target/dist as a draft of the release TAG on GitHub (needs gh)
+	@[ -e "$(DIST)/netsplit-$${TAG#v}.tgz" ] || { echo "$(DIST) holds no version that TAG='$$TAG' names: see Cargo.toml" >&2; exit 2; }
+	gh release create "$$TAG" --draft --verify-tag --generate-notes $(DIST)/*
+
+allow-namespaces: ## on Ubuntu, let users without privileges run testnets until the next boot (root)
+	sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
 
 demo: build ## launch a testnet, split it, heal it, print the verdict, write a report
 	@scripts/demo.sh $(BIN) $(TARGET)/demo-report
@@ -119,14 +135,21 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|kubernetes, SEED=2)
+soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|dist|install|machines|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
 	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
 ifeq ($(filter-out examples,$(SOAK_ONLY)),)
 	scripts/soak-examples.sh $(BIN)
 endif
-ifeq ($(filter examples kubernetes,$(SOAK_ONLY)),)
-	$(CARGO) build $(RELEASE) --package netsplit-e2e --bins
+ifeq ($(filter-out dist,$(SOAK_ONLY)),)
+	$(MAKE) --no-print-directory dist
+	$(MAKE) --no-print-directory dist-try
+endif
+ifeq ($(filter-out install,$(SOAK_ONLY)),)
+	scripts/soak-install.sh
+endif
+ifeq ($(filter examples dist install machines kubernetes,$(SOAK_ONLY)),)
+	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif
 ifeq ($(filter-out kubernetes,$(SOAK_ONLY)),)
@@ -152,4 +175,4 @@ $(TOOLS)/bin/typos: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-bench cometbft build images cluster-up cluster-down install demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean

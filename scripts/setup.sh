@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
-# `bench` those of the benchmarks' baseline, with `observe` Prometheus and a browser.
+# `bench` those of the benchmarks' baseline, with `observe` Prometheus, a browser and Node.js.
+# `dist` is for the .deb, `check` for the gates.
 # Without root it prints the command to run.
 set -euo pipefail
 
@@ -47,6 +48,13 @@ for_observe() {
     # From Debian 13 on it is a package of its own.
     ! apt-cache show promtool 2>/dev/null | grep -q . || need promtool promtool
     need chromium chromium
+    need node nodejs
+    need npm npm
+}
+
+for_dist() {
+    need dpkg-shlibdeps dpkg-dev
+    need strip binutils
 }
 
 case ${1-build} in
@@ -54,7 +62,9 @@ build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
 bench) for_bench ;;
 observe) for_observe ;;
-*) echo "usage: setup.sh [build|cluster|bench|observe]" >&2; exit 2 ;;
+dist) for_dist ;;
+check) need shellcheck shellcheck ;;
+*) echo "usage: setup.sh [build|cluster|bench|observe|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 

@@ -13,7 +13,11 @@ mkdir -p "$out"
     "${CARGO:-cargo}" rustc --quiet --release --locked --manifest-path "$here/../../Cargo.toml" --package netsplit-node-shim \
     --bin netsplit-keeper --target-dir "$out/static" -- -C target-feature=+crt-static
 
-python3 "$here/image.py" "$out/netsplit.tar" "localhost/netsplit:$tag" --libraries --user 65532:65532 \
-    --entry /netsplit "$bin/netsplit=/netsplit" "$out/static/release/netsplit-keeper=/netsplit-keeper"
-python3 "$here/image.py" "$out/netsplit-node.tar" "localhost/netsplit-node:$tag" --libraries --user 65532:65532 \
-    --entry /netsplit-node "$bin/netsplit-node=/netsplit-node"
+"$here/../../scripts/dist/notices.py" --system >"$out/notices.$$"
+trap 'rm "$out/notices.$$"' EXIT
+notices=("$here/../../LICENSE=/usr/share/doc/netsplit/LICENSE" "$out/notices.$$=/usr/share/doc/netsplit/THIRD-PARTY-NOTICES")
+
+python3 "$here/image.py" "$out/netsplit.tar" "localhost/netsplit:$tag" --libraries --strip --user 65532:65532 \
+    --entry /netsplit "$bin/netsplit=/netsplit" "$out/static/release/netsplit-keeper=/netsplit-keeper" "${notices[@]}"
+python3 "$here/image.py" "$out/netsplit-node.tar" "localhost/netsplit-node:$tag" --libraries --strip --user 65532:65532 \
+    --entry /netsplit-node "$bin/netsplit-node=/netsplit-node" "${notices[@]}"

@@ -1,0 +1,162 @@
+//! A user's ways in: what `make dist` packs, here from the programs under test; the README; the action for GitHub.
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Output},
+};
+
+use netsplit_e2e::{Lab, Testnet, programs};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+fn checkout() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Runs a line of bash in the folder; `$CHECKOUT`, `$BIN` and `$VERSION` are set.
+fn attempt(folder: &Path, line: &str) -> Output {
+    let mut shell = Command::new("bash");
+    shell.args(["-euo", "pipefail", "-c", line]).current_dir(folder);
+    shell.env("CHECKOUT", checkout()).env("BIN", programs()).env("VERSION", VERSION).output().unwrap()
+}
+
+/// The same, which must succeed; returns its output.
+fn sh(folder: &Path, line: &str) -> String {
+    let ended = attempt(folder, line);
+    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    assert!(ended.status.success(), "{line}\n{said}\n{}", String::from_utf8_lossy(&ended.stderr));
+    said
+}
+
+#[test]
+fn all_that_is_packed_works_and_has_its_notices() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    sh(folder, r#"NETSPLIT_GZIP=1 "$CHECKOUT/scripts/dist/pack.sh" "$BIN" dist"#);
+    let checked = sh(folder, "cd dist; sha256sum --check SHA256SUMS");
+    assert_eq!(checked.lines().count(), 5, "{checked}");
+    sh(
+        folder,
+        "mkdir archive; tar -xzf dist/netsplit-$VERSION-linux-*.tar.gz -C archive --strip-components=1",
+    );
+
+    the_deb_holds_the_archive(folder);
+    the_chart_is_its_folder(folder);
+    assert_notices(&sh(folder, "cat archive/share/doc/netsplit/THIRD-PARTY-NOTICES"));
+    for image in ["netsplit", "netsplit-node"] {
+        // The largest blob is the layer.
+        let notices = format!(
+            "mkdir {image}; tar -xf dist/{image}-image-*.tar -C {image}; blobs=($(ls -S {image}/blobs/sha256/*))
+             tar -xOf $blobs usr/share/doc/netsplit/LICENSE usr/share/doc/netsplit/THIRD-PARTY-NOTICES"
+        );
+        let notices = sh(folder, &notices);
+        assert_notices(&notices);
+        assert!(notices.contains("GNU LESSER GENERAL PUBLIC LICENSE"), "{image} has glibc in it");
+    }
+    the_archive_runs_a_testnet_elsewhere(folder);
+}
+
+fn assert_notices(notices: &str) {
+    for words in
+        ["\nRocksDB, ", "The LevelDB Authors", "For Zstandard software", "\ntokio ", "\nwasmi ", "uofa-rzhu3"]
+    {
+        assert!(notices.contains(words), "the notices lack {words:?}");
+    }
+}
+
+fn the_deb_holds_the_archive(folder: &Path) {
+    sh(folder, "dpkg-deb --extract dist/*.deb deb; diff --recursive --exclude=copyright archive deb/usr");
+    let fields = sh(folder, "dpkg-deb --field dist/*.deb");
+    for words in [&format!("Version: {VERSION}\n"), "libc6 (>= ", "libstdc++6 (>= "] {
+        assert!(fields.contains(words), "{fields}");
+    }
+}
+
+fn the_chart_is_its_folder(folder: &Path) {
+    let helm = r#""$("$CHECKOUT/e2e/cluster/programs.sh")/helm""#;
+    let unpack =
+        |chart| format!("mkdir {chart}-chart; tar -xzf {chart}/netsplit-$VERSION.tgz -C {chart}-chart");
+    sh(folder, &format!(r#"{helm} package "$CHECKOUT/charts/netsplit" --destination helm"#));
+    sh(folder, &unpack("helm"));
+    sh(folder, &unpack("dist"));
+    // Helm writes that file anew.
+    sh(folder, "diff --recursive --exclude=Chart.yaml helm-chart dist-chart");
+    sh(folder, &format!("{helm} template dist/netsplit-$VERSION.tgz --kube-version 1.34.0"));
+}
+
+fn the_archive_runs_a_testnet_elsewhere(folder: &Path) {
+    let dynamic = sh(folder, "readelf --dynamic archive/bin/netsplit-node");
+    assert!(!dynamic.contains("librocksdb") || dynamic.contains("[$ORIGIN/../lib/netsplit]"), "{dynamic}");
+    let lab = Lab::with_programs(|_, bin| {
+        sh(folder, &format!("cp -r archive/* '{}/..'", bin.display()));
+    });
+    let file = lab.write("packed.yaml", &Testnet::new("packed").yaml());
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    lab.ok(&["down", "--all"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn a_folder_of_the_builder_is_found_in_what_is_packed() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    let check = r#"CARGO_HOME=/home/builder/.cargo "$CHECKOUT/scripts/dist/paths.sh" dist"#;
+    sh(folder, &format!("mkdir dist; echo cargo/registry/lib.rs | gzip >dist/clean.tar.gz; {check}"));
+    sh(folder, r"printf '\0at/home/builder/.cargo/registry\0' | gzip >dist/other.tar.gz");
+    let ended = attempt(folder, check);
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(said, "dist/other.tar.gz names folders of this machine: /home/builder/.cargo/\n");
+    assert_eq!(ended.status.code(), Some(1));
+}
+
+#[test]
+fn the_file_in_the_readme_is_an_experiment() {
+    let readme = fs::read_to_string(checkout().join("README.md")).unwrap();
+    let (_, rest) = readme.split_once("```yaml\n").unwrap();
+    let (yaml, _) = rest.split_once("```").unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("readme.yaml"), yaml).unwrap();
+    sh(folder.path(), r#""$BIN/netsplit" run readme.yaml --dry-run"#);
+}
+
+/// Ends with the code that its file is named after, and writes a report unless that is 2.
+const NETSPLIT: &str = r#"#!/bin/bash
+[ "$1" != --version ] || exec echo netsplit 1.2.3
+[ "$2" = 2.yaml ] || { mkdir -p "${!#}"; echo "$*" >"${!#}/report.html"; }
+exit "${2%.yaml}"
+"#;
+
+#[test]
+fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    let program = folder.join("top/bin/netsplit");
+    fs::create_dir_all(program.parent().unwrap()).unwrap();
+    fs::write(&program, NETSPLIT).unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    sh(folder, "tar -czf netsplit.tar.gz top");
+
+    for (archive, experiments, code, verdict) in [
+        ("net*.tar.gz", "0.yaml\r\n\n# none\n0.yaml --name $(other)", 0, "Passed"),
+        ("net*.tar.gz", "0.yaml\n137.yaml", 3, "Invalid"),
+        ("net*.tar.gz", " \n", 2, "Error"),
+        ("missing.tar.gz", "0.yaml", 2, "Error"),
+        ("top/bin/netsplit", "0.yaml", 2, "Error"),
+        ("net*.tar.gz", "3.yaml\n1.yaml\n2.yaml\n0.yaml", 1, "Failed"),
+    ] {
+        let line = format!(
+            r#": >output; : >summary; export GITHUB_OUTPUT=output GITHUB_STEP_SUMMARY=summary GITHUB_PATH=path
+               RUNNER_TEMP=$PWD ARCHIVE='{archive}' EXPERIMENTS='{experiments}' "$CHECKOUT/scripts/action.sh""#
+        );
+        let ended = attempt(folder, &line);
+        assert_eq!(ended.status.code(), Some(code), "{experiments}: {ended:?}");
+        assert_eq!(sh(folder, "cat output"), format!("verdict={verdict}\n"));
+    }
+    let summary = sh(folder, "cat summary");
+    assert!(summary.contains("| `1.yaml` | Failed | 2-1 |\n| `2.yaml` | Error | none |\n"), "{summary}");
+    let given = sh(folder, "cat netsplit-reports/2-0/report.html");
+    assert_eq!(given, "run 0.yaml --name $(other) --report netsplit-reports/2-0\n");
+}

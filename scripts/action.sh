@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# The step of action.yml: runs each experiment, keeps its report, and ends with the exit code of the worst verdict.
+# It reads the action's inputs from EXPERIMENTS, ARCHIVE and REPORTS.
+set -euo pipefail
+: "${GITHUB_OUTPUT:=/dev/null}" "${GITHUB_STEP_SUMMARY:=/dev/null}" "${GITHUB_PATH:=/dev/null}" "${REPORTS:=netsplit-reports}"
+# By exit code. A chain that failed is the worst news, then a mistake, then a run that proves nothing.
+verdicts=(Passed Failed Error Invalid)
+weights=(0 3 2 1)
+
+annotate() { # TEXT
+    echo "::error title=netsplit::${1//%/%25}"
+}
+
+refuse() { # TEXT
+    annotate "$1"
+    echo "verdict=Error" >>"$GITHUB_OUTPUT"
+    exit 2
+}
+
+unpack() { # FILE_OR_PATTERN
+    local files folder
+    mapfile -t files < <(compgen -G "$1")
+    [ ${#files[@]} = 1 ] || refuse "the input 'archive' must name one file, and $1 names ${#files[@]}"
+    folder=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/netsplit.XXXXXX")
+    if ! tar -xzf "${files[0]}" -C "$folder" --strip-components=1 || [ ! -x "$folder/bin/netsplit" ]; then
+        refuse "${files[0]} is not the archive that 'make dist' writes, netsplit-VERSION-linux-ARCH.tar.gz"
+    fi
+    PATH=$folder/bin:$PATH
+    echo "$folder/bin" >>"$GITHUB_PATH"
+}
+
+mapfile -t lines < <(tr -d '\r' <<<"${EXPERIMENTS-}" | grep -vE '^\s*(#|$)')
+[ ${#lines[@]} != 0 ] || refuse "the input 'experiments' is empty: name one file a line"
+[ -z "${ARCHIVE-}" ] || unpack "$ARCHIVE"
+command -v netsplit >/dev/null || refuse "netsplit is not on the PATH: name its archive in the input 'archive'"
+version=$(netsplit --version) || refuse "netsplit does not start on this runner"
+echo "$version"
+printf '### %s\n\n| experiment | verdict | report |\n|---|---|---|\n' "$version" >>"$GITHUB_STEP_SUMMARY"
+
+worst=0 number=0
+for line in "${lines[@]}"; do
+    # Split at spaces and nothing else: no shell reads what a workflow's author, or a pull request, has written.
+    read -ra arguments <<<"$line"
+    file=${arguments[0]##*/}
+    # Numbered, since two lines may name one file. Artifacts refuse some characters in names.
+    report=$((++number))-$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
+    echo "=== netsplit run ${arguments[*]}"
+    code=0
+    netsplit run "${arguments[@]}" --report "$REPORTS/$report" </dev/null || code=$?
+    # Killed, or crashed: that proves nothing about the chain.
+    [ $code -le 3 ] || code=3
+    [ $code = 0 ] || annotate "${verdicts[code]}: ${arguments[*]}"
+    [ "${weights[code]}" -le "${weights[worst]}" ] || worst=$code
+    [ -e "$REPORTS/$report/report.html" ] || report=none
+    echo "| \`${line//|/\\|}\` | ${verdicts[code]} | $report |" >>"$GITHUB_STEP_SUMMARY"
+done
+echo "verdict=${verdicts[worst]}" >>"$GITHUB_OUTPUT"
+exit "$worst"
