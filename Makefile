@@ -86,7 +86,7 @@ cluster-up: setup-cluster images ## bring up a real Kubernetes here, with the im
 cluster-down: ## take it down; nothing remains of it or of its data
 	@e2e/cluster/cluster.sh down
 
-check: fmt-check lint walls deny typos chart ## all gates that run no test
+check: fmt-check lint walls deny typos chart scripts workflows ## all gates that run no test
 
 fmt: ## format the code
 	$(CARGO) fmt --all
@@ -111,6 +111,22 @@ typos: $(TOOLS)/bin/typos
 chart: ## refuse a README of the chart or dashboards that differ from their sources
 	scripts/chart-readme.py --check
 	scripts/dashboards.py --check
+
+SHELLCHECK := shellcheck --external-sources --source-path=SCRIPTDIR
+# Older than the gate, and checked for errors only. Add none; mypy.ini has such a list, too.
+EXEMPT_SHELL := $(addprefix e2e/cluster/,cluster.sh config.sh inside.sh lib.sh) examples/swap.sh scripts/demo-kubernetes.sh
+
+scripts: $(TOOLS)/bin/ruff $(TOOLS)/bin/mypy ## check shell by shellcheck, Python by ruff and mypy
+	@scripts/setup.sh check
+	find . \( -path ./target -o -name node_modules $(EXEMPT_SHELL:%=-o -path ./%) \) -prune -o -name '*.sh' -print0 \
+		| xargs -0 $(SHELLCHECK) .ci/run
+	$(SHELLCHECK) --severity=error $(EXEMPT_SHELL)
+	ruff check --quiet
+	mypy
+
+workflows: ## check .github/workflows by actionlint
+	@scripts/setup.sh check
+	scripts/check-workflows.sh
 
 gen: ## write what is generated: custom resource definitions, the chart's README, dashboards, the list of metrics
 	$(CARGO) run --locked --package netsplit-spec --example crds charts/netsplit/crds
@@ -171,6 +187,12 @@ $(TOOLS)/bin/cargo-nextest: $(PIP)
 
 $(TOOLS)/bin/typos: $(PIP)
 	$(INSTALL) typos==1.52.0 && ln -sf $(TOOLS)/python/bin/typos $@
+
+$(TOOLS)/bin/ruff: $(PIP)
+	$(INSTALL) ruff==0.17.8 && ln -sf $(TOOLS)/python/bin/ruff $@
+
+$(TOOLS)/bin/mypy: $(PIP)
+	$(INSTALL) mypy==2.5.0 && ln -sf $(TOOLS)/python/bin/mypy $@
 
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin

@@ -11,7 +11,7 @@ forbid() { # PACKAGE NAME...
     all=$(deps "$package") # Ends the script if there is no such package.
     found=$(<<<"$all" grep -Fx -f <(printf '%s\n' "$@") || true)
     if [ -n "$found" ]; then
-        echo "wall broken: $package must not depend on" $found >&2
+        echo "wall broken: $package must not depend on ${found//$'\n'/ }" >&2
         cargo tree --locked --quiet --edges normal --package "$package" --all-features --invert "$(head -n1 <<<"$found")" 2>/dev/null | head -n 12 >&2 || true
         failed=1
     fi
