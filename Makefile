@@ -140,7 +140,7 @@ contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknow
 test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and property tests, simulation, namespaces, testnets, Kubernetes (STAGES=tests ONLY='test(cut)': a part)
 	@CARGO=$(CARGO) scripts/test.sh $(STAGES)
 
-test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: a minute after an edit
+test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: two minutes after an edit
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
 sim: setup ## more seeds of the consensus simulation (SEEDS=10000, CONSENSUS=bft|dpos|pow)

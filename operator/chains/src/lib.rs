@@ -1,5 +1,5 @@
 //! What a chain is, for the rest of the operator side: files and a command for each node, a client for a
-//! running node, and load for a running network. No other operator crate knows a node's formats.
+//! running node, and load for a running network.
 //!
 //! * [`artifacts`]: [`ChainArtifacts`], pure: a plan and hosts in, files and commands out.
 //! * [`client`]: [`ChainClient`], one running node seen from outside, over connections that a backend makes.
