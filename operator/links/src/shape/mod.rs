@@ -40,4 +40,4 @@ pub use shaper::{DEFAULT_GATE, LinkReport, ShapeError, ShapeOptions, ShapeReport
 pub use state::{LinkEntry, LinkState, Share};
 pub use table::{LinkChange, LinkTable, LinkUpdate};
 pub use timed::TimedProbe;
-pub use train::FASTEST as FASTEST_MEASURED;
+pub use train::{FASTEST as FASTEST_MEASURED, LARGEST_PROBE};

@@ -16,8 +16,11 @@ pub const FASTEST: u64 = 200_000_000;
 const LASTS: Duration = Duration::from_millis(20);
 /// The most packets of a train: they fit into a socket's receive buffer.
 const LONGEST: u64 = 64;
-/// The fewest and the most bytes of a packet, IP header included.
-const LENGTHS: (u64, u64) = (60, 1_400);
+/// The most bytes of a probe, IP header included. It fits the MTU of pods behind a tunnel, such as 1,280:
+/// some networks drop fragments.
+pub const LARGEST_PROBE: u64 = 1_200;
+/// The fewest and the most bytes of a packet.
+const LENGTHS: (u64, u64) = (60, LARGEST_PROBE);
 /// The rate is the median of the last trains: how many are kept, and how many are needed.
 const KEPT: usize = 5;
 const ENOUGH: usize = 3;
@@ -155,6 +158,7 @@ mod tests {
         for rate in [10_000, 64_000, 1_000_000, 8_000_000, 40_000_000, FASTEST] {
             let train = Train::of(rate).unwrap();
             let takes_ms = (u64::from(train.packets) - 1) * train.length as u64 * 8_000 / rate;
+            assert!(train.length <= 1_280, "{train:?} does not fit the least MTU of IPv6");
             assert!((3..50).contains(&takes_ms), "{train:?} takes {takes_ms} ms at {rate} bit/s");
         }
         assert_eq!(Train::of(FASTEST + 1), None);
