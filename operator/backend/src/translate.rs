@@ -72,7 +72,10 @@ impl Names {
 
     /// Replaces the addresses in a link agent's sentence with node names.
     fn with_names(&self, sentence: &str) -> String {
-        let known = |word: &str| word.parse().ok().and_then(|address| self.names.get(&address).cloned());
+        let known = |word: &str| {
+            let address = word.trim_end_matches(',');
+            Some(word.replace(address, self.names.get(&address.parse().ok()?)?))
+        };
         let words: Vec<String> =
             sentence.split(' ').map(|word| known(word).unwrap_or_else(|| word.to_owned())).collect();
         words.join(" ")
@@ -138,5 +141,6 @@ mod tests {
         assert_eq!(names.cut(&request("validator-0")).unwrap().link_sets[0].from, [address]);
         assert!(matches!(names.cut(&request("unknown")), Err(BackendError::UnknownNode(_))));
         assert_eq!(names.with_names("from 10.77.0.1 at 10.77.0.2"), "from validator-0 at 10.77.0.2");
+        assert_eq!(names.with_names("at 10.77.0.1, with"), "at validator-0, with");
     }
 }

@@ -72,6 +72,12 @@ impl PeerPorts {
         let [api, metrics, dns] = Self::OF_NODES;
         [api, metrics, dns, self.control]
     }
+
+    /// What to check when no probe at all arrives over a link. Only the peer port differs between chains.
+    pub fn firewall_advice() -> String {
+        let Self { peer: _, probe, control, timed } = Self::default();
+        format!("any firewall between the nodes has to let UDP pass to ports {probe}, {control} and {timed}")
+    }
 }
 
 /// The state of a cut.

@@ -1,6 +1,6 @@
 //! Judges a cut by counters and probes. Pure: the same facts give the same proof.
 
-use crate::model::{CutState, PairEvidence, Proof};
+use crate::model::{CutState, PairEvidence, PeerPorts, Proof};
 
 /// Control probes that must have arrived on a pair before its silence proves anything.
 pub const MIN_CONTROLS: u64 = 3;
@@ -45,10 +45,13 @@ pub fn judge(facts: &Facts<'_>) -> Proof {
             || pair.controls_received * 2 < pair.controls_sent
     });
     if let Some(pair) = weak {
-        return Proof::Unproven(format!(
+        let counts = format!(
             "{} of {} control probes arrived from {} at {}, with {} probes sent: too few for silence to mean a cut",
             pair.controls_received, pair.controls_sent, pair.from, pair.to, pair.probes_sent
-        ));
+        );
+        let is_blocked = pair.controls_received == 0 && pair.controls_sent >= MIN_CONTROLS;
+        let advice = if is_blocked { format!("; {}", PeerPorts::firewall_advice()) } else { String::new() };
+        return Proof::Unproven(counts + &advice);
     }
     let sent: u64 = facts.pairs.iter().map(|pair| pair.probes_sent).sum();
     // The rest may be lost on a loaded machine before the rule sees them.
@@ -105,6 +108,15 @@ mod tests {
     #[test]
     fn a_missing_rule_violates() {
         assert!(matches!(judge_with(pair(), |f| f.rule_missing = true), Proof::Violated(_)));
+    }
+
+    #[test]
+    fn the_ports_are_named_only_if_no_control_probe_arrives() {
+        let names_ports = |controls_sent, controls_received| {
+            let proof = judge_with(PairEvidence { controls_sent, controls_received, ..pair() }, |_| {});
+            matches!(proof, Proof::Unproven(why) if why.ends_with("UDP pass to ports 26603, 26604 and 26605"))
+        };
+        assert_eq!([names_ports(80, 0), names_ports(80, 1), names_ports(1, 0)], [true, false, false]);
     }
 
     #[test]

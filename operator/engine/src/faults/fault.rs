@@ -196,11 +196,15 @@ impl Fault {
     }
 
     pub(super) fn observed(&self) -> FaultObserved {
+        let is_healed = self.healed_at_ms.is_some();
+        // Measurements after the heal prove only that the fault is gone.
+        let proven = if is_healed { self.was_proven } else { self.is_proven() };
+        let evidence = || if is_healed { self.proof.clone() } else { self.evidence_text() };
         FaultObserved {
             id: self.name.clone(),
             applied_at_ms: self.applied_at_ms,
-            // Measurements after the heal prove only that the fault is gone.
-            proven: if self.healed_at_ms.is_some() { self.was_proven } else { self.is_proven() },
+            proven,
+            doubt: (!proven && self.evidence.is_some()).then(evidence),
             violations: self.violations.clone(),
             healed_at_ms: self.healed_at_ms,
             confirmed_open: self.is_open(),

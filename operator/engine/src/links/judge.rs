@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use netsplit_backend::{FASTEST_MEASURED, LinkEvidence, LinksEvidence, Proof};
+use netsplit_links::PeerPorts;
 use netsplit_plan::{
     LinkFault,
     expected::{self, Shares},
@@ -224,8 +225,11 @@ impl LinkBook {
         }
         let off = checks.into_iter().find(|(count, of, share, _)| is_off(*count, *of, *share, chance));
         off.map(|(count, of, share, what)| {
+            let is_blocked = link.received == 0;
+            let advice =
+                if is_blocked { format!("; {}", PeerPorts::firewall_advice()) } else { String::new() };
             format!(
-                "{:.1} % of {of} probes from {a} to {b} {what}, not {:.1} %",
+                "{:.1} % of {of} probes from {a} to {b} {what}, not {:.1} %{advice}",
                 count as f64 / of as f64 * 100.0,
                 share * 100.0
             )

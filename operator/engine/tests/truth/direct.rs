@@ -126,6 +126,7 @@ impl Player {
             id: format!("f{fault}"),
             applied_at_ms: Some(applied_ms),
             proven: until_ms >= applied_ms + PROOF_TAKES_MS,
+            doubt: None,
             violations: has_leaked.then(|| "a probe has crossed".to_owned()).into_iter().collect(),
             healed_at_ms,
             confirmed_open: healed_at_ms.is_some(),

@@ -46,6 +46,15 @@ pub struct FaultState {
     pub(crate) is_covered: bool,
 }
 
+/// The sentence, followed by what the fault's evidence lacks.
+fn not_proven(text: String, seen: &FaultObserved) -> Problem {
+    let text = match &seen.doubt {
+        Some(doubt) => format!("{text}: {doubt}"),
+        None => text,
+    };
+    Problem::new(Reason::FaultNotProven, text)
+}
+
 impl FaultState {
     pub(crate) fn new(plan: PlannedFault) -> Self {
         Self {
@@ -225,7 +234,7 @@ impl FaultState {
         self.is_late().then(|| {
             let within = seconds(self.proof_ms());
             let text = format!("fault `{}` was applied, but not proven for {within}", self.id());
-            Problem::new(Reason::FaultNotProven, text)
+            not_proven(text, seen)
         })
     }
 
@@ -262,7 +271,7 @@ impl FaultState {
             }
             if self.proven_at_ms.is_none() {
                 let text = format!("fault `{}` ended before it was proven", self.id());
-                return Some(Problem::new(Reason::FaultNotProven, text));
+                return Some(not_proven(text, seen));
             }
             let lasted_ms = at_ms.saturating_sub(self.applied_at_ms.unwrap_or(at_ms));
             if lasted_ms > self.plan.lasts_ms.saturating_add(self.proof_ms()) {

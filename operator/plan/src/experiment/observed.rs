@@ -200,6 +200,9 @@ pub struct FaultObserved {
     pub applied_at_ms: Option<u64>,
     /// Drop counters, silence and control probes show that it does what is configured.
     pub proven: bool,
+    /// What its evidence lacks, as a sentence, while it is not proven.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
     /// Each time it did not, while it was in force: a probe crossed, a rule vanished. One sentence each.
     pub violations: Vec<String>,
     /// When its rules were gone.

@@ -134,6 +134,7 @@ fn wild(script: &[(u64, usize, u64, u8)]) {
                 id: "split".to_owned(),
                 applied_at_ms: bit(3).then_some(now),
                 proven: bit(4),
+                doubt: None,
                 violations: Vec::new(),
                 healed_at_ms: bit(5).then_some(now),
                 confirmed_open: bit(5),

@@ -418,6 +418,7 @@ impl World {
             id: "split".to_owned(),
             applied_at_ms: Some(EPOCH - 30_000),
             proven: true,
+            doubt: None,
             violations: Vec::new(),
             healed_at_ms: Some(EPOCH - 15_000),
             confirmed_open: true,
@@ -428,6 +429,7 @@ impl World {
                 id: fault.id.clone(),
                 applied_at_ms: fault.applied.map(|at| EPOCH + at),
                 proven: (self.proves)(now) && fault.applied.is_some_and(|at| now > at + 800),
+                doubt: None,
                 violations: if (self.violated)(now) && fault.applied.is_some() {
                     vec!["12 probes crossed from full-0 to full-1".to_owned()]
                 } else {

@@ -9,7 +9,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     net::IpAddr,
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use netsplit_links::{
@@ -42,6 +42,27 @@ struct Seen {
     sent: u64,
 }
 
+/// A link over which no probe has arrived yet. Without a count of its own, one that a firewall blocks would
+/// never differ from its configuration.
+#[derive(Debug, Clone, Copy)]
+struct Unheard {
+    since: Instant,
+    /// The sender's probes are counted after this one.
+    after: u64,
+}
+
+impl Unheard {
+    /// How many probes are lost if the sender reports `settled`. For the link's `patience` those that settle
+    /// may be from before the receiver measured.
+    fn lost(&mut self, settled: u64, patience: Duration, now: Instant) -> u64 {
+        let is_other_sender = settled >> 32 != self.after >> 32;
+        if is_other_sender || now < self.since + patience {
+            self.after = settled;
+        }
+        settled.saturating_sub(self.after)
+    }
+}
+
 /// The address of each node, and whether its agent cannot shape links.
 type Places = BTreeMap<String, (IpAddr, bool)>;
 
@@ -60,12 +81,16 @@ pub(super) struct Shaped {
     seen: HashMap<u32, Seen>,
     /// The last probe of each link that must have arrived, as its sender reports.
     settled: HashMap<u32, u64>,
+    /// How long a probe may take, by the link's number.
+    patience: HashMap<u32, Duration>,
+    unheard: HashMap<u32, Unheard>,
 }
 
 impl Shaped {
     fn new(request: LinksRequest, epoch: u64, now: Instant) -> Self {
         let deadline = now + request.lease;
         let all = request.base.iter().chain(&request.faulted);
+        let patience = all.clone().map(|link| (link.number, patience(&link.state))).collect();
         let ends = all.map(|link| (link.number, (link.from.clone(), link.to.clone()))).collect();
         Self {
             request,
@@ -77,6 +102,8 @@ impl Shaped {
             ends,
             seen: HashMap::new(),
             settled: HashMap::new(),
+            patience,
+            unheard: HashMap::new(),
         }
     }
 
@@ -150,6 +177,8 @@ impl Shaped {
         }
         let parts = parts.into_iter().map(|(node, part)| (node.clone(), Arc::new(part))).collect();
         self.parts = parts;
+        // Probes to an earlier address are no loss of the link.
+        self.unheard.clear();
         self.places = places;
     }
 
@@ -162,12 +191,13 @@ impl Shaped {
             all.filter(|_| before.request.seed == self.request.seed).collect()
         };
         self.seen = before.seen.into_iter().filter(|(number, _)| same.contains(number)).collect();
+        self.unheard = before.unheard.into_iter().filter(|(number, _)| same.contains(number)).collect();
         self.settled = before.settled;
         self.settled.retain(|number, _| self.ends.contains_key(number));
     }
 
     /// Records the report of a node's agent; entries about other nodes' ends are ignored.
-    fn record(&mut self, node: &str, report: &ShapedReport) {
+    fn record(&mut self, node: &str, report: &ShapedReport, now: Instant) {
         for sent in &report.sent {
             if self.ends.get(&sent.link).is_some_and(|(from, _)| from == node) {
                 self.settled.insert(sent.link, sent.last);
@@ -176,8 +206,15 @@ impl Shaped {
         for received in &report.received {
             if self.ends.get(&received.link).is_some_and(|(_, to)| to == node) {
                 let settled = self.settled.get(&received.link).copied().unwrap_or_default();
-                let seen = Seen { received: *received, sent: sent(received, settled) };
-                self.seen.insert(received.link, seen);
+                let sent = if received.first == 0 {
+                    let patience = self.patience.get(&received.link).copied().unwrap_or_default();
+                    let unheard = Unheard { since: now, after: settled };
+                    self.unheard.entry(received.link).or_insert(unheard).lost(settled, patience, now)
+                } else {
+                    self.unheard.remove(&received.link);
+                    sent(received, settled)
+                };
+                self.seen.insert(received.link, Seen { received: *received, sent });
             }
         }
     }
@@ -187,8 +224,7 @@ impl Shaped {
 fn sent(received: &LinkReceived, settled: u64) -> u64 {
     let LinkReceived { first, last, .. } = *received;
     let counted = last - first.min(last);
-    // Without a first probe it is unknown where to count from.
-    if first == 0 || settled == 0 {
+    if settled == 0 {
         return counted;
     }
     // The upper half of a number is random for each start of the sender: a restarted one counts from zero.
@@ -313,7 +349,7 @@ impl TestnetState {
         if let Some(shaped) =
             self.shaped.as_mut().filter(|_| agent.sent.is_some() && agent.applied >= agent.sent)
         {
-            shaped.record(node, &report);
+            shaped.record(node, &report, agent.reported_at);
             agent.shaped = report;
         }
     }

@@ -175,6 +175,25 @@ fn the_reports_of_both_ends_give_a_links_latency_and_loss() {
 }
 
 #[test]
+fn probes_count_as_lost_on_a_link_that_has_never_carried_one() {
+    let start = Instant::now();
+    let (mut state, tables) = opened(request(base(), Vec::new()), start);
+    let mut sent_at = |ms: u64, settled: u64, counted: (u64, u64)| {
+        let now = start + Duration::from_millis(ms);
+        all_report(&mut state, &tables, now);
+        report(&mut state, ("a", 1, &tables[0]), Vec::new(), vec![(1, settled)], now);
+        report(&mut state, ("b", 2, &tables[1]), vec![received(1, counted, 0, 20)], Vec::new(), now);
+        state.links(now).unwrap().links.into_iter().find(|link| link.from == "a").unwrap().sent
+    };
+    let ours = 4 << 32;
+    assert_eq!(sent_at(0, ours + 500, (0, 0)), 0, "these were sent before the receiver measured");
+    assert_eq!(sent_at(400, ours + 520, (0, 0)), 0, "and so may these have been");
+    assert_eq!(sent_at(1_000, ours + 550, (0, 0)), 30);
+    assert_eq!(sent_at(1_500, (5 << 32) + 9, (0, 0)), 0, "the sender was restarted");
+    assert_eq!(sent_at(2_000, ours + 600, (ours + 600, ours + 600)), 0, "the first one has arrived");
+}
+
+#[test]
 fn a_lease_that_expired_at_one_agent_expires_everywhere_and_is_not_renewed() {
     let now = Instant::now();
     let fault = vec![link("a", "b", 1, 80), link("b", "a", 3, 80)];
