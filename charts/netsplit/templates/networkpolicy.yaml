@@ -38,6 +38,11 @@ spec:
     - from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: netsplit-node}
+    # A new leader tells the agents its address.
+    - from:
+        - podSelector:
+            matchLabels: {{- include "netsplit.selector" . | nindent 14 }}
+      ports: [{port: 26605}]
     # The operator, the API server for `netsplit status`, and clients of the chain.
     - ports: [{port: api}, {port: http}]
   egress: [{}]

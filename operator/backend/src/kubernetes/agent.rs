@@ -20,6 +20,7 @@ use netsplit_links::{PeerPorts, pod};
 use tokio::sync::watch;
 
 pub use self::shim::install as install_shim;
+pub(super) use self::startup::LEADER_REQUEST;
 use self::{
     follow::{Follower, Limitations},
     links::Links,
@@ -74,7 +75,8 @@ pub enum PodAgentError {
 /// Runs the agent until an error that only a restart repairs; dropping the future ends it.
 pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
     let (ready, readiness) = watch::channel(false);
-    let startup = startup::serve(options.startup, readiness).await?;
+    let (announced, leader) = watch::channel(None);
+    let startup = startup::serve(options.startup, readiness, announced).await?;
     let AgentOptions { address, ports, .. } = options;
     let opened = Links::start(pod::Options { address, ports, renewal: None }).await;
     // The testnet runs without link faults; the operator reports the reason when one is requested.
@@ -93,7 +95,7 @@ pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
     };
     let shim = NodeShim::follow(options.shim.clone());
     let setting = PodSetting::follow(options.admin.clone());
-    let follower = Follower::new(&options, links, shim, setting, limitations, ready)?;
+    let follower = Follower::new(&options, links, shim, setting, limitations, ready, leader)?;
     tokio::select! {
         error = follower.run() => Err(error),
         error = startup => Err(error),

@@ -1,5 +1,7 @@
 //! The [`Backend`] of a testnet on a cluster.
 
+mod announce;
+mod machines;
 mod missing;
 mod pods;
 mod trouble;
@@ -19,14 +21,14 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
 };
 use kube::{Api, Client, api::DeleteParams};
-use tokio::{net::TcpStream, sync::watch, time::timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
 
-use self::{missing::Missing, trouble::Lasting};
 pub use self::{
+    machines::LostMachine,
     pods::{Pods, address, restarts, state},
     trouble::Trouble,
 };
+use self::{missing::Missing, trouble::Lasting};
 use super::{
     apply::{Applied, apply, delete, delete_ours},
     config::KubernetesConfig,
@@ -60,7 +62,8 @@ pub struct KubernetesBackend {
     applier: Applier,
     pods: watch::Receiver<Pods>,
     config_changed: watch::Sender<KubernetesConfig>,
-    _watch: AbortOnDropHandle<()>,
+    lost: watch::Receiver<Option<LostMachine>>,
+    _tasks: JoinSet<()>,
 }
 
 /// The pods' problems seen so far.
@@ -91,7 +94,13 @@ impl KubernetesBackend {
         };
         let (config_changed, configs) = watch::channel(config.clone());
         let (seen, pods) = watch::channel(Pods::default());
-        let follow = pods::follow(client.clone(), configs, links.clone(), seen);
+        let (found_lost, lost) = watch::channel(None);
+        let mut tasks = JoinSet::new();
+        if let Some(links) = &links {
+            tasks.spawn(announce::follow(pods.clone(), configs.clone(), Arc::clone(links)));
+        }
+        tasks.spawn(machines::follow(pods.clone(), configs.clone(), links.clone(), found_lost));
+        tasks.spawn(pods::follow(client.clone(), configs, links.clone(), seen));
         Ok(Self {
             client,
             config: Mutex::new(config),
@@ -100,7 +109,8 @@ impl KubernetesBackend {
             applier: Applier::unknown(),
             pods,
             config_changed,
-            _watch: AbortOnDropHandle::new(tokio::spawn(follow)),
+            lost,
+            _tasks: tasks,
         })
     }
 
@@ -141,8 +151,15 @@ impl KubernetesBackend {
     /// times a second.
     pub async fn trouble(&self, seen: &mut Troubles) -> Option<Trouble> {
         let missing = self.missing(&mut seen.missing).await;
-        let trouble = missing.or_else(|| self.pods.borrow().trouble(&self.config()));
+        let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
+        let trouble = self.lost_machine().map(lost).or(missing);
+        let trouble = trouble.or_else(|| self.pods.borrow().trouble(&self.config()));
         seen.lasting.see(trouble, Instant::now())
+    }
+
+    /// A machine on which none of the testnet's pods answers, whatever Kubernetes says of them.
+    pub fn lost_machine(&self) -> Option<LostMachine> {
+        self.lost.borrow().clone()
     }
 
     /// The UID of each node's pod: a replaced pod has another one. `None` before all pods are known.

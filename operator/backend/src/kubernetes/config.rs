@@ -24,7 +24,7 @@ pub const TESTNET_LABEL: &str = "netsplit.dev/testnet";
 pub const GROUP_LABEL: &str = "netsplit.dev/group";
 /// The audience of the agents' tokens.
 pub const TOKEN_AUDIENCE: &str = "netsplit.dev/tables";
-/// Where an agent answers whether its pod's node may start.
+/// Where an agent answers whether its pod's node may start, and is told where the leader is.
 pub const AGENT_PORT: u16 = 26605;
 /// File name of a node shim, in the agent's image and in the folder that agent and node share.
 pub const SHIM_PROGRAM: &str = "netsplit-keeper";

@@ -21,7 +21,7 @@ mod versions;
 
 pub use apply::{Applied, Names, apply, delete_earlier, names};
 pub use backend::{
-    KubernetesBackend, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
+    KubernetesBackend, LostMachine, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
     restarts as pod_restarts, state as pod_state,
 };
 pub use config::{

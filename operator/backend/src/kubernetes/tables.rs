@@ -13,7 +13,7 @@ mod testnet;
 pub(crate) mod wire;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -246,6 +246,11 @@ impl TestnetLinks {
     /// The settings that nodes have reported recently.
     pub fn settings(&self) -> Result<SettingsSeen, BackendError> {
         self.with(|testnet| testnet.settings(Instant::now()))
+    }
+
+    /// The nodes whose agents have reported just now.
+    pub fn heard(&self) -> Result<BTreeSet<String>, BackendError> {
+        self.with(|testnet| testnet.heard(Instant::now()))
     }
 
     /// The status of every node's agent.

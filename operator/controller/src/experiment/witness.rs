@@ -1,12 +1,16 @@
 //! Checks that an experiment observes one chain: its nodes must stay in their pods. Faults hold, end and
-//! start a node's process within its pod, so no fault replaces a pod.
+//! start a node's process within its pod, so no fault replaces a pod, and none silences a machine.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use netsplit_backend::kubernetes::{KubernetesBackend, Pods};
 use netsplit_plan::experiment::{Phase, Problem, Reason};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+/// A run that has not begun waits this long for a machine, whose pods may not be routed yet. It is below the time
+/// after which the run gives up on a node without naming the cause.
+const AWAITED_FOR: Duration = Duration::from_secs(20);
 
 /// By node, the UID of its pod.
 type ByNode = BTreeMap<String, String>;
@@ -45,8 +49,14 @@ impl Witness {
         &self.began
     }
 
-    /// A pod that was replaced.
+    /// A machine that is lost, or a pod that was replaced.
     pub fn problem(&mut self) -> Option<Problem> {
+        let has_begun = self.began.pods.is_some();
+        let lost =
+            self.backend.lost_machine().filter(|lost| has_begun || lost.since.elapsed() >= AWAITED_FOR);
+        if let Some(lost) = lost {
+            return Some(Problem::new(Reason::MachineLost, lost.to_string()));
+        }
         if self.replaced.is_none() && self.changes.has_changed().unwrap_or_default() {
             self.changes.mark_unchanged();
             let now = self.backend.pods();

@@ -17,7 +17,8 @@ const LINKS_SUPPORTED: &str = "LinksSupported";
 const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
 /// Reasons to wait that the cluster may remove by itself: machines come, volumes are made. Others need a
 /// person.
-const PASSING: [&str; 5] = ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown"];
+const PASSING: [&str; 6] =
+    ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown", "MachineLost"];
 /// Nodes that a sentence names, at most.
 const NAMED: usize = 5;
 

@@ -91,7 +91,6 @@ impl FaultTable {
 
     /// The backend cannot measure the links, so none is known to be as configured.
     pub(super) fn cannot_measure(&self, error: &BackendError) {
-        tracing::warn!(%error, "cannot measure the links");
         if self.book().has_base() {
             let problem = Some(format!("links cannot be measured: {error}"));
             self.links_seen.send_modify(|seen| seen.review.base_problem = problem);

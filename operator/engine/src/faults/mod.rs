@@ -326,6 +326,7 @@ impl FaultTable {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut renewed = Instant::now();
         let mut measure_from = Instant::now();
+        let mut was_measured = true;
         loop {
             tick.tick().await;
             let (active, shaped, generation) = {
@@ -357,7 +358,13 @@ impl FaultTable {
             self.take(observed, generation, &observer.nodes()).await;
             let started = Instant::now();
             if shaped && started >= measure_from {
-                match self.backend.links().await {
+                let measured = self.backend.links().await;
+                // Once: a machine that is lost stays so for minutes.
+                if let (true, Err(error)) = (was_measured, &measured) {
+                    tracing::warn!(%error, "cannot measure the links");
+                }
+                was_measured = measured.is_ok();
+                match measured {
                     Ok(seen) => {
                         let mut entries = self.entries.lock().await;
                         self.heal_due(&mut entries).await;

@@ -45,6 +45,7 @@ pub enum Reason {
     LinkEmulationFailed,
     HostOverloaded,
     HostOutOfMemory,
+    MachineLost,
     StateNotWritten,
     StateNotReadable,
     TestnetNotStarted,

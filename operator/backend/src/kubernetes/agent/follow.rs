@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     time::{Duration, Instant},
 };
 
@@ -54,6 +54,9 @@ pub(super) struct Limitations {
 pub(super) struct Follower {
     options: AgentOptions,
     host: String,
+    port: u16,
+    /// The last address from which an operator has announced that it leads.
+    leader: watch::Receiver<Option<IpAddr>>,
     links: Option<Links>,
     shim: NodeShim,
     setting: PodSetting,
@@ -94,17 +97,18 @@ impl Follower {
         setting: PodSetting,
         limitations: Limitations,
         ready: watch::Sender<bool>,
+        leader: watch::Receiver<Option<IpAddr>>,
     ) -> Result<Self, PodAgentError> {
-        let host = options
-            .tables
-            .rsplit_once(':')
-            .filter(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-        let host = host.ok_or_else(|| PodAgentError::Tables(options.tables.clone()))?.0;
+        let tables = options.tables.rsplit_once(':').filter(|(host, _)| !host.is_empty());
+        let tables = tables.and_then(|(host, port)| Some((host, port.parse().ok()?)));
+        let (host, port) = tables.ok_or_else(|| PodAgentError::Tables(options.tables.clone()))?;
         // An IPv6 address is written in brackets.
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         Ok(Self {
             options: options.clone(),
             host,
+            port,
+            leader,
             links,
             shim,
             setting,
@@ -126,6 +130,17 @@ impl Follower {
         let mut pause = FIRST_PAUSE;
         let mut logged = String::new();
         loop {
+            // Before the name, whose addresses may be old.
+            if let Some(address) = self.announced() {
+                let began = Instant::now();
+                match self.follow(address).await {
+                    End::Agent(error) => return error,
+                    End::Stream(reason) => tracing::debug!(%address, %reason, "the announced leader is gone"),
+                }
+                if began.elapsed() >= PROVEN_LIFE {
+                    pause = FIRST_PAUSE;
+                }
+            }
             let (addresses, mut reason) = match tokio::net::lookup_host(&self.options.tables).await {
                 Ok(found) => (found.collect::<Vec<_>>(), "the name has no address".to_owned()),
                 Err(error) => (Vec::new(), error.to_string()),
@@ -150,8 +165,23 @@ impl Follower {
                 tracing::warn!(tables = %self.options.tables, %reason, "cannot get a link table");
                 logged = reason;
             }
-            sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
+            self.pause(pause.mul_f64(rand::random_range(0.5..1.0))).await;
             pause = (pause * 2).min(LAST_PAUSE);
+        }
+    }
+
+    /// Where a leader has announced itself since the last call.
+    fn announced(&mut self) -> Option<SocketAddr> {
+        let leader = self.leader.borrow_and_update();
+        leader.filter(|_| leader.has_changed()).map(|address| SocketAddr::new(address, self.port))
+    }
+
+    /// An announcement shortens the pause, but not to nothing: anyone can send one.
+    async fn pause(&mut self, lasts: Duration) {
+        let least = lasts.min(FIRST_PAUSE);
+        sleep(least).await;
+        if let Ok(Ok(())) = timeout(lasts.saturating_sub(least), self.leader.changed()).await {
+            self.leader.mark_changed();
         }
     }
 
@@ -218,6 +248,8 @@ impl Follower {
             .await
             .map_err(|_| End::Stream("it does not answer".to_owned()))??
             .into_inner();
+        // It would be outdated when this stream ends.
+        self.leader.mark_unchanged();
 
         let mut tick = interval(BUSY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,7 +1,16 @@
 //! `GET /startup`: whether the node may start. A negative answer is delayed, so that the node starts as soon
 //! as it may and not only at the kubelet's next probe.
+//!
+//! `POST /leader`: its sender leads. Anyone can say so, and that is harmless: the agent checks the certificate at
+//! that address as at any other, and goes on to those of the operator's name.
 
-use std::{future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -12,6 +21,8 @@ use tokio::{
 
 use super::PodAgentError;
 
+/// The whole request with which a leader announces itself. It gets no answer.
+pub(in super::super) const LEADER_REQUEST: &[u8] = b"POST /leader HTTP/1.0\r\n\r\n";
 /// Less than the kubelet's timeout.
 const HELD_BACK: Duration = Duration::from_secs(8);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,6 +34,7 @@ const MAX_CONNECTIONS: usize = 8;
 pub(super) async fn serve(
     address: SocketAddr,
     readiness: watch::Receiver<bool>,
+    leader: watch::Sender<Option<IpAddr>>,
 ) -> Result<impl Future<Output = PodAgentError>, PodAgentError> {
     let failed = move |source| PodAgentError::Startup { address, source };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
@@ -37,8 +49,9 @@ pub(super) async fn serve(
             // A kubelet opens fewer connections: the excess is dropped.
             let Ok(permit) = Arc::clone(&room).try_acquire_owned() else { continue };
             let readiness = readiness.clone();
+            let leader = leader.clone();
             tokio::spawn(async move {
-                if let Err(error) = answer(stream, readiness).await {
+                if let Err(error) = answer(stream, readiness, &leader).await {
                     tracing::debug!(%error, "a startup probe failed");
                 }
                 drop(permit);
@@ -47,7 +60,11 @@ pub(super) async fn serve(
     })
 }
 
-async fn answer(mut stream: TcpStream, mut readiness: watch::Receiver<bool>) -> io::Result<()> {
+async fn answer(
+    mut stream: TcpStream,
+    mut readiness: watch::Receiver<bool>,
+    leader: &watch::Sender<Option<IpAddr>>,
+) -> io::Result<()> {
     let mut request = Vec::new();
     let whole = async {
         while !request.windows(4).any(|bytes| bytes == b"\r\n\r\n") {
@@ -58,6 +75,10 @@ async fn answer(mut stream: TcpStream, mut readiness: watch::Receiver<bool>) -> 
         Ok(())
     };
     timeout(REQUEST_TIMEOUT, whole).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    if request == LEADER_REQUEST {
+        leader.send_replace(Some(stream.peer_addr()?.ip().to_canonical()));
+        return Ok(());
+    }
     let ready = timeout(HELD_BACK, readiness.wait_for(|ready| *ready)).await.is_ok_and(|ready| ready.is_ok());
     let (status, body) = if ready {
         ("200 OK", "the node may start\n")
@@ -70,4 +91,26 @@ async fn answer(mut stream: TcpStream, mut readiness: watch::Receiver<bool>) -> 
     );
     stream.write_all(response.as_bytes()).await?;
     stream.shutdown().await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_leaders_request_names_its_sender() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let (_ready, readiness) = watch::channel(true);
+        let (announced, leader) = watch::channel(None);
+        let probe = b"GET /startup HTTP/1.1\r\n\r\n".as_slice();
+        for (request, expected) in [(probe, None), (LEADER_REQUEST, Some(IpAddr::from(Ipv4Addr::LOCALHOST)))]
+        {
+            let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            client.write_all(request).await.unwrap();
+            answer(listener.accept().await.unwrap().0, readiness.clone(), &announced).await.unwrap();
+            assert_eq!(*leader.borrow(), expected);
+        }
+    }
 }

@@ -5,10 +5,14 @@ use std::{
     net::{IpAddr, Ipv4Addr},
     pin::pin,
     sync::Arc,
+    time::Duration,
 };
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod};
+use k8s_openapi::{
+    api::core::v1::{ContainerState, ContainerStatus, Pod},
+    jiff::Timestamp,
+};
 use kube::{
     Api, Client, ResourceExt as _,
     runtime::{
@@ -38,6 +42,22 @@ const FAILURES: [&str; 7] = [
     "InvalidImageName",
     "RunContainerError",
 ];
+
+/// A deleted pod that is still there this long after its grace period has no kubelet to remove it.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// Where a node's pod is.
+#[derive(Debug, Clone)]
+pub(super) struct Placed {
+    pub(super) node: String,
+    pub(super) machine: String,
+    /// Of the testnet's family, on which the node listens.
+    pub(super) address: IpAddr,
+    /// Of the cluster's first family, on which the operator listens.
+    pub(super) first_address: IpAddr,
+    /// As its kubelet has last reported.
+    pub(super) is_running: bool,
+}
 
 /// All pods, by name.
 #[derive(Debug, Clone, Default)]
@@ -121,6 +141,26 @@ impl Pods {
             Some((node, pod.uid().filter(|_| pod.metadata.deletion_timestamp.is_none())?))
         };
         config.node_names().filter_map(uid).collect()
+    }
+
+    /// The pods that have an address, without those that are ending in order.
+    pub(super) fn placed(&self, config: &KubernetesConfig) -> Vec<Placed> {
+        let now = Timestamp::now();
+        let place = |node: String| {
+            let pod = self.by_name.get(&config.pod_name(&node))?;
+            let end = pod.metadata.deletion_timestamp.as_ref();
+            if end.is_some_and(|end| now.duration_since(end.0).as_secs_f64() < STUCK_AFTER.as_secs_f64()) {
+                return None;
+            }
+            Some(Placed {
+                node,
+                machine: pod.spec.as_ref()?.node_name.clone()?,
+                address: address(pod, Some(config.addresses.family()))?,
+                first_address: address(pod, None)?,
+                is_running: state(pod) == NodeState::Running,
+            })
+        };
+        config.node_names().filter_map(place).collect()
     }
 
     /// The first node without a pod.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 use netsplit_links::{CutState, Proof, cuts::Observed};
 
-use super::{Desired, FRESH, TestnetState};
+use super::{Agent, Desired, FRESH, TestnetState};
 use crate::{
     backend::CutEvidence,
     translate::{Names, cut_evidence},
@@ -24,6 +24,13 @@ impl TestnetState {
         // Healing links are probed until they are proven open: this ends the probes of those that are.
         self.publish(now, false);
         evidence.into_iter().map(|evidence| cut_evidence(evidence, &names)).collect()
+    }
+
+    /// The nodes whose agents have reported just now.
+    pub(in super::super) fn heard(&self, now: Instant) -> BTreeSet<String> {
+        let is_fresh = |agent: &Agent| now.saturating_duration_since(agent.reported_at) <= FRESH;
+        let heard = self.nodes.iter().filter(|(_, node)| node.agent.as_ref().is_some_and(is_fresh));
+        heard.map(|(name, _)| name.clone()).collect()
     }
 
     /// A sentence that names one of a cut's nodes whose last report is too old to prove anything, if there is
