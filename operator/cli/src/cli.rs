@@ -159,6 +159,13 @@ pub enum Command {
     /// The link agent of a pod (started by Kubernetes)
     #[command(name = netsplit_backend::kubernetes::agent::COMMAND, hide = true)]
     PodAgent(crate::pod_agent::PodAgentArgs),
+    /// Echoes UDP at a pod's address, or asks for the echo of another pod (started by `doctor`)
+    #[command(name = netsplit_backend::kubernetes::echo::COMMAND, hide = true)]
+    PodEcho {
+        address: std::net::IpAddr,
+        #[arg(long)]
+        ask: bool,
+    },
     /// Joins the files of a pod that come in parts (started by Kubernetes)
     #[command(name = netsplit_backend::kubernetes::parts::COMMAND, hide = true)]
     JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },

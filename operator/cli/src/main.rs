@@ -28,6 +28,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Parser as _;
+use netsplit_backend::kubernetes::echo;
 use tracing_subscriber::EnvFilter;
 
 use crate::{
@@ -66,6 +67,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
             log_to_stderr();
             runtime()?.block_on(pod_agent::run(args))?;
         }
+        Command::PodEcho { address, ask: false } => runtime()?.block_on(echo::serve(address))?,
+        Command::PodEcho { address, ask: true } => runtime()?.block_on(echo::ask(address))?,
         Command::JoinFiles { from, to, prefix } => {
             netsplit_backend::kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
         }
@@ -136,7 +139,12 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Down(args) => commands::down::run(target, &args).await?,
         Command::Operator(_)
         | Command::Init(_)
+        | Command::Examples(_)
+        | Command::Validate(_)
+        | Command::Schema
+        | Command::Completions(_)
         | Command::PodAgent(_)
+        | Command::PodEcho { .. }
         | Command::JoinFiles { .. }
         | Command::Supervisor { .. }
         | Command::Sandbox

@@ -6,6 +6,7 @@
 //! * [`TableHub`] serves link tables to the agents of all testnets, and merges their reports into evidence.
 //! * [`KubernetesBackend`] implements [`Backend`](crate::Backend) with both.
 //! * [`agent`] is the link agent in the pods.
+//! * [`echo`] is what the pods of `netsplit doctor` run.
 //! * [`parts`] carries files that are too large for one object.
 
 pub mod agent;
@@ -13,6 +14,7 @@ mod apply;
 mod backend;
 mod config;
 mod dry_run;
+pub mod echo;
 pub mod parts;
 mod render;
 pub mod tables;

@@ -1,6 +1,7 @@
 //! Whether a namespace of a cluster can run testnets, and this user with it.
 
 mod definitions;
+mod machines;
 
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -48,7 +49,12 @@ pub async fn examine(cluster: &Cluster) -> Vec<Check> {
     if is_installed {
         checks.push(definitions::examine(&cluster.client).await);
     }
-    checks.push(operator(cluster).await);
+    let operator = operator(cluster).await;
+    // Its pods need the image of an operator that runs.
+    let machines =
+        if operator.status == CheckStatus::Ok { Some(machines::examine(cluster).await) } else { None };
+    checks.push(operator);
+    checks.extend(machines);
     checks.push(rights(cluster).await);
     checks
 }

@@ -8,7 +8,7 @@ use k8s_openapi::{
     api::{
         apps::v1::Deployment,
         coordination::v1::{Lease, LeaseSpec},
-        core::v1::Pod,
+        core::v1::{Pod, PodSpec},
     },
     jiff::Timestamp,
 };
@@ -234,6 +234,14 @@ fn no_operator(namespace: &str, operators: &[Operator], is_all: bool) -> State {
     let places = elsewhere.iter().copied().collect::<Vec<_>>().join(", ");
     let what = format!("no operator looks after namespace {namespace}, but one does after {places}");
     State::Missing(Problem { what, fix: format!("use `--namespace {first}`, or {install}") })
+}
+
+/// The pod of this namespace's operator, if the chart has installed it and the caller may see it.
+pub async fn pod_spec(cluster: &Cluster) -> kube::Result<Option<PodSpec>> {
+    let (deployments, _) = list::<Deployment>(cluster, &ListParams::default().labels(OURS)).await?;
+    let mut operators = deployments.into_iter().filter_map(Operator::of);
+    let operator = operators.find(|operator| operator.looks_after(&cluster.namespace));
+    Ok(operator.and_then(|operator| operator.deployment.spec.template.spec))
 }
 
 /// Fails if an object would wait for ever, before one is made.

@@ -1,0 +1,260 @@
+//! Whether the probes of faults pass between two machines of the cluster. A firewall that drops them lets the chain
+//! run, and makes every run Invalid. Two short-lived pods with the operator's image try it.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use k8s_openapi::{
+    api::core::v1::{ContainerStateTerminated, Node, Pod, PodSpec},
+    jiff::Timestamp,
+};
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, ListParams},
+};
+use netsplit_backend::{
+    kubernetes::{Trouble, echo, pod_address},
+    local::{Check, CheckStatus},
+};
+use netsplit_engine::unix_ms;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    super::{api::Cluster, operator},
+    check,
+};
+
+const NAME: &str = "machines";
+/// The label of the pods; its value tells one `doctor` from another.
+const LABEL: &str = "netsplit.dev/doctor";
+/// For each pod, whose machine may have to pull the image. Both together are within [`echo::LIFE`].
+const PATIENCE: Duration = Duration::from_secs(50);
+const POLL: Duration = Duration::from_millis(200);
+/// An older pod is left from a `doctor` that was killed.
+const LEFT_AFTER: Duration = Duration::from_mins(10);
+
+/// What was found out.
+#[derive(Debug, PartialEq, Eq)]
+enum Found {
+    OneMachine,
+    /// From which machine to which, as words.
+    Passes {
+        way: String,
+    },
+    Blocked {
+        way: String,
+        ports: String,
+    },
+}
+
+pub async fn examine(cluster: &Cluster) -> Check {
+    let all = echo::list(&echo::ports());
+    match find(cluster).await {
+        Ok(Found::OneMachine) => {
+            check(NAME, CheckStatus::Ok, "only one takes pods".to_owned(), String::new())
+        }
+        Ok(Found::Passes { way }) => {
+            check(NAME, CheckStatus::Ok, format!("UDP passes {way} on ports {all}"), String::new())
+        }
+        Ok(Found::Blocked { way, ports }) => {
+            let fix = "open them between pods, in the machines' firewall or security group".to_owned();
+            check(NAME, CheckStatus::Fail, format!("UDP does not pass {way} on ports {ports}"), fix)
+        }
+        Err(error) => {
+            let fix = format!("check that it passes between pods on ports {all}");
+            check(NAME, CheckStatus::Warn, format!("UDP between them was not tried ({error:#})"), fix)
+        }
+    }
+}
+
+async fn find(cluster: &Cluster) -> Result<Found> {
+    // The role `edit` may not list machines: then the scheduler tells.
+    let machines = Api::<Node>::all(cluster.client.clone()).list(&ListParams::default()).await;
+    if machines.is_ok_and(|machines| machines.iter().filter(|machine| takes_pods(machine)).count() == 1) {
+        return Ok(Found::OneMachine);
+    }
+    let operator =
+        operator::pod_spec(cluster).await?.context("you may not see which image the operator has")?;
+    let trial = Trial { cluster, operator, id: format!("{:x}-{:x}", unix_ms(), std::process::id()) };
+    let found = trial.run().await;
+    if let Err(error) = trial.tidy().await {
+        eprintln!("warning: cannot delete the pods with the label {LABEL}: {error}");
+    }
+    found
+}
+
+/// Also a machine that is cordoned or not ready has a taint.
+fn takes_pods(machine: &Node) -> bool {
+    let mut taints = machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    taints.all(|taint| taint.effect == "PreferNoSchedule")
+}
+
+struct Trial<'a> {
+    cluster: &'a Cluster,
+    operator: PodSpec,
+    id: String,
+}
+
+impl Trial<'_> {
+    async fn run(&self) -> Result<Found> {
+        let is_running = |pod: &Pod| phase(pod) == Some("Running");
+        let echoing = self.start("echo", &["$(POD_IP)"], is_running).await?;
+        let address = pod_address(&echoing, None).context("the first pod has no address")?;
+        let is_over = |pod: &Pod| end(pod).is_some() || has_no_other_machine(pod);
+        let asking = self.start("ask", &["--ask", &address.to_string()], is_over).await?;
+        read(&echoing, &asking)
+    }
+
+    /// Makes a pod, and waits until it is as wanted.
+    async fn start(&self, role: &str, args: &[&str], is_wanted: impl Fn(&Pod) -> bool) -> Result<Pod> {
+        let pods = self.cluster.pods();
+        let name = self.cluster.create(&pods, &self.pod(role, args)?).await?.name_any();
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let pod =
+                pods.get(&name).await.map_err(|error| self.cluster.explain(error, "cannot read a pod"))?;
+            if is_wanted(&pod) {
+                return Ok(pod);
+            }
+            if let Some(trouble) = Trouble::of_containers(&pod) {
+                bail!("{}", trouble.message);
+            }
+            if let Some(why) = unschedulable(&pod) {
+                bail!("no machine takes a pod: {why}");
+            }
+            if let Some(end) = end(&pod) {
+                bail!("{}", unexpected(end));
+            }
+            if Instant::now() >= deadline {
+                bail!("a pod did not run within {} s", PATIENCE.as_secs());
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// It satisfies the restricted Pod Security Standard, and quotas that ask for limits.
+    fn pod(&self, role: &str, args: &[&str]) -> Result<Pod> {
+        let operator = self.operator.containers.first().context("the operator's pod has no container")?;
+        let args = [&[echo::COMMAND], args].concat();
+        let resources = json!({ "cpu": "100m", "memory": "64Mi" });
+        let apart = json!({
+            "topologyKey": "kubernetes.io/hostname",
+            "labelSelector": { "matchLabels": { LABEL: self.id } },
+        });
+        let pod = json!({
+            "metadata": {
+                "name": format!("netsplit-doctor-{}-{role}", self.id),
+                // NetworkPolicies treat it as they treat a node.
+                "labels": { LABEL: self.id, "app.kubernetes.io/name": "netsplit-node" },
+            },
+            "spec": {
+                "restartPolicy": "Never",
+                "terminationGracePeriodSeconds": 0,
+                "automountServiceAccountToken": false,
+                "imagePullSecrets": self.operator.image_pull_secrets,
+                "nodeSelector": { "kubernetes.io/os": "linux" },
+                "affinity": { "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [apart] } },
+                "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
+                "containers": [{
+                    "name": role,
+                    "image": operator.image,
+                    "imagePullPolicy": operator.image_pull_policy,
+                    "args": args,
+                    "env": [{ "name": "POD_IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }],
+                    "terminationMessagePolicy": "FallbackToLogsOnError",
+                    "resources": { "requests": resources, "limits": resources },
+                    "securityContext": {
+                        "allowPrivilegeEscalation": false,
+                        "readOnlyRootFilesystem": true,
+                        "capabilities": { "drop": ["ALL"] },
+                    },
+                }],
+            },
+        });
+        serde_json::from_value(pod).context("cannot write a pod")
+    }
+
+    /// Deletes its own pods, and those that are left from others.
+    async fn tidy(&self) -> kube::Result<()> {
+        let pods = self.cluster.pods();
+        let found = match pods.list(&ListParams::default().labels(LABEL)).await {
+            // This caller has made none.
+            Err(kube::Error::Api(status)) if status.code == 403 => return Ok(()),
+            found => found?,
+        };
+        for pod in found {
+            let age = pod.creation_timestamp().map(|made| Timestamp::now().duration_since(made.0));
+            let is_left = age.is_some_and(|age| age.as_secs_f64() > LEFT_AFTER.as_secs_f64());
+            if is_left || pod.labels().get(LABEL) == Some(&self.id) {
+                pods.delete(&pod.name_any(), &DeleteParams::default()).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The result, from the asking pod once it has ended or cannot be scheduled.
+fn read(echoing: &Pod, asking: &Pod) -> Result<Found> {
+    let Some(end) = end(asking) else { return Ok(Found::OneMachine) };
+    let machine = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
+    let way = format!("from {} to {}", machine(asking), machine(echoing));
+    if end.exit_code == 0 {
+        return Ok(Found::Passes { way });
+    }
+    let blocked = end.message.as_deref().and_then(|log| log.split_once(echo::BLOCKED));
+    let (_, ports) = blocked.with_context(|| unexpected(end))?;
+    Ok(Found::Blocked { way, ports: ports.trim().to_owned() })
+}
+
+fn unexpected(end: &ContainerStateTerminated) -> String {
+    let said = end.message.as_deref().and_then(|log| log.lines().next()).unwrap_or_default();
+    format!("a pod with the operator's image, which may be older, ended with code {}: {said}", end.exit_code)
+}
+
+fn phase(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.phase.as_deref()
+}
+
+fn end(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()?.terminated.as_ref()
+}
+
+/// The scheduler's message, if it has found no machine.
+fn unschedulable(pod: &Pod) -> Option<&str> {
+    let conditions = pod.status.as_ref()?.conditions.as_ref()?;
+    let found = conditions.iter().find(|condition| condition.reason.as_deref() == Some("Unschedulable"))?;
+    found.message.as_deref()
+}
+
+/// Only the first pod's machine could take it. Another one that is merely full would take a testnet's pods later.
+fn has_no_other_machine(pod: &Pod) -> bool {
+    let is_full = |why: &str| why.contains("Insufficient") || why.contains("Too many pods");
+    unschedulable(pod).is_some_and(|why| why.contains("anti-affinity") && !is_full(why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ended(machine: &str, code: i32, log: &str) -> Pod {
+        let container = json!({
+            "name": "ask", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+            "state": { "terminated": { "exitCode": code, "message": log } },
+        });
+        let spec = json!({ "nodeName": machine, "containers": [] });
+        serde_json::from_value(json!({ "spec": spec, "status": { "containerStatuses": [container] } }))
+            .unwrap()
+    }
+
+    #[test]
+    fn only_the_asking_pods_own_words_mean_that_ports_are_blocked() {
+        let found = |code, log: &str| read(&ended("a", 0, ""), &ended("b", code, log));
+        let way = || "from b to a".to_owned();
+        assert_eq!(found(0, "").unwrap(), Found::Passes { way: way() });
+        let log = format!("error: {}\n", echo::EchoError::Blocked(vec![26603, 26605]));
+        assert_eq!(found(3, &log).unwrap(), Found::Blocked { way: way(), ports: "26603, 26605".to_owned() });
+        let older = found(2, "error: unrecognized subcommand 'pod-echo'\n\nUsage").unwrap_err().to_string();
+        assert!(older.ends_with("code 2: error: unrecognized subcommand 'pod-echo'"), "{older}");
+    }
+}
