@@ -84,13 +84,25 @@ pub struct NodeStatus {
     pub state: String,
     pub pid: i32,
     pub address: String,
+    #[serde(deserialize_with = "zero_if_unknown")]
     pub height: u64,
+    #[serde(deserialize_with = "zero_if_unknown")]
     pub final_height: u64,
+    #[serde(deserialize_with = "zero_if_unknown")]
     pub peers: u32,
     /// Its gRPC API on this machine.
     pub api: String,
     /// Its metrics and health, as [`Self::api`].
     pub http: String,
+}
+
+/// On a cluster, the figures of a node that does not answer are `null`.
+fn zero_if_unknown<'de, D, T>(from: D) -> Result<T, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// A load so far.

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use netsplit_engine::{table, unix_ms};
-use netsplit_proto::control::{Fault, LinkCounts, Testnet};
+use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
 use serde_json::{Value, json};
 
 use crate::{
@@ -10,8 +10,12 @@ use crate::{
     targets::{self, Target},
 };
 
+const UNKNOWN: &str = "?";
+/// Only nodes on a cluster are ever unknown.
+const WHY_UNKNOWN: &str = "?: not known. The API server asks each node on TCP port 26602, if you may use `pods/proxy`\n";
+
 pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
-    if args.testnet.testnet.is_none() && !args.json {
+    if args.name.name().is_none() && !args.json {
         let all = target.all().await?;
         if all.len() > 1 {
             for found in all {
@@ -68,13 +72,16 @@ pub fn text(testnet: &Testnet) -> String {
                 node.state.clone(),
                 if node.pid == 0 { "-".to_owned() } else { node.pid.to_string() },
                 node.address.clone(),
-                node.final_height.to_string(),
-                node.peers.to_string(),
+                known(node, node.final_height.to_string()).unwrap_or_else(|| UNKNOWN.to_owned()),
+                known(node, node.peers.to_string()).unwrap_or_else(|| UNKNOWN.to_owned()),
                 node.api.clone(),
             ]
         })
         .collect();
     out += &table::render(&["NODE", "ROLE", "STATE", ">PID", "ADDRESS", ">FINAL", ">PEERS", "API"], &rows);
+    if testnet.nodes.iter().any(|node| node.is_unknown && node.state == "running") {
+        out.push_str(WHY_UNKNOWN);
+    }
     if !testnet.faults.is_empty() {
         let rows: Vec<Vec<String>> = testnet.faults.iter().map(fault_row).collect();
         out.push('\n');
@@ -87,6 +94,11 @@ pub fn text(testnet: &Testnet) -> String {
         out.push_str(&line);
     }
     out
+}
+
+/// A figure of a node, unless the node could not be asked.
+fn known<T>(node: &Node, figure: T) -> Option<T> {
+    (!node.is_unknown).then_some(figure)
 }
 
 fn fault_row(fault: &Fault) -> Vec<String> {
@@ -106,11 +118,11 @@ fn fault_row(fault: &Fault) -> Vec<String> {
 
 /// The status as scripts read it. Keys are stable: add, never rename.
 pub fn json(testnet: &Testnet) -> Value {
-    let node = |node: &netsplit_proto::control::Node| {
+    let node = |node: &Node| {
         json!({
             "name": node.name, "role": node.role, "state": node.state, "pid": node.pid, "address": node.address,
-            "height": node.height, "finalHeight": node.final_height, "peers": node.peers, "restarts": node.restarts,
-            "api": node.api, "http": node.http,
+            "height": known(node, node.height), "finalHeight": known(node, node.final_height),
+            "peers": known(node, node.peers), "restarts": node.restarts, "api": node.api, "http": node.http,
         })
     };
     let fault = |fault: &Fault| {
@@ -131,4 +143,29 @@ pub fn json(testnet: &Testnet) -> Value {
         "load": testnet.load.as_ref().map(super::load::json),
         "links": testnet.links.as_ref().map(|links| json!({ "measured": links.measured, "asAsked": links.as_asked })),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_figures_of_a_node_that_could_not_be_asked_are_unknown() {
+        let node = |name: &str, is_unknown| Node {
+            name: name.to_owned(),
+            state: "running".to_owned(),
+            final_height: 41,
+            is_unknown,
+            ..Node::default()
+        };
+        let testnet = Testnet { nodes: vec![node("a-0", false), node("a-1", true)], ..Testnet::default() };
+        let text = text(&testnet);
+        assert_eq!((text.matches("41").count(), text.matches(" ?").count()), (1, 2), "{text}");
+        assert!(text.ends_with(WHY_UNKNOWN), "{text}");
+        let nodes = &json(&testnet)["nodes"];
+        assert_eq!(nodes[0]["finalHeight"], 41);
+        for key in ["height", "finalHeight", "peers"] {
+            assert_eq!(nodes[1].get(key), Some(&Value::Null), "{key}");
+        }
+    }
 }

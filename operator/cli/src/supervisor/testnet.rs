@@ -284,6 +284,7 @@ impl Testnet {
                 restarts: status.map_or(0, |status| status.restarts),
                 api,
                 http,
+                is_unknown: false,
             }
         };
         let plan = &members.session.plan;

@@ -86,6 +86,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     };
     let node = |(node, metrics): (&PlannedNode, Option<Metrics>)| {
         let pod = pods.get(&pod_name(&name, &node.name));
+        let is_unknown = metrics.is_none();
         let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, peers: 0 });
         let host = format!("{}.{name}.{}.svc", pod_name(&name, &node.name), cluster.namespace);
         Node {
@@ -104,6 +105,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             restarts: pod.map_or(0, pod_restarts),
             api: format!("{host}:{}", ports.api),
             http: format!("{host}:{}", ports.http),
+            is_unknown,
         }
     };
     state.nodes = plan.nodes.iter().zip(reported).map(node).collect();
