@@ -80,6 +80,12 @@ demo-kubernetes: build setup-cluster ## the same on a real Kubernetes, by helm a
 images: build ## make the container images as OCI archives (no registry, no Docker), beside the binaries
 	@e2e/cluster/images.sh $(BIN) $(IMAGES)
 
+push: export TO ?=
+push: ## make the images and push them (TO=registry.example/team; needs skopeo), or load them (TO=kind, TO=minikube)
+	@scripts/deliver-images.sh --check "$$TO"
+	@$(MAKE) --no-print-directory images
+	@scripts/deliver-images.sh $(IMAGES) "$$TO"
+
 cluster-up: setup-cluster images ## bring up a real Kubernetes here, with the images (root; ready in seconds)
 	@e2e/cluster/cluster.sh up $(IMAGES)/netsplit.tar $(IMAGES)/netsplit-node.tar
 

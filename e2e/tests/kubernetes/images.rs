@@ -6,7 +6,7 @@ use netsplit_e2e::{Cluster, programs};
 
 use crate::alone;
 
-/// The limit of each uncompressed archive in MiB, a tenth above its size: growth has to be deliberate.
+/// The limit of each uncompressed archive in MiB, with programs that are stripped: growth has to be deliberate.
 const LARGEST: [(&str, u64); 2] = [("netsplit.tar", 100), ("netsplit-node.tar", 52)];
 
 /// The strictest level of a namespace: not root, no capability, a read-only root.
