@@ -174,6 +174,10 @@ ifeq ($(filter examples dist install machines kubernetes,$(SOAK_ONLY)),)
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif
+ifeq ($(filter-out machines,$(SOAK_ONLY)),)
+	scripts/setup.sh cluster
+	scripts/soak-machines.sh $(BIN)
+endif
 ifeq ($(filter-out kubernetes,$(SOAK_ONLY)),)
 	scripts/setup.sh cluster
 	scripts/soak-kubernetes.sh $(BIN)
