@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use simple_dns::rdata::RData;
-use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE};
-use tokio::net::UdpSocket;
+use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE, header_buffer};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::time::timeout;
 use tracing::debug;
 
 /// The limit of a message without extensions (RFC 1035).
@@ -75,11 +77,8 @@ pub(super) async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<IpAddr
         CLASS::IN.into(),
         false,
     ));
-    let socket = socket_to(server).await?;
-    socket.send(&query.build_bytes_vec().map_err(io::Error::other)?).await?;
-    let mut bytes = [0; MAX_BYTES];
-    let length = tokio::time::timeout(TIMEOUT, socket.recv(&mut bytes)).await??;
-    let reply = Packet::parse(&bytes[..length]).map_err(io::Error::other)?;
+    let bytes = whole_answer(server, &query.build_bytes_vec().map_err(io::Error::other)?).await?;
+    let reply = Packet::parse(&bytes).map_err(io::Error::other)?;
     if reply.id() != query.id() {
         return Err(io::Error::other("the server answered another query"));
     }
@@ -94,6 +93,38 @@ pub(super) async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<IpAddr
     Ok(reply.answers.iter().filter_map(address).collect())
 }
 
+/// An answer that was cut off is ignored, and asked for again over TCP (RFC 2181, section 9).
+async fn whole_answer(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let answer = timeout(TIMEOUT, over_udp(server, query)).await??;
+    // From the header alone: the cut may be in the middle of a record.
+    if !header_buffer::has_flags(&answer, PacketFlag::TRUNCATION).map_err(io::Error::other)? {
+        return Ok(answer);
+    }
+    let again = timeout(TIMEOUT, over_tcp(server, query)).await.unwrap_or_else(|late| Err(late.into()));
+    again.map_err(|error| {
+        io::Error::new(error.kind(), format!("the answer over UDP was cut off, and TCP gave none: {error}"))
+    })
+}
+
+async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let socket = socket_to(server).await?;
+    socket.send(query).await?;
+    let mut answer = vec![0; MAX_BYTES];
+    let length = socket.recv(&mut answer).await?;
+    answer.truncate(length);
+    Ok(answer)
+}
+
+/// Each message follows its length in two bytes (RFC 1035, section 4.2.2).
+async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+    let length = u16::try_from(query.len()).map_err(io::Error::other)?;
+    let mut stream = TcpStream::connect(server).await?;
+    stream.write_all(&[&length.to_be_bytes(), query].concat()).await?;
+    let mut answer = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut answer).await?;
+    Ok(answer)
+}
+
 /// Connecting sends nothing: it only chooses the route.
 pub(super) async fn socket_to(other: SocketAddr) -> io::Result<UdpSocket> {
     let any: IpAddr =
@@ -105,6 +136,8 @@ pub(super) async fn socket_to(other: SocketAddr) -> io::Result<UdpSocket> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpSocket;
+
     use super::*;
 
     #[tokio::test]
@@ -117,5 +150,54 @@ mod tests {
         };
         assert_eq!(look_up("SEED.test").await.unwrap(), known[..1]);
         assert!(look_up("other.test").await.unwrap_err().to_string().contains("Refused"));
+    }
+
+    /// Both sockets of one port. The TCP one refuses connections until it listens.
+    async fn on_one_port() -> (Server, TcpSocket) {
+        loop {
+            let server = Server::bind(([127, 0, 0, 1], 0).into(), "seed.test").await.unwrap();
+            let tcp = TcpSocket::new_v4().unwrap();
+            match tcp.bind(server.socket.local_addr().unwrap()) {
+                Ok(()) => return (server, tcp),
+                Err(error) => assert_eq!(error.kind(), io::ErrorKind::AddrInUse),
+            }
+        }
+    }
+
+    /// Answers the next query with its first `kept` bytes, and the flag that says so.
+    async fn cut_off(server: &Server, known: &[IpAddr], kept: usize) {
+        let mut query = [0; MAX_BYTES];
+        let (length, from) = server.socket.recv_from(&mut query).await.unwrap();
+        let whole = server.answer(&query[..length], |_| known.to_vec()).unwrap();
+        let mut answer = Packet::parse(&whole).unwrap();
+        answer.set_flags(PacketFlag::TRUNCATION);
+        let mut answer = answer.build_bytes_vec_compressed().unwrap();
+        answer.truncate(kept);
+        server.socket.send_to(&answer, from).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_answer_that_was_cut_off_is_asked_for_again_over_tcp() {
+        let (server, tcp) = on_one_port().await;
+        let address = server.socket.local_addr().unwrap();
+        let known: Vec<_> = (0..100).map(|last| IpAddr::from([10, 0, 0, last])).collect();
+
+        let (asked, ()) = tokio::join!(ask(address, "seed.test"), cut_off(&server, &[], MAX_BYTES));
+        assert!(asked.unwrap_err().to_string().contains("was cut off, and TCP gave none"));
+        let (asked, ()) = tokio::join!(ask(address, "seed.test"), cut_off(&server, &[], 3));
+        assert!(asked.is_err(), "three bytes are no header");
+
+        let listener = tcp.listen(1).unwrap();
+        let serve = async {
+            cut_off(&server, &known, MAX_BYTES).await;
+            let mut stream = listener.accept().await.unwrap().0;
+            let mut query = vec![0; stream.read_u16().await.unwrap().into()];
+            stream.read_exact(&mut query).await.unwrap();
+            let answer = server.answer(&query, |_| known.clone()).unwrap();
+            stream.write_u16(answer.len() as u16).await.unwrap();
+            stream.write_all(&answer).await.unwrap();
+        };
+        let both = async { tokio::join!(ask(address, "seed.test"), serve) };
+        assert_eq!(timeout(30 * TIMEOUT, both).await.unwrap().0.unwrap(), known);
     }
 }
