@@ -130,6 +130,8 @@ a_split_outlasts_a_change_of_leader() {
     move_operator node-1
     ends handed-over Passed
     has "$(k get events --output 'jsonpath={.items[*].reason}')" Resumed
+    # The run may also pass with agents that come late, but only by luck.
+    [[ $(k logs "$(leader)") != *'did not confirm the first table'* ]] || die "the agents were late to find the new leader"
 }
 
 # With a second operator: Kubernetes would replace the only one after five minutes.
