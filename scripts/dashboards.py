@@ -11,8 +11,14 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent.parent / "charts/netsplit/dashboards"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
-# On one machine series have no namespace, which `All` matches too.
+# On one machine series have no namespace: the variable is empty, which matches them.
 TESTNET = 'namespace=~"$namespace", testnet="$testnet"'
+# The time between scrapes; the chart and `netsplit up --observe` put theirs in its place. Without it Grafana goes by the data
+# source's, often 30 s. A query's sets its step, and `$__rate_interval` needs the panel's as well.
+INTERVAL = "5s"
+# In a heat map, the value of a link that is cut.
+CUT = -1
+NATURAL_ORDER = 7
 
 
 def expand(query):
@@ -31,13 +37,19 @@ def quantiles(buckets):
     return {f"p{share}": f"histogram_quantile({share / 100}, {rate(buckets, 'le')})" for share in (50, 90, 99)}
 
 
+def ever(series: str, by: str) -> str:
+    """Also what came and went between two points, as a short fault does in a long range of time."""
+    return f"max by ({by}) ({series} or max_over_time({series}[$__interval]))"
+
+
 def panel(kind, title, unit, queries, size, field=(), target=(), **rest):
     targets = [
-        {"refId": chr(ord("A") + place), "datasource": SOURCE, "expr": expand(query), "legendFormat": legend, **dict(target)}
+        {"refId": chr(ord("A") + place), "datasource": SOURCE, "expr": expand(query), "legendFormat": legend, "interval": INTERVAL, **dict(target)}
         for place, (legend, query) in enumerate(queries.items())
     ]
     config = {"defaults": {"unit": unit, **dict(field)}, "overrides": rest.pop("overrides", [])}
-    return {"title": title, "type": kind, "gridPos": dict(zip("wh", size)), "datasource": SOURCE, "targets": targets, "fieldConfig": config, **rest}
+    place = dict(zip("wh", size))
+    return {"title": title, "type": kind, "gridPos": place, "datasource": SOURCE, "interval": INTERVAL, "targets": targets, "fieldConfig": config, **rest}
 
 
 def lines(title, unit, queries, width=8):
@@ -45,8 +57,7 @@ def lines(title, unit, queries, width=8):
 
 
 def number(title, unit, query, red_from=None):
-    steps = [{"color": "green", "value": None}] + ([{"color": "red", "value": red_from}] if red_from else [])
-    field = {"thresholds": {"mode": "absolute", "steps": steps}}
+    field = steps("green", {red_from: "red"} if red_from else {})
     return panel("stat", title, unit, {title: query}, (4, 4), field, {"instant": True, "range": False})
 
 
@@ -56,16 +67,37 @@ def bands(title, queries, color, width=24):
     return panel("state-timeline", title, "none", queries, (width, 6), field, options={"showValue": "never", "legend": {"showLegend": False}})
 
 
-def matrix(title, unit, metric, **scale):
+def steps(lowest: str, above: dict[float, str]) -> dict[str, object]:
+    """A scale with a colour from each value on."""
+    every = [{"color": color, "value": value} for value, color in [(None, lowest), *above.items()]]
+    return {"color": {"mode": "thresholds"}, "thresholds": {"mode": "absolute", "steps": every}}
+
+
+# Scales are fixed, so that maps can be compared. A latency or a rate is no fault: the slower a link, the more blue.
+LATENCY = {"min": 0, "max": 0.3, "color": {"mode": "continuous-blues"}}
+# The steps lie between the usual rates, so that a measured one has the colour of the configured.
+RATE = steps("#1f60c4", {3e5: "#1f60c4c0", 3e6: "#1f60c480", 3e7: "#1f60c450", 3e8: "#1f60c420"})
+LOSS = {"min": 0, "max": 0.2, "color": {"mode": "continuous-GrYlRd"}}
+# Between 0 and 1 where a cell stands for the links between two groups.
+SHARE = steps("green", {1e-9: "orange", 1: "red"})
+
+
+def matrix(title, unit, metric, scale):
     """A heat map of the links at the end of the time range: senders in rows, receivers in columns."""
-    field = {"min": 0, **scale, "color": {"mode": "continuous-GrYlRd"}, "custom": {"minWidth": 70, "cellOptions": {"type": "color-background"}}}
+    mappings = [
+        {"type": "value", "options": {str(CUT): {"text": "cut", "color": "red"}}},
+        {"type": "special", "options": {"match": "null", "result": {"color": "transparent"}}},
+    ]
+    field = {**scale, "mappings": mappings, "custom": {"minWidth": 70, "cellOptions": {"type": "color-background", "mode": "basic"}}}
     names = {"matcher": {"id": "byName", "options": "from\\to"}, "properties": [{"id": "custom.cellOptions", "value": {"type": "auto"}}]}
     transformations = [
         {"id": "sortBy", "options": {"sort": [{"field": "to"}]}},
         {"id": "groupingToMatrix", "options": {"rowField": "from", "columnField": "to", "valueField": "Value", "emptyValue": "null"}},
         {"id": "sortBy", "options": {"sort": [{"field": "from\\to"}]}},
     ]
-    query, target = f"max by (from, to) ({metric}{{T}})", {"instant": True, "range": False, "format": "table"}
+    to_bits = " * 8" if unit == "bps" else ""
+    query = f"(max by (from, to) (netsplit_link_cut_ratio{{T}}) == 1) * {CUT} or max by (from, to) ({metric}{{T}}){to_bits}"
+    target = {"instant": True, "range": False, "format": "table"}
     return panel("table", title, unit, {title: query}, (12, 9), field, target, overrides=[names], transformations=transformations)
 
 
@@ -78,7 +110,7 @@ MEMORY = lines("Memory", "bytes", {NODE: "process_resident_memory_bytes{N}"})
 MEMPOOL = lines("Transactions in the mempool", "none", {NODE: "netsplit_mempool_transactions{N}"})
 TRANSFERS = lines("Transfers", "cps", {"{{stage}}": rate("netsplit_load_transfers_total{T}", "stage")})
 TRAFFIC = lines("Traffic by class", "Bps", {f"{way} {{{{class}}}}": rate(f"netsplit_peer_{way}_bytes_total{{N}}", "class") for way in ("sent", "received")})
-FAULTS = bands("Faults", {"{{title}}": "max by (title) (netsplit_fault_info{T})"}, "orange")
+FAULTS = bands("Faults", {"{{title}}": ever("netsplit_fault_info{T}", "title")}, "orange")
 
 DASHBOARDS = {
     ("overview", "Overview"): [
@@ -111,14 +143,14 @@ DASHBOARDS = {
         PEERS,
         lines("Sessions lost", "cps", {NODE: rate("netsplit_peer_sessions_lost_total{N}", "node")}),
         TRAFFIC,
-        matrix("Latency, configured", "s", "netsplit_link_configured_latency_seconds"),
-        matrix("Latency, measured", "s", "netsplit_link_measured_latency_seconds"),
-        matrix("Loss, configured", "percentunit", "netsplit_link_configured_loss_ratio", max=0.2),
-        matrix("Loss, measured", "percentunit", "netsplit_link_measured_loss_ratio", max=0.2),
-        matrix("Rate, configured", "Bps", "netsplit_link_configured_rate_bytes_per_second"),
-        matrix("Rate, measured", "Bps", "netsplit_link_measured_rate_bytes_per_second"),
-        matrix("Cut", "percentunit", "netsplit_link_cut_ratio", max=1),
-        matrix("Not as configured", "percentunit", "netsplit_link_off_ratio", max=1),
+        matrix("Latency, configured", "s", "netsplit_link_configured_latency_seconds", LATENCY),
+        matrix("Latency, measured", "s", "netsplit_link_measured_latency_seconds", LATENCY),
+        matrix("Loss, configured", "percentunit", "netsplit_link_configured_loss_ratio", LOSS),
+        matrix("Loss, measured", "percentunit", "netsplit_link_measured_loss_ratio", LOSS),
+        matrix("Rate, configured", "bps", "netsplit_link_configured_rate_bytes_per_second", RATE),
+        matrix("Rate, measured", "bps", "netsplit_link_measured_rate_bytes_per_second", RATE),
+        matrix("Cut", "percentunit", "netsplit_link_cut_ratio", SHARE),
+        matrix("Not as configured", "percentunit", "netsplit_link_off_ratio", SHARE),
         lines("Packets dropped in links", "pps", {"{{cause}}": rate("netsplit_link_dropped_packets_total{T}", "cause")}, 12),
         lines("Packets held in links", "none", {"to {{to}}": "sum by (to) (netsplit_link_held_packets{T})"}, 12),
     ],
@@ -148,7 +180,7 @@ DASHBOARDS = {
         HEIGHTS,
         lines("Time without a block", "s", {"time": SINCE_BLOCK}),
         lines("Packets dropped by cuts", "pps", {"{{fault}}": rate("netsplit_fault_dropped_packets_total{T}", "fault")}),
-        bands("Proven", {"{{fault}}": "netsplit_fault_proven{T} == 1"}, "green", 12),
+        bands("Proven", {"{{fault}}": ever("netsplit_fault_proven{T}", "fault") + " == 1"}, "green", 12),
         bands("Expectations", {"{{expectation}}: {{outcome}}": "netsplit_experiment_expectation_info{T}"}, "blue", 12),
     ],
     ("load", "Load"): [
@@ -162,11 +194,9 @@ DASHBOARDS = {
 }
 
 
-def variable(name, selector, everything=None, multi=False):
-    made = {"name": name, "type": "query", "datasource": SOURCE, "query": expand(f"label_values(netsplit_node_info{selector}, {name})"), "refresh": 2, "sort": 3}
-    if everything:
-        made |= {"includeAll": True, "allValue": everything, "multi": multi, "current": {"text": "All", "value": "$__all"}}
-    return made
+def variable(label: str, selector: str, **rest: object) -> dict[str, object]:
+    query = expand(f"label_values(netsplit_node_info{selector}, {label})")
+    return {"name": label, "type": "query", "datasource": SOURCE, "query": query, "refresh": 2, "sort": NATURAL_ORDER, **rest}
 
 
 def placed(panels):
@@ -180,12 +210,18 @@ def placed(panels):
 
 
 def dashboard(name, title, panels):
-    faults = {"name": "Faults", "datasource": SOURCE, "enable": True, "iconColor": "orange", "expr": expand("netsplit_fault_info{T}")}
+    faults = {"name": "Faults", "datasource": SOURCE, "enable": True, "iconColor": "orange", "expr": expand(ever("netsplit_fault_info{T}", "fault, kind, title"))}
+    nodes = variable("node", "{T}", includeAll=True, allValue=".+", multi=True, current={"text": "All", "value": "$__all"})
+    if name == "node":
+        # Links between dashboards pass variables on by name: `node` would bring "All" here, and take one node to the others.
+        nodes = variable("node", "{T}", name="one_node") | {"label": "node"}
+        panels = json.loads(json.dumps(panels).replace("$node", "$one_node"))
     variables = [
-        {"name": "datasource", "type": "datasource", "query": "prometheus"},
-        variable("namespace", "", ".*"),
+        {"name": "datasource", "type": "datasource", "query": "prometheus", "current": {"text": "default", "value": "default"}},
+        # Without "All", which would add up testnets of one name.
+        variable("namespace", ""),
         variable("testnet", '{namespace=~"$namespace"}'),
-        variable("node", "{T}") if name == "node" else variable("node", "{T}", ".+", multi=True),
+        nodes,
     ]
     return {
         "uid": f"netsplit-{name}",

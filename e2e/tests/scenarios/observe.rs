@@ -54,7 +54,7 @@ fn every_panel_has_data_of_an_experiment() {
     until("the verdict is scraped", LIMIT, || series(prometheus, &verdict) == 1);
     assert_eq!(series(prometheus, "netsplit_fault_info"), 0, "a series has outlived its fault");
     let dashboards = lab.state().join("seen/grafana/dashboards");
-    observe_script("dashboards.py", &[dashboards.to_str().unwrap(), prometheus]);
+    observe_script("dashboards.py", &[dashboards.to_str().unwrap(), prometheus, "1"]);
 
     lab.ok(&["stop"]);
     lab.wait_until_empty(LIMIT);

@@ -13,15 +13,20 @@ macro_rules! dashboards {
 const DASHBOARDS: [(&str, &str); 6] =
     dashboards!["overview.json", "consensus.json", "links.json", "node.json", "experiment.json", "load.json"];
 
+/// How each of their panels and queries says that Prometheus scrapes every 5 s.
+const INTERVAL: &str = r#""interval": "5s""#;
+
 pub fn provision(dir: &TestnetDir, nodes: usize, prometheus_port: u16, port: u16) -> Result<()> {
     let root = std::path::absolute(dir.grafana())?;
+    let interval = format!("{}s", scrape_seconds(nodes));
     for (file, text) in DASHBOARDS {
-        write(&root.join("dashboards").join(file), text)?;
+        let text = text.replace(INTERVAL, &format!(r#""interval": "{interval}""#));
+        write(&root.join("dashboards").join(file), &text)?;
     }
     let source = json!({
         "name": "netsplit", "uid": "netsplit", "type": "prometheus", "access": "proxy", "isDefault": true,
         "url": format!("http://127.0.0.1:{prometheus_port}"),
-        "jsonData": { "timeInterval": format!("{}s", scrape_seconds(nodes)) },
+        "jsonData": { "timeInterval": interval },
     });
     let folder = root.display();
     let provider = json!({ "name": "netsplit", "type": "file", "allowUiUpdates": true, "options": { "path": format!("{folder}/dashboards") } });
@@ -47,6 +52,10 @@ http_port = {port}
 
 [auth.anonymous]
 enabled = true
+
+[plugins]
+# An update that may not write the folder of the plugins unloads the data source for Prometheus.
+preinstall_auto_update = false
 
 [dashboards]
 default_home_dashboard_path = {folder}/dashboards/overview.json

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Runs Node.js with the @grafana/data of package-lock.json, which it installs the first time.
+# After a change to package.json, in this folder: npm install --package-lock-only
+set -euo pipefail
+here=$(dirname "${BASH_SOURCE[0]}")
+home=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/observe-node
+command -v node >/dev/null || { echo "node is not on the PATH: \`make setup-observe\` installs it" >&2; exit 1; }
+mkdir -p "$home"
+(
+    flock 9
+    if ! cmp -s "$here/package-lock.json" "$home/installed.json"; then
+        rm -f "$home/installed.json"
+        cp "$here"/{package.json,package-lock.json,.npmrc} "$home"
+        cd "$home"
+        npm ci --loglevel=error
+        # As one file, since it requires ES modules, which Debian 12's Node.js 18 cannot do.
+        node_modules/.bin/esbuild @grafana/data --bundle --platform=node --format=cjs --log-level=error --outfile=bundled/@grafana/data.js
+        rm -r node_modules
+        cp package-lock.json installed.json
+    fi
+) 9>"$home/lock" >&2 </dev/null
+NODE_PATH=$home/bundled exec node "$@"
