@@ -147,17 +147,3 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
   resources: [events]
   verbs: [create, patch]
 {{- end -}}
-
-{{/* Not empty if a switch is on. Takes its value (true, false, auto or none), and what auto means. */}}
-{{- define "netsplit.isOn" -}}
-{{- if ternary (first .) (last .) (kindIs "bool" (first .)) }}on{{ end -}}
-{{- end -}}
-
-{{- define "netsplit.podMonitor" -}}
-{{- include "netsplit.isOn" (list .Values.podMonitor.enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/PodMonitor")) -}}
-{{- end -}}
-
-{{/* Beside a PodMonitor they would have everything scraped twice. */}}
-{{- define "netsplit.scrapeAnnotations" -}}
-{{- include "netsplit.isOn" (list (.Values.metrics).scrapeAnnotations (not (include "netsplit.podMonitor" .))) -}}
-{{- end -}}

@@ -11,6 +11,6 @@ metadata:
 data:
   # The sidecar writes the files of all charts into one folder, so the names must be netsplit's alone.
   {{- range $path, $_ := .Files.Glob "dashboards/*.json" }}
-  netsplit-{{ base $path }}: {{ $.Files.Get $path | fromJson | toRawJson | quote }}
+  netsplit-{{ base $path }}: {{ include "netsplit.dashboard" (list $ $path) | quote }}
   {{- end }}
 {{- end }}

@@ -1,14 +1,11 @@
 {{- if include "netsplit.podMonitor" . }}
+{{- $labels := include "netsplit.monitoringLabels" (list . "podMonitor") }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "netsplit.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "netsplit.labels" . | nindent 4 }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   selector:
     matchLabels: {{- include "netsplit.selector" . | nindent 6 }}
@@ -24,11 +21,7 @@ kind: PodMonitor
 metadata:
   name: {{ printf "%s-nodes" (include "netsplit.fullname" .) | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "netsplit.labels" . | nindent 4 }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   {{- if eq .Values.scope "cluster" }}
   namespaceSelector: {any: true}

@@ -1,9 +1,9 @@
-{{- if include "netsplit.isOn" (list (.Values.prometheusRule).enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/PrometheusRule")) -}}
+{{- if include "netsplit.prometheusRule" . -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "netsplit.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- merge (include "netsplit.labels" . | fromYaml) ((.Values.prometheusRule).labels | default .Values.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+  labels: {{- include "netsplit.monitoringLabels" (list . "rule") | nindent 4 }}
 spec: {{- .Files.Get "alerts/rules.yaml" | nindent 2 }}
 {{- end }}

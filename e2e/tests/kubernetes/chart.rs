@@ -1,12 +1,14 @@
 //! The chart, without installing it.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     process::{self, Command},
 };
 
 use netsplit_e2e::Cluster;
+use serde_json::Value;
 
 use crate::{alone, installed::demand};
 
@@ -33,11 +35,11 @@ extraEnv: [{name: HTTPS_PROXY, value: 'http://proxy.example:3128'}]
 extraArgs: [--pod-name=named]
 networkPolicy: {enabled: true}
 metrics: {allLinks: true}
-dashboards: {labels: {team: chains}, annotations: {grafana_folder: netsplit}}
+dashboards: {scrapeInterval: 10s, labels: {team: chains}, annotations: {grafana_folder: netsplit}}
 ";
 
 /// Values that the chart's first release lacked or had otherwise.
-const LATER: [&str; 21] = [
+const LATER: [&str; 22] = [
     "enabled",
     "image.repository",
     "image.digest",
@@ -56,6 +58,7 @@ const LATER: [&str; 21] = [
     "extraEnv",
     "extraArgs",
     "networkPolicy",
+    "podMonitor.findPrometheus",
     "prometheusRule",
     "metrics",
     "dashboards",
@@ -134,6 +137,37 @@ fn prometheus_finds_the_pods_by_monitors_or_else_by_annotations() {
     ] {
         let all = cluster.ok(helm(cluster, verb, values));
         assert_eq!(texts.map(|text| all.contains(text)), expected, "{verb:?} {values:?}");
+    }
+}
+
+/// The least intervals of the panels and queries in the chart's ConfigMap, each as `rate 5s` or `other 5s`.
+fn intervals(config_map: &str) -> BTreeSet<String> {
+    let mut intervals = BTreeSet::new();
+    for (_, quoted) in config_map.lines().filter_map(|line| line.split_once(".json: ")) {
+        let text: String = serde_json::from_str(quoted).expect("a dashboard is one quoted line");
+        let dashboard: Value = serde_json::from_str(&text).expect("a dashboard is JSON");
+        for panel in dashboard["panels"].as_array().expect("it has panels") {
+            let kind = if panel.to_string().contains("$__rate_interval") { "rate" } else { "other" };
+            for part in panel["targets"].as_array().expect("it has queries").iter().chain([panel]) {
+                intervals.insert(format!("{kind} {}", part["interval"].as_str().unwrap_or("of the source")));
+            }
+        }
+    }
+    intervals
+}
+
+#[test]
+fn panels_follow_the_time_between_scrapes_where_the_chart_knows_it() {
+    let _alone = alone();
+    let cluster = Cluster::shared();
+    for (values, expected) in [
+        (&["podMonitor.enabled=true"][..], ["other 5s", "rate 5s"]),
+        (&["podMonitor.enabled=true", "podMonitor.interval=2s"], ["other 2s", "rate 2s"]),
+        (&[], ["other 5s", "rate of the source"]),
+        (&["dashboards.scrapeInterval=10s"], ["other 10s", "rate 10s"]),
+    ] {
+        let template = helm(cluster, &["template", "net", "--show-only=templates/dashboards.yaml"], values);
+        assert_eq!(Vec::from_iter(intervals(&cluster.ok(template))), expected, "{values:?}");
     }
 }
 

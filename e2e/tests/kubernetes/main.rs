@@ -18,6 +18,7 @@ mod installed;
 mod ipv6;
 mod limits;
 mod links;
+mod monitors;
 mod neighbours;
 mod node_faults;
 mod observe;

@@ -7,6 +7,7 @@ use netsplit_e2e::Cluster;
 use crate::{
     alone, chart,
     installed::{Installed, Neighbour, testnet},
+    monitors,
 };
 
 /// A cluster that no other test uses: it may have no other operator.
@@ -51,4 +52,7 @@ fn a_cluster_wide_operator_serves_every_namespace_and_is_the_only_one() {
     let mut second = cluster.helm(&["install", "second", "--namespace", &elsewhere.name]);
     second.arg(chart::path());
     is_refused(second);
+
+    // Here, since no other scenario may see the kinds that this adds.
+    monitors::get_the_labels_that_prometheus_selects(&cluster);
 }
