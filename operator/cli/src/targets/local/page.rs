@@ -1,10 +1,20 @@
 //! The live page of a testnet on this machine, and the Prometheus and Grafana beside it.
 
+use std::{
+    ffi::OsStr,
+    path::{Path, PathBuf},
+};
+
 use anyhow::{Result, bail};
 use netsplit_proto::control::GetPageRequest;
 
 use super::client::Client;
 use crate::{paths::TestnetDir, problem, targets::Page};
+
+/// Where Grafana's packages install it.
+const PACKAGE_HOME: &str = "/usr/share/grafana";
+/// Where they put the plugins that come with it. Since Grafana 13.2 the data source for Prometheus is one.
+const PACKAGE_PLUGINS: &str = "/var/lib/grafana/plugins-bundled";
 
 pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
     let served = match client.get_page(GetPageRequest {}).await {
@@ -20,13 +30,110 @@ pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
     let connect = super::client::loopback(format!("127.0.0.1:{}", served.port));
     let url = |port| format!("http://127.0.0.1:{port}/");
     let is_observed = served.prometheus_port != 0;
-    let settings = std::path::absolute(dir.grafana_settings())?.display().to_string().replace('\'', r"'\''");
+    let settings = std::path::absolute(dir.grafana_settings())?;
+    let home = grafana_home(&std::env::var_os("PATH").unwrap_or_default());
     Ok(Page {
         targets_file: Some(std::path::absolute(dir.targets_file())?.display().to_string()),
         prometheus: is_observed.then(|| url(served.prometheus_port)),
         grafana: is_observed.then(|| url(served.grafana_port)),
-        grafana_command: is_observed
-            .then(|| format!("grafana-server --homepath /usr/share/grafana --config '{settings}'")),
+        grafana_command: is_observed.then(|| grafana_command(&home, Path::new(PACKAGE_PLUGINS), &settings)),
         ..Page::new(url(served.port), Some(served.token), dir.name.clone(), connect)
     })
+}
+
+/// The folder that the `grafana` of this PATH is installed in, else that of the packages.
+fn grafana_home(path: &OsStr) -> PathBuf {
+    let programs =
+        std::env::split_paths(path).filter_map(|folder| folder.join("grafana").canonicalize().ok());
+    let prefixes = programs.filter_map(|program| Some(program.parent()?.parent()?.to_owned()));
+    let mut homes = prefixes.flat_map(|prefix| [prefix.join("share/grafana"), prefix]);
+    homes.find(|home| home.join("conf/defaults.ini").is_file()).unwrap_or_else(|| PACKAGE_HOME.into())
+}
+
+/// Names the program itself where it can. The packages' wrapper is in /usr/sbin, which a user's PATH may lack,
+/// and splits paths at their spaces.
+fn grafana_command(home: &Path, package_plugins: &Path, settings: &Path) -> String {
+    let own = home.join("bin/grafana");
+    let program = if own.is_file() { shell_word(&own) } else { "grafana".to_owned() };
+    let command =
+        format!("{program} server --homepath {} --config {}", shell_word(home), shell_word(settings));
+    // Some packages move the plugins away from where Grafana looks by itself.
+    if package_plugins.is_dir() && !home.join("data/plugins-bundled").is_dir() {
+        return format!("{command} cfg:default.paths.bundled_plugins={}", shell_word(package_plugins));
+    }
+    command
+}
+
+fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain =
+        text.chars().all(|character| character.is_ascii_alphanumeric() || "/._-".contains(character));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        fs,
+        os::unix::fs::symlink,
+        process::{Command, Stdio},
+    };
+
+    use super::*;
+
+    /// Lays out a Grafana whose program prints its arguments.
+    fn install(home: &Path) {
+        fs::create_dir_all(home.join("bin")).unwrap();
+        fs::create_dir_all(home.join("conf")).unwrap();
+        fs::write(home.join("conf/defaults.ini"), "").unwrap();
+        // Written by another process: a file that this one has open cannot be run by a test beside it.
+        let write = r#"printf '#!/bin/sh\nprintf "%%s|" "$@"\n' >"$0" && chmod +x "$0""#;
+        assert!(
+            Command::new("sh").args(["-c", write]).arg(home.join("bin/grafana")).status().unwrap().success()
+        );
+    }
+
+    fn typed(line: &str) -> String {
+        let ended = Command::new("sh").args(["-c", line]).stderr(Stdio::inherit()).output().unwrap();
+        String::from_utf8(ended.stdout).unwrap()
+    }
+
+    #[test]
+    fn the_line_starts_the_grafana_of_an_archive_whatever_its_folder_is_called() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let home = root.join("Ann's grafana");
+        install(&home);
+        symlink(home.join("bin/grafana"), root.join("grafana")).unwrap();
+        let found = grafana_home(root.as_os_str());
+        let line = grafana_command(&found, &root.join("none"), Path::new("/my $HOME/grafana.ini"));
+        assert_eq!(
+            typed(&line),
+            format!("server|--homepath|{}|--config|/my $HOME/grafana.ini|", home.display())
+        );
+    }
+
+    #[test]
+    fn the_line_names_the_plugins_that_a_package_has_moved() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let home = root.join("share/grafana");
+        install(&home);
+        fs::create_dir(root.join("sbin")).unwrap();
+        fs::write(root.join("sbin/grafana"), "a wrapper").unwrap();
+        assert_eq!(grafana_home(root.join("sbin").as_os_str()), home);
+
+        let arguments = || typed(&grafana_command(&home, &root, Path::new("/grafana.ini")));
+        assert!(arguments().ends_with(&format!("|cfg:default.paths.bundled_plugins={}|", root.display())));
+        fs::create_dir_all(home.join("data/plugins-bundled")).unwrap();
+        assert!(arguments().ends_with("|--config|/grafana.ini|"));
+    }
+
+    #[test]
+    fn without_a_grafana_the_line_is_that_of_the_packages() {
+        assert_eq!(grafana_home(OsStr::new("/nowhere")), Path::new(PACKAGE_HOME));
+        let nowhere = Path::new("/nowhere");
+        let line = grafana_command(nowhere, nowhere, Path::new("/grafana.ini"));
+        assert_eq!(line, "grafana server --homepath /nowhere --config /grafana.ini");
+    }
 }
