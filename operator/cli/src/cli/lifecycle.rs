@@ -1,0 +1,85 @@
+//! The arguments of the commands that start and end testnets.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::{NameArg, TestnetArg};
+use crate::{observe::Observe, units::Duration};
+
+#[derive(Debug, Args)]
+pub struct UpArgs {
+    /// The file that holds the testnet; `-` reads standard input
+    #[arg(short, long, value_name = "FILE", default_value = "quickstart.yaml")]
+    pub file: PathBuf,
+    /// Which testnet of the file, when it holds several
+    #[arg(short = 't', long = "testnet", value_name = "NAME")]
+    pub testnet: Option<String>,
+    /// Return when the first block is final, leave the testnet running
+    #[arg(short, long)]
+    pub detach: bool,
+    /// Give up when no block is final within this time (1m; on Kubernetes, which may have to pull images, 5m)
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+    /// Start a new chain: take down the testnet of this name, and delete its kept data
+    #[arg(long)]
+    pub fresh: bool,
+    #[command(flatten)]
+    pub observe: Observe,
+}
+
+#[derive(Debug, Args)]
+pub struct StopArgs {
+    #[command(flatten)]
+    pub name: NameArg,
+}
+
+#[derive(Debug, Args)]
+pub struct StartArgs {
+    #[command(flatten)]
+    pub name: NameArg,
+    /// Give up when no new block is final within this time (1m)
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+}
+
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// The file that holds the experiment; `-` reads standard input
+    pub experiment: PathBuf,
+    /// The file that holds its testnet, if it is neither in the same file nor beside it nor running
+    #[arg(short, long, value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// Which experiment of the file, when it holds several
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
+    /// Print the verdict as JSON on standard output, the timeline on standard error
+    #[arg(long)]
+    pub json: bool,
+    /// Write report.html, report.json and junit.xml into this directory, and the nodes' logs if the run does
+    /// not pass
+    #[arg(long, value_name = "DIR")]
+    pub report: Option<PathBuf>,
+    /// Give up when the testnet has no final block within this time (1m; on Kubernetes, which may have to
+    /// pull images, 5m)
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+    /// Leave the testnet running that this command started
+    #[arg(long)]
+    pub keep: bool,
+    /// Print what each phase does to which link and node, and start nothing; with --json for programs
+    #[arg(long, conflicts_with_all = ["report", "keep"])]
+    pub dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct DownArgs {
+    #[command(flatten)]
+    pub testnet: TestnetArg,
+    /// All testnets of this user
+    #[arg(long)]
+    pub all: bool,
+    /// Keep the nodes' data and logs, as `stop` does
+    #[arg(long)]
+    pub keep_data: bool,
+}
