@@ -1,5 +1,12 @@
 //! `netsplit`: launch a test network, break it on purpose, get a verdict.
 
+// Their macros panic, and pass control characters on.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+// First, since its macros serve the modules after it.
+#[macro_use]
+mod output;
+
 mod cli;
 mod commands;
 mod disk;
@@ -9,7 +16,6 @@ mod lock;
 mod nearest;
 mod observe;
 mod paths;
-mod pipe;
 mod pod_agent;
 mod preflight;
 mod problem;
@@ -39,14 +45,31 @@ use crate::{
 
 fn main() -> ExitCode {
     netsplit_backend::local::raise_open_files();
-    let cli = Cli::parse();
-    match dispatch(cli) {
+    let ended = match Cli::try_parse() {
+        Ok(cli) => dispatch(cli),
+        Err(answer) => Ok(print_answer(&answer)),
+    };
+    match ended {
+        Ok(code) if code == ExitCode::SUCCESS && output::is_incomplete() => {
+            ExitCode::from(netsplit_plan::experiment::ExitCode::Invalid as u8)
+        }
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
             ExitCode::from(problem::exit_code(&error) as u8)
         }
     }
+}
+
+/// Prints what the parser has to say in place of a command: help, the version, or a mistake.
+fn print_answer(answer: &clap::Error) -> ExitCode {
+    if answer.use_stderr() {
+        // It quotes the command line.
+        eprint!("{answer}");
+        return ExitCode::from(netsplit_plan::experiment::ExitCode::Usage as u8);
+    }
+    output::note(answer.print());
+    ExitCode::SUCCESS
 }
 
 fn dispatch(cli: Cli) -> Result<ExitCode> {
@@ -73,26 +96,20 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
             netsplit_backend::kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
         }
         Command::Init(args) => {
-            begin_command()?;
+            shutdown::listen_as_first_process()?;
             commands::init::run(&args)?;
         }
         // Needs no target: it starts nothing.
         Command::Run(args) if args.dry_run => {
-            begin_command()?;
+            shutdown::listen_as_first_process()?;
             commands::dry_run::run(&args)?;
         }
         command => {
-            begin_command()?;
+            shutdown::listen_as_first_process()?;
             return runtime()?.block_on(dispatch_async(&cli.place, command));
         }
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Lets a closed pipe and a signal end a user's command.
-fn begin_command() -> Result<()> {
-    pipe::end_when_closed();
-    shutdown::listen_as_first_process()
 }
 
 async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
@@ -168,5 +185,7 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
 fn log_to_stderr() {
     let filter = ["NETSPLIT_LOG", "RUST_LOG"].iter().find_map(|name| EnvFilter::try_from_env(name).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new("info"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
+    // A failed write would be reported to the same place, with a panic.
+    log.log_internal_errors(false).init();
 }

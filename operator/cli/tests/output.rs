@@ -2,47 +2,37 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+mod common;
+
 use std::{
-    env,
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
-use tempfile::TempDir;
+use common::Folder;
 
 /// Commands in a folder that holds the examples and the files of `tests/output`, and what they printed.
 struct Session {
-    folder: TempDir,
+    folder: Folder,
     printed: String,
 }
 
 impl Session {
     fn new() -> Self {
-        let folder = tempfile::Builder::new().prefix("netsplit-output-").tempdir().unwrap();
+        let folder = Folder::new();
         for file in examples().into_iter().chain(yaml_files("tests/output")) {
             fs::copy(&file, folder.path().join(file.file_name().unwrap())).unwrap();
         }
         Self { folder, printed: String::new() }
     }
 
-    /// Runs `VARIABLE=value netsplit ARGUMENT...`; returns its output. `$NETSPLIT_BIN` is the folder
-    /// of another build.
+    /// Runs `VARIABLE=value netsplit ARGUMENT...`; returns its output.
     fn run(&mut self, line: &str) -> String {
         let (variables, arguments) = line.split_once("netsplit").unwrap();
-        let built = env!("CARGO_BIN_EXE_netsplit");
-        let program =
-            env::var("NETSPLIT_BIN").map_or(built.to_owned(), |folder| format!("{folder}/netsplit"));
-        let folder = self.folder.path();
-        let ended = Command::new(program)
-            .args(arguments.split_whitespace())
-            .current_dir(folder)
-            .env_clear()
-            .env("COLUMNS", "100")
-            .env("HOME", folder)
-            .env("KUBECONFIG", folder.join("no-kubeconfig"))
-            .env("NETSPLIT_STATE_DIR", folder.join("state"))
+        let ended = self
+            .folder
+            .netsplit(arguments.split_whitespace())
             .envs(variables.split_whitespace().filter_map(|variable| variable.split_once('=')))
             .output()
             .unwrap();
@@ -116,10 +106,7 @@ fn init() {
         session.run(line);
     }
     session.compare("init");
-    for name in ["quickstart.yaml", "split-brain.yaml"] {
-        let read = |folder: &Path| fs::read_to_string(folder.join(name)).unwrap();
-        assert_eq!(read(&session.folder.path().join("new")), read(session.folder.path()));
-    }
+    session.folder.ok(["run", "new/split-brain.yaml", "--dry-run"]);
 }
 
 #[test]

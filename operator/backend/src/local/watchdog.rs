@@ -6,7 +6,8 @@
 //! ended wait for the sandbox. When the sandbox dies, its nodes and the watchdog die with it.
 
 use std::{
-    fs, io,
+    fs,
+    io::{self, Write as _},
     os::{
         fd::{AsFd, OwnedFd},
         unix::process::CommandExt,
@@ -101,10 +102,12 @@ fn resume(paused: &[u32]) {
     let parent = getppid();
     // A process id may have been reused, but not by a child of a process that hangs.
     for pid in paused.iter().filter(|pid| parent_of(**pid) == Some(parent)) {
-        match killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT) {
-            Ok(()) => eprintln!("watchdog: lease expired, resumed process {pid}"),
-            Err(errno) => eprintln!("watchdog: cannot resume process {pid}: {errno}"),
-        }
+        let news = match killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT) {
+            Ok(()) => format!("lease expired, resumed process {pid}"),
+            Err(errno) => format!("cannot resume process {pid}: {errno}"),
+        };
+        // A full disk behind the log must not leave the other nodes paused.
+        writeln!(io::stderr(), "watchdog: {news}").ok();
     }
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::screen;
 use crate::{
     cli::LoadArgs,
+    output,
     problem::ChainFailed,
     progress::NOT_SENT,
     targets::{self, Target},
@@ -26,7 +27,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
         if live {
             let text = format!("{:>5.1} s  {}", progress.seconds, line(&progress));
             let width = screen::size(std::io::stderr()).map_or(usize::MAX, |(width, _)| width);
-            eprint!("\r{}\x1b[K", text.chars().take(width).collect::<String>());
+            output::replace_line(&text.chars().take(width).collect::<String>());
         }
         last = progress;
     }

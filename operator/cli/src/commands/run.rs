@@ -1,7 +1,7 @@
 //! `netsplit run`: an experiment, its timeline, its verdict. From the launch of its testnet on, every run
 //! ends with a verdict and a report.
 
-use std::{io::Write as _, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
@@ -13,8 +13,7 @@ use netsplit_spec::Testnet;
 use super::{agree, page, start, story::Story};
 use crate::{
     cli::RunArgs,
-    documents,
-    pipe::Output,
+    documents, output,
     problem::{self, Usage},
     report::{
         self,
@@ -312,14 +311,11 @@ async fn print_events(
     }
 }
 
-/// Without the panic of `println!`: a full disk behind standard output must not cost the verdict.
+/// A full disk behind standard output must not cost the verdict, so the caller gets the error.
 fn print(line: &str) -> std::io::Result<()> {
-    let mut out = Output::lock();
-    writeln!(out, "{line}")?;
-    out.flush()
+    output::try_print(&format!("{line}\n"))
 }
 
 fn say(line: &str) {
-    // There is no other place to report the error.
-    writeln!(std::io::stderr(), "{line}").ok();
+    eprintln!("{line}");
 }

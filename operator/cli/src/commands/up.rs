@@ -12,6 +12,7 @@ use crate::{
     cli::UpArgs,
     documents,
     observe::Observe,
+    output,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target, runs_already},
@@ -161,7 +162,7 @@ fn draw(state: &State, hint: &str, lines: usize, live: bool) -> usize {
         text = screen::fit(&text, size);
     }
     if live && lines > 0 {
-        print!("\x1b[{lines}A\x1b[J");
+        output::erase_lines(lines);
     }
     print!("{text}");
     text.lines().count()

@@ -22,6 +22,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{Held, state};
 use crate::{
     commands::start,
+    output,
     problem::Usage,
     shutdown::{Interrupt, Signal},
 };
@@ -36,12 +37,12 @@ impl Progress {
         Self(start::spinner(), Instant::now())
     }
 
-    fn tell(&mut self, text: String) {
+    fn tell(&mut self, text: &str) {
         if self.0.is_hidden() && self.1.elapsed().as_secs() >= 2 {
             self.1 = Instant::now();
             eprintln!("{text}");
         }
-        self.0.set_message(text);
+        self.0.set_message(output::printable(text).into_owned());
     }
 }
 
@@ -66,7 +67,7 @@ pub async fn add<'a>(nodes: &'a [Files], path: &Path) -> Result<Vec<Held<'a>>> {
                 if chunk.is_empty() || onward.send(chunk.into()).await.is_err() {
                     return anyhow::Ok(());
                 }
-                progress.tell(format!(
+                progress.tell(&format!(
                     "{} of {} to {}",
                     DecimalBytes(sent),
                     DecimalBytes(about.len()),
@@ -125,7 +126,7 @@ pub async fn get<'a>(
             moved.elapsed() < patience,
             "nothing has arrived for {patience:?}: {news}\nthe nodes go on until `netsplit files rm {id:.12}`"
         );
-        progress.tell(news);
+        progress.tell(&news);
         tokio::time::sleep(POLL).await;
     }
     if let Some((node, path)) = nodes.last().zip(output) {
@@ -159,7 +160,7 @@ async fn save(node: &Files, id: &str, path: &Path, progress: &mut Progress) -> R
     let mut chunks = pin!(interrupt.unless_asked(node.read(id)).await??);
     while let Some(chunk) = interrupt.unless_asked(chunks.try_next()).await?? {
         copy.write_all(&chunk)?;
-        progress.tell(format!("{} copied from {}", DecimalBytes(hasher.update(&chunk).count()), node.node));
+        progress.tell(&format!("{} copied from {}", DecimalBytes(hasher.update(&chunk).count()), node.node));
     }
     ensure!(hasher.finalize().to_hex().as_str() == id, "{} has sent other bytes", node.node);
     copy.persist_noclobber(path)?;

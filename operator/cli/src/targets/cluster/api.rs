@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep};
 use super::{node_faults::node_faults, operator};
 use crate::{
     nearest,
-    pipe::Output,
+    output::Verbatim,
     problem::Usage,
     shutdown::{Interrupt, Signal},
     targets::Logs,
@@ -259,7 +259,7 @@ impl Cluster {
                 _ = interrupt.asked() => return Ok(()),
             };
             let Some(line) = line else { return Ok(()) };
-            let mut out = Output::lock();
+            let mut out = Verbatim::lock();
             std::io::Write::write_all(&mut out, format!("{line}\n").as_bytes())?;
             std::io::Write::flush(&mut out)?;
         }

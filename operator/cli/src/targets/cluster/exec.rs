@@ -25,7 +25,7 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::api::{Cluster, minor, pod_name};
-use crate::pipe::Output;
+use crate::output::Verbatim;
 
 /// Bytes that are read, sent or held at once.
 const CHUNK: usize = 16 << 10;
@@ -65,7 +65,7 @@ pub async fn run(cluster: &Cluster, testnet: &str, node: &str, command: &[String
     let (stdout, stderr) = (process.stdout(), process.stderr());
     let printed = async {
         let out = print(stdout, |bytes| {
-            let mut out = Output::lock();
+            let mut out = Verbatim::lock();
             out.write_all(bytes)?;
             out.flush()
         });

@@ -11,8 +11,8 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::{
     nearest,
+    output::Verbatim,
     paths::TestnetDir,
-    pipe::Output,
     problem::Usage,
     shutdown::{Interrupt, Signal},
     targets::Logs,
@@ -31,7 +31,7 @@ pub async fn print(dir: &TestnetDir, wanted: &Logs) -> Result<()> {
         }
         Err(error) => return Err(error).with_context(|| format!("cannot open {}", path.display())),
     };
-    let mut out = Output::lock();
+    let mut out = Verbatim::lock();
     let before = dir.node_log_before(&wanted.node);
     let before = match File::open(&before) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
