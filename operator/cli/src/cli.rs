@@ -57,7 +57,7 @@ pub enum Command {
     /// A stopped testnet resumes with its chain. A running one gets the links and the load of the file; for
     /// other differences netsplit prints the command that applies them.
     #[command(
-        after_help = "Examples:\n  netsplit up -f quickstart.yaml --detach\n  netsplit up --detach --observe"
+        after_help = "Examples:\n  netsplit up quickstart.yaml --detach\n  netsplit up --detach --observe"
     )]
     Up(UpArgs),
     /// Stop a testnet and keep its data
@@ -74,7 +74,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  netsplit top\n  netsplit top --sort cpu --filter validator | head")]
     Top(TopArgs),
     /// Print the addresses of a testnet's live page, Prometheus and Grafana
-    #[command(after_help = "Example:\n  netsplit page -t quickstart")]
+    #[command(after_help = "Example:\n  netsplit page quickstart")]
     Page(StatusArgs),
     /// Run an experiment and return its verdict
     #[command(
@@ -182,8 +182,8 @@ pub struct TestnetArg {
     pub testnet: Option<String>,
 }
 
-/// Which testnet is to be stopped or started.
-#[derive(Debug, Args)]
+/// Which testnet is meant, for a command without other positional arguments.
+#[derive(Clone, Debug, Args)]
 pub struct NameArg {
     /// Name of the testnet; not needed when there is one
     #[arg(value_name = "NAME")]
@@ -196,6 +196,12 @@ pub struct NameArg {
 impl NameArg {
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref().or(self.testnet.as_deref())
+    }
+}
+
+impl From<TestnetArg> for NameArg {
+    fn from(TestnetArg { testnet }: TestnetArg) -> Self {
+        Self { name: None, testnet }
     }
 }
 

@@ -1,17 +1,20 @@
 //! The arguments of the commands that start and end testnets.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::{NameArg, TestnetArg};
+use super::NameArg;
 use crate::{observe::Observe, units::Duration};
 
 #[derive(Debug, Args)]
 pub struct UpArgs {
     /// The file that holds the testnet; `-` reads standard input
-    #[arg(short, long, value_name = "FILE", default_value = "quickstart.yaml")]
-    pub file: PathBuf,
+    #[arg(value_name = "FILE", default_value = "quickstart.yaml")]
+    path: PathBuf,
+    /// The same, as `run` takes the file of a testnet
+    #[arg(short, long, value_name = "FILE", conflicts_with = "path")]
+    file: Option<PathBuf>,
     /// Which testnet of the file, when it holds several
     #[arg(short = 't', long = "testnet", value_name = "NAME")]
     pub testnet: Option<String>,
@@ -26,6 +29,12 @@ pub struct UpArgs {
     pub fresh: bool,
     #[command(flatten)]
     pub observe: Observe,
+}
+
+impl UpArgs {
+    pub fn file(&self) -> &Path {
+        self.file.as_deref().unwrap_or(&self.path)
+    }
 }
 
 #[derive(Debug, Args)]
@@ -75,9 +84,9 @@ pub struct RunArgs {
 #[derive(Debug, Args)]
 pub struct DownArgs {
     #[command(flatten)]
-    pub testnet: TestnetArg,
+    pub name: NameArg,
     /// All testnets of this user
-    #[arg(long)]
+    #[arg(long, conflicts_with = "name")]
     pub all: bool,
     /// Keep the nodes' data and logs, as `stop` does
     #[arg(long)]

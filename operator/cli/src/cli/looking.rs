@@ -2,12 +2,12 @@
 
 use clap::{Args, ValueEnum};
 
-use super::TestnetArg;
+use super::{NameArg, TestnetArg};
 
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]
-    pub testnet: TestnetArg,
+    pub name: NameArg,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -16,7 +16,7 @@ pub struct StatusArgs {
 #[derive(Debug, Args)]
 pub struct TopArgs {
     #[command(flatten)]
-    pub testnet: TestnetArg,
+    pub name: NameArg,
     /// The column to sort by, the worst node first
     #[arg(long, value_name = "COLUMN", default_value = "node")]
     pub sort: Sort,

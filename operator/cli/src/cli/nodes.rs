@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::TestnetArg;
+use super::{NameArg, TestnetArg};
 use crate::units::{Duration, Rate};
 
 #[derive(Debug, Args)]
@@ -14,7 +14,7 @@ pub struct LoadArgs {
     #[arg(long = "for", value_name = "DURATION", default_value = "10s")]
     pub duration: Duration,
     #[command(flatten)]
-    pub testnet: TestnetArg,
+    pub name: NameArg,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,

@@ -11,9 +11,9 @@ use crate::{
 
 pub async fn run(target: &dyn Target, args: &DownArgs) -> Result<()> {
     let all = target.names().await?;
-    let meant = match &args.testnet.testnet {
+    let meant = match args.name.name() {
         _ if args.all => all,
-        Some(name) if all.contains(name) => vec![name.clone()],
+        Some(name) if all.iter().any(|known| known == name) => vec![name.to_owned()],
         Some(name) => return Err(Usage(format!("there is no testnet `{name}`")).into()),
         None if all.len() > 1 => vec![targets::find(target, None).await?.state.name],
         None => all,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
-    let found = targets::find(target, args.testnet.testnet.as_deref()).await?;
+    let found = targets::find(target, args.name.name()).await?;
     let Links { total, measured, as_asked, cut, listed: links } = found.handle.links().await?;
     if args.json {
         let links: Vec<Value> = links.iter().map(json).collect();

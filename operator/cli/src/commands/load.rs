@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
-    let found = targets::find(target, args.testnet.testnet.as_deref()).await?;
+    let found = targets::find(target, args.name.name()).await?;
     let request = RunLoadRequest { rate: args.rate.0, for_ms: args.duration.0.as_millis() as u64 };
     let mut updates = found.handle.load(request).await?;
     let live = !args.json && std::io::stderr().is_terminal();

@@ -10,7 +10,7 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
-    let page = targets::find(target, args.testnet.testnet.as_deref()).await?.handle.page().await?;
+    let page = targets::find(target, args.name.name()).await?.handle.page().await?;
     if args.json {
         println!("{}", serde_json::to_string_pretty(&page)?);
     } else {

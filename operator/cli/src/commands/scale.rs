@@ -67,7 +67,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
             began.elapsed().as_secs_f64()
         );
     }
-    status::run(target, &StatusArgs { testnet: args.testnet.clone(), json: args.json }).await
+    status::run(target, &StatusArgs { name: args.testnet.clone().into(), json: args.json }).await
 }
 
 fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet, Usage> {

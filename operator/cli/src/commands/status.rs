@@ -24,12 +24,12 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
             return print_stopped(target).await;
         }
     }
-    let found = targets::find(target, args.testnet.testnet.as_deref()).await?;
+    let found = targets::find(target, args.name.name()).await?;
     if args.json {
         println!("{:#}", json(&found.state));
     } else {
         print!("{}", text(&found.state));
-        if args.testnet.testnet.is_none() {
+        if args.name.name().is_none() {
             return print_stopped(target).await;
         }
     }

@@ -23,8 +23,8 @@ use crate::{
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
-    let file = documents::name(&args.file);
-    let testnet = documents::testnet(documents::read(&args.file)?, &file, args.testnet.as_deref())?;
+    let file = documents::name(args.file());
+    let testnet = documents::testnet(documents::read(args.file())?, &file, args.testnet.as_deref())?;
     target.check_observe(args.observe)?;
     if let Some(found) = target.get(&testnet.name).await?.filter(Found::is_alive) {
         let name = &testnet.name;

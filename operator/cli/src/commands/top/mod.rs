@@ -38,7 +38,7 @@ const USAGE_DEADLINE: Duration = Duration::from_secs(4);
 const PENDING_KEYS: usize = 64;
 
 pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
-    let handle = targets::find(target, args.testnet.testnet.as_deref()).await?.handle;
+    let handle = targets::find(target, args.name.name()).await?.handle;
     let page = handle.page().await?;
     let view = View::new(fetch(&page).await?, args.sort, args.filter.clone().unwrap_or_default());
     if args.json || !io::stdout().is_terminal() || !io::stdin().is_terminal() {
