@@ -206,6 +206,10 @@ pub fn a_node_comes_back_with_its_data(place: &impl Place) {
         height.is_some_and(|height| height.parse::<u64>().is_ok_and(|height| height > 0))
     });
     assert_eq!(lab.ok(&["logs", "validator-0", "-n", "3"]).lines().count(), 3);
+    let merged = lab.ok(&["logs", "validator", "-n", "2"]);
+    for node in 0..4 {
+        assert_eq!(merged.matches(&format!("validator-{node} | 20")).count(), 2, "{merged}");
+    }
 }
 
 pub fn is_taken_down(place: &impl Place) {

@@ -141,7 +141,10 @@ pub enum Command {
     Wallet(Box<crate::commands::wallet::WalletArgs>),
     /// Share files between the nodes
     Files(crate::commands::files::FilesArgs),
-    /// Print a node's log
+    /// Print the log of a node, or those of several, merged by time
+    #[command(
+        after_help = "Examples:\n  netsplit logs validator-0\n  netsplit logs validator full-0 -n 20 --follow"
+    )]
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left
     Down(DownArgs),

@@ -231,3 +231,38 @@ fn a_testnet_is_stopped() {
     }
     session.compare("a-testnet-is-stopped");
 }
+
+#[test]
+fn logs_of_several_nodes() {
+    let mut session = Session::new();
+    let state = session.folder.path().join("state/quickstart");
+    let logs: [(&str, &[u8]); 4] = [
+        ("validator-0.log.1", b"2026-01-31T12:00:00.5Z first, rotated\n"),
+        (
+            "validator-0.log",
+            b"2026-01-31T12:00:02Z third\n  and its backtrace\n2026-01-31T12:00:05Z unfinished",
+        ),
+        ("validator-1.log", b"2026-01-31T12:00:01Z second\r\n2026-01-31T12:00:04Z fifth \x1b[2J\xff\n"),
+        ("full-0.log", b"I[2026-01-31|12:00:03.000] fourth, as CometBFT writes it\n"),
+    ];
+    fs::create_dir_all(state.join("logs")).unwrap();
+    for (file, log) in logs {
+        fs::create_dir_all(state.join("nodes").join(file.split('.').next().unwrap())).unwrap();
+        fs::write(state.join("logs").join(file), log).unwrap();
+    }
+    let spec = fs::read_to_string(session.folder.path().join("quickstart.yaml")).unwrap();
+    let spec = netsplit_spec::parse(&spec.replace("count: 4", "count: 2"), "").unwrap().remove(0);
+    let netsplit_spec::Document::Testnet(spec) = spec else { panic!("quickstart.yaml holds a testnet") };
+    fs::write(state.join("testnet.yaml"), serde_json::to_string(&spec).unwrap()).unwrap();
+    for line in [
+        "netsplit logs",
+        "netsplit logs validator -n 1",
+        "netsplit logs validator-1,full-0 validator-1",
+        "netsplit logs validator-1",
+        "netsplit logs role:full",
+        "netsplit logs validators",
+    ] {
+        session.run(line);
+    }
+    session.compare("logs-of-several-nodes");
+}

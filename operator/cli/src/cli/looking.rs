@@ -40,14 +40,14 @@ pub enum Sort {
 
 #[derive(Debug, Args)]
 pub struct LogsArgs {
-    /// The node
-    pub node: String,
+    /// Nodes, groups, role:R or region:R, also comma-separated; without any, all nodes
+    pub nodes: Vec<String>,
     #[command(flatten)]
     pub testnet: TestnetArg,
     /// Go on printing what is added
     #[arg(short, long)]
     pub follow: bool,
-    /// Only the last lines
+    /// Only the last lines of each node
     #[arg(short = 'n', long, value_name = "N")]
     pub lines: Option<usize>,
 }

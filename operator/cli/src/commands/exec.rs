@@ -18,7 +18,7 @@ pub async fn run(target: &dyn Target, args: &ExecArgs) -> Result<ExitCode> {
 }
 
 /// An unknown node is a usage error.
-pub(super) fn has_node(found: &Found, node: &str) -> Result<(), Usage> {
+fn has_node(found: &Found, node: &str) -> Result<(), Usage> {
     let names: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
     if names.iter().any(|name| name == node) {
         return Ok(());

@@ -12,6 +12,7 @@ use std::{
 use anyhow::Result;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
+use jiff::Timestamp;
 use netsplit_backend::local::Check;
 use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
@@ -89,8 +90,11 @@ pub trait Target {
     /// Stops a testnet, and removes its data unless `keep_data`. It may not exist.
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()>;
 
-    /// Prints a node's log.
-    async fn logs(&self, testnet: &str, wanted: &Logs) -> Result<()>;
+    /// The nodes that have a log; none if there is no such testnet.
+    async fn logged(&self, testnet: &str) -> Result<Logged>;
+
+    /// A node's log, or only its last `lines`; then [`LogEntry::UpToDate`], then what is added.
+    fn log(&self, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry>;
 
     /// At most `most` bytes of the end of a node's log.
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>>;
@@ -255,13 +259,21 @@ pub struct RequestedExperiment {
     pub file: String,
 }
 
-/// Which part of a node's log is wanted.
+/// What selectors of logs are resolved by.
+#[derive(Debug, Default)]
+pub struct Logged {
+    pub nodes: Vec<String>,
+    /// `None` if it cannot be read. Logs are needed most when something is broken, so that is no error.
+    pub spec: Option<Testnet>,
+}
+
+/// What reading a log gives.
 #[derive(Debug)]
-pub struct Logs {
-    pub node: String,
-    /// Only so many lines from its end.
-    pub lines: Option<usize>,
-    pub follow: bool,
+pub enum LogEntry {
+    /// Without its line feed.
+    Line { at: Timestamp, text: String },
+    /// All that was written so far is read.
+    UpToDate,
 }
 
 /// The testnet that is meant: the named one, else the only one that runs.

@@ -3,7 +3,6 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use futures::{AsyncBufReadExt as _, TryStreamExt as _};
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
@@ -27,13 +26,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
 use super::{node_faults::node_faults, operator};
-use crate::{
-    nearest,
-    output::Verbatim,
-    problem::Usage,
-    shutdown::{Interrupt, Signal},
-    targets::Logs,
-};
+use crate::{nearest, problem::Usage};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait until a deleted object is gone: pods have their grace period.
@@ -228,40 +221,6 @@ impl Cluster {
             Some(status) => obstacles(&status.conditions),
             // No operator has reconciled it yet.
             None => operator::state(self).await.to_string(),
-        }
-    }
-
-    pub async fn logs(&self, testnet: &str, wanted: &Logs) -> Result<()> {
-        let pod = pod_name(testnet, &wanted.node);
-        let params = LogParams {
-            container: Some(NODE_CONTAINER.to_owned()),
-            follow: wanted.follow,
-            tail_lines: wanted.lines.map(|lines| i64::try_from(lines).unwrap_or(i64::MAX)),
-            ..LogParams::default()
-        };
-        let log = match self.pods().log_stream(&pod, &params).await {
-            Ok(log) => log,
-            Err(kube::Error::Api(status)) if status.code == 404 => {
-                let prefix = pod_name(testnet, "");
-                let pods = self.pods_of(testnet).await?;
-                let names = pods.iter().filter_map(|pod| pod.metadata.name.as_deref()?.strip_prefix(&prefix));
-                let names: Vec<String> = names.map(str::to_owned).collect();
-                let hint = nearest::hint(&wanted.node, &names);
-                bail!("testnet `{testnet}` has no node `{}`{hint}", wanted.node)
-            }
-            Err(error) => return Err(self.explain(error, "cannot read the log")),
-        };
-        let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
-        let mut lines = log.lines();
-        loop {
-            let line = tokio::select! {
-                line = lines.try_next() => line.context("the log broke off")?,
-                _ = interrupt.asked() => return Ok(()),
-            };
-            let Some(line) = line else { return Ok(()) };
-            let mut out = Verbatim::lock();
-            std::io::Write::write_all(&mut out, format!("{line}\n").as_bytes())?;
-            std::io::Write::flush(&mut out)?;
         }
     }
 

@@ -8,6 +8,7 @@ mod faults;
 mod follow;
 mod links;
 mod load;
+mod logs;
 mod node_faults;
 mod operator;
 mod page;
@@ -33,7 +34,10 @@ use netsplit_proto::control::{
 use netsplit_spec::{Problems, Testnet, crd};
 
 use self::{api::Cluster, operator::FirstReconcile};
-use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates, runs_already};
+use super::{
+    Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
+    runs_already,
+};
 use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
 
 /// How often the state is read of a testnet that starts, and of one that runs.
@@ -180,8 +184,12 @@ impl Target for Kubernetes {
         self.0.take_down(name).await
     }
 
-    async fn logs(&self, testnet: &str, wanted: &Logs) -> Result<()> {
-        self.0.logs(testnet, wanted).await
+    async fn logged(&self, testnet: &str) -> Result<Logged> {
+        logs::logged(&self.0, testnet).await
+    }
+
+    fn log(&self, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
+        logs::read(&self.0, testnet, node, lines)
     }
 
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {

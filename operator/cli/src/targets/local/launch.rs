@@ -121,7 +121,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
 }
 
 /// The spec of a stopped testnet.
-fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
+pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
     let file = dir.spec_file();
     let read = std::fs::read(&file).map_err(|error| paths::not_ours(&file, error))?;
     serde_json::from_slice(&read).with_context(|| {

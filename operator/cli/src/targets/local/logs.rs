@@ -3,120 +3,124 @@
 use std::{
     collections::VecDeque,
     fs::File,
-    io::{BufRead as _, BufReader, Read, Seek as _},
+    io::{self, BufRead as _, BufReader, ErrorKind, Seek as _},
+    path::Path,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
+use futures::{StreamExt as _, stream};
+use jiff::{Timestamp, civil::DateTime, tz::Offset};
 
+use super::launch;
 use crate::{
-    nearest,
-    output::Verbatim,
-    paths::TestnetDir,
-    problem::Usage,
-    shutdown::{Interrupt, Signal},
-    targets::Logs,
+    paths::{self, TestnetDir},
+    targets::{LogEntry, Logged, Updates},
 };
 
 /// How often a followed log is looked at; the file is on this machine, so a look costs a system call.
 const POLL: Duration = Duration::from_millis(200);
 
-pub async fn print(dir: &TestnetDir, wanted: &Logs) -> Result<()> {
-    let path = dir.node_log(&wanted.node);
-    let mut file = match File::open(&path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let hint = nearest::hint(&wanted.node, &node_names(dir)?);
-            return Err(Usage(format!("testnet `{}` has no node `{}`{hint}", dir.name, wanted.node)).into());
-        }
-        Err(error) => return Err(error).with_context(|| format!("cannot open {}", path.display())),
+pub fn logged(dir: &TestnetDir) -> Result<Logged> {
+    let entries = match std::fs::read_dir(dir.nodes()) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Logged::default()),
+        entries => entries.map_err(|error| paths::not_ours(&dir.nodes(), error))?,
     };
-    let mut out = Verbatim::lock();
-    let before = dir.node_log_before(&wanted.node);
-    let before = match File::open(&before) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-        opened => Some(opened.with_context(|| format!("cannot open {}", before.display()))?),
-    };
-    let mut all = Chained(before, &mut file);
-    match wanted.lines {
-        Some(count) => print_tail(&mut all, count, &mut out)?,
-        None => copy(&mut all, &mut out)?,
-    }
-    if !wanted.follow {
-        return Ok(());
-    }
-    let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(POLL) => {
-                rewind_if_cut(&mut file)?;
-                copy(&mut file, &mut out)?;
+    let mut nodes: Vec<String> =
+        entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+    nodes.retain(|node| dir.node_log(node).exists());
+    nodes.sort();
+    Ok(Logged { nodes, spec: launch::kept_spec(dir).ok() })
+}
+
+pub fn read(testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
+    let log = TestnetDir::of(testnet).and_then(|dir| Log::open(&dir, node, lines));
+    stream::try_unfold(log, |log| async move {
+        let mut log = log?;
+        let entry = log.next().await.context("cannot read the log")?;
+        anyhow::Ok(Some((entry, Ok(log))))
+    })
+    .boxed()
+}
+
+struct Log {
+    /// The last lines, where only those are wanted.
+    tail: VecDeque<LogEntry>,
+    /// The rotated part, until it is read.
+    before: Option<BufReader<File>>,
+    file: BufReader<File>,
+    /// The latest time so far. A line without one, as of a backtrace, belongs to it.
+    at: Timestamp,
+    is_up_to_date: bool,
+}
+
+impl Log {
+    fn open(dir: &TestnetDir, node: &str, lines: Option<usize>) -> Result<Self> {
+        let open = |path: &Path| {
+            File::open(path).map(BufReader::new).with_context(|| format!("cannot open {}", path.display()))
+        };
+        let before = dir.node_log_before(node);
+        let mut log = Self {
+            tail: VecDeque::new(),
+            before: before.exists().then(|| open(&before)).transpose()?,
+            file: open(&dir.node_log(node))?,
+            at: Timestamp::MIN,
+            is_up_to_date: false,
+        };
+        if let Some(count) = lines {
+            while let Some(line) = log.line().context("cannot read the log")? {
+                log.tail.push_back(line);
+                if log.tail.len() > count {
+                    log.tail.pop_front();
+                }
             }
-            _ = interrupt.asked() => return Ok(()),
+            log.tail.push_back(LogEntry::UpToDate);
+            log.is_up_to_date = true;
         }
+        Ok(log)
     }
-}
 
-fn node_names(dir: &TestnetDir) -> Result<Vec<String>> {
-    let Ok(entries) = std::fs::read_dir(dir.nodes()) else {
-        bail!("testnet `{}` has left no logs", dir.name);
-    };
-    Ok(entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect())
-}
-
-/// The rotated part of a log, then the log.
-struct Chained<'a>(Option<File>, &'a mut File);
-
-impl Read for Chained<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        if let Some(before) = &mut self.0 {
-            match before.read(buffer)? {
-                0 => self.0 = None,
-                read => return Ok(read),
+    async fn next(&mut self) -> io::Result<LogEntry> {
+        if let Some(entry) = self.tail.pop_front() {
+            return Ok(entry);
+        }
+        loop {
+            if let Some(line) = self.line()? {
+                return Ok(line);
+            }
+            if !self.is_up_to_date {
+                self.is_up_to_date = true;
+                return Ok(LogEntry::UpToDate);
+            }
+            tokio::time::sleep(POLL).await;
+            // After a rotation the log starts at zero again.
+            if self.file.stream_position()? > self.file.get_ref().metadata()?.len() {
+                self.file.rewind()?;
             }
         }
-        self.1.read(buffer)
+    }
+
+    fn line(&mut self) -> io::Result<Option<LogEntry>> {
+        let mut bytes = Vec::new();
+        if let Some(before) = &mut self.before
+            && before.read_until(b'\n', &mut bytes)? == 0
+        {
+            self.before = None;
+        }
+        if bytes.is_empty() && self.file.read_until(b'\n', &mut bytes)? == 0 {
+            return Ok(None);
+        }
+        let text = String::from_utf8_lossy(&bytes).trim_end_matches(['\n', '\r']).to_owned();
+        self.at = self.at.max(time(&text).unwrap_or(Timestamp::MIN));
+        Ok(Some(LogEntry::Line { at: self.at, text }))
     }
 }
 
-/// After a rotation the log starts at zero again.
-fn rewind_if_cut(file: &mut File) -> Result<()> {
-    let len = file.metadata().context("cannot look at the log")?.len();
-    if file.stream_position().context("cannot read the position in the log")? > len {
-        file.rewind().context("cannot go to the start of the log")?;
-    }
-    Ok(())
-}
-
-fn copy(from: &mut impl Read, to: &mut impl std::io::Write) -> Result<()> {
-    let mut buffer = vec![0; 64 << 10];
-    loop {
-        let read = from.read(&mut buffer).context("cannot read the log")?;
-        if read == 0 {
-            break;
-        }
-        to.write_all(&buffer[..read])?;
-    }
-    to.flush()?;
-    Ok(())
-}
-
-fn print_tail(file: &mut impl Read, count: usize, out: &mut impl std::io::Write) -> Result<()> {
-    let mut last: VecDeque<String> = VecDeque::new();
-    let mut reader = BufReader::new(file);
-    let mut line = String::new();
-    while reader.read_line(&mut line).context("cannot read the log")? > 0 {
-        if last.len() == count {
-            last.pop_front();
-        }
-        if count > 0 {
-            last.push_back(std::mem::take(&mut line));
-        }
-        line.clear();
-    }
-    for line in last {
-        out.write_all(line.as_bytes())?;
-    }
-    out.flush()?;
-    Ok(())
+/// The time that a line begins with: `2026-01-31T12:00:00.5Z`, or CometBFT's `I[2026-01-31|12:00:00.500]`.
+/// That has no zone, but all nodes of a testnet have the same.
+fn time(line: &str) -> Option<Timestamp> {
+    let word = line.split(' ').next()?;
+    let Some((_level, rest)) = word.split_once('[') else { return word.parse().ok() };
+    let local: DateTime = rest.strip_suffix(']')?.replace('|', "T").parse().ok()?;
+    Offset::UTC.to_timestamp(local).ok()
 }

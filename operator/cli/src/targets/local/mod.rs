@@ -29,7 +29,7 @@ use netsplit_spec::Testnet;
 use tonic::{Response, Streaming};
 
 use self::client::Client;
-use super::{Found, Handle, Launched, Links, Logs, Page, RequestedExperiment, Target, Updates};
+use super::{Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates};
 use crate::{
     lock,
     observe::Observe,
@@ -132,8 +132,12 @@ impl Target for Local {
         down::take_down(&TestnetDir::of(name)?, keep_data).await
     }
 
-    async fn logs(&self, testnet: &str, wanted: &Logs) -> Result<()> {
-        logs::print(&TestnetDir::of(testnet)?, wanted).await
+    async fn logged(&self, testnet: &str) -> Result<Logged> {
+        logs::logged(&TestnetDir::of(testnet)?)
+    }
+
+    fn log(&self, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
+        logs::read(testnet, node, lines)
     }
 
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {

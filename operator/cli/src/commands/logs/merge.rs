@@ -1,0 +1,175 @@
+//! Puts the lines of several logs in the order of their times. The lines of one log keep their own order.
+
+use std::{cmp::Reverse, collections::BinaryHeap, pin::pin, time::Duration};
+
+use anyhow::Result;
+use futures::{StreamExt as _, future::join_all, stream::select_all};
+use jiff::Timestamp;
+use tokio::time::{Instant, interval};
+
+use crate::targets::{LogEntry, Updates};
+
+/// How long a new line waits for earlier ones of other logs.
+const HOLD: Duration = Duration::from_millis(500);
+const RELEASE_EVERY: Duration = Duration::from_millis(100);
+/// With more lines waiting, all are released at once.
+const MAX_HELD: usize = 10_000;
+
+/// Takes what is merged. Logs are named by their index.
+pub trait Sink {
+    fn line(&mut self, log: usize, line: &str) -> Result<()>;
+    /// The log has ended with this error.
+    fn failure(&mut self, log: usize, error: anyhow::Error) -> Result<()>;
+    fn flush(&mut self) -> Result<()>;
+}
+
+/// Ordered by its fields, from the first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Line {
+    at: Timestamp,
+    log: usize,
+    text: String,
+}
+
+struct Held {
+    line: Line,
+    since: Instant,
+}
+
+pub struct Merge {
+    /// `None` for one that has ended.
+    logs: Vec<Option<Updates<LogEntry>>>,
+}
+
+impl Merge {
+    pub fn new(logs: Vec<Updates<LogEntry>>) -> Self {
+        Self { logs: logs.into_iter().map(Some).collect() }
+    }
+
+    /// What is written already, in exact order. It holds one line of each log at a time.
+    pub async fn past(&mut self, sink: &mut impl Sink) -> Result<()> {
+        let mut next = BinaryHeap::new();
+        // Together, since each may be a request to a cluster.
+        let first = join_all(self.logs.iter_mut().map(read)).await;
+        for (log, entry) in first.into_iter().enumerate() {
+            next.extend(self.take(log, entry, sink)?.map(Reverse));
+        }
+        while let Some(Reverse(Line { log, text, .. })) = next.pop() {
+            sink.line(log, &text)?;
+            let entry = read(&mut self.logs[log]).await;
+            next.extend(self.take(log, entry, sink)?.map(Reverse));
+        }
+        Ok(())
+    }
+
+    fn take(
+        &mut self,
+        log: usize,
+        entry: Option<Result<LogEntry>>,
+        sink: &mut impl Sink,
+    ) -> Result<Option<Line>> {
+        match entry {
+            Some(Ok(LogEntry::Line { at, text })) => return Ok(Some(Line { at, log, text })),
+            Some(Ok(LogEntry::UpToDate)) => return Ok(None),
+            Some(Err(error)) => sink.failure(log, error)?,
+            None => {}
+        }
+        self.logs[log] = None;
+        Ok(None)
+    }
+
+    /// What is added, until `end` or the end of all logs. A line that is later than [`HOLD`] is out of order.
+    pub async fn follow(self, sink: &mut impl Sink, end: impl Future) -> Result<()> {
+        let open = self.logs.into_iter().enumerate().filter_map(|(index, log)| Some((index, log?)));
+        let mut entries = select_all(open.map(|(index, log)| log.map(move |entry| (index, entry))));
+        let mut end = pin!(end);
+        let mut ticks = interval(RELEASE_EVERY);
+        let mut held = Vec::new();
+        loop {
+            tokio::select! {
+                entry = entries.next() => match entry {
+                    Some((log, Ok(LogEntry::Line { at, text }))) => {
+                        held.push(Held { line: Line { at, log, text }, since: Instant::now() });
+                        if held.len() >= MAX_HELD {
+                            release(&mut held, Duration::ZERO, sink)?;
+                        }
+                    }
+                    Some((_, Ok(LogEntry::UpToDate))) => {}
+                    Some((log, Err(error))) => {
+                        release(&mut held, Duration::ZERO, sink)?;
+                        sink.failure(log, error)?;
+                    }
+                    None => break,
+                },
+                _ = ticks.tick() => release(&mut held, HOLD, sink)?,
+                _ = &mut end => break,
+            }
+        }
+        release(&mut held, Duration::ZERO, sink)
+    }
+}
+
+async fn read(log: &mut Option<Updates<LogEntry>>) -> Option<Result<LogEntry>> {
+    log.as_mut()?.next().await
+}
+
+/// Passes on the lines that have waited so long, and all that were written before them.
+fn release(held: &mut Vec<Held>, waited: Duration, sink: &mut impl Sink) -> Result<()> {
+    // Stable: lines of one time stay as they came.
+    held.sort_by_key(|one| (one.line.at, one.line.log));
+    let due = held.iter().rposition(|one| one.since.elapsed() >= waited).map_or(0, |last| last + 1);
+    for Held { line, .. } in held.drain(..due) {
+        sink.line(line.log, &line.text)?;
+    }
+    sink.flush()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    impl Sink for Vec<String> {
+        fn line(&mut self, _: usize, line: &str) -> Result<()> {
+            self.push(line.to_owned());
+            Ok(())
+        }
+
+        fn failure(&mut self, log: usize, error: anyhow::Error) -> Result<()> {
+            self.push(format!("log {log}: {error}"));
+            Ok(())
+        }
+
+        fn flush(&mut self) -> Result<()> {
+            Ok(())
+        }
+    }
+
+    fn line(second: i64) -> LogEntry {
+        LogEntry::Line { at: Timestamp::from_second(second).unwrap(), text: second.to_string() }
+    }
+
+    /// Has the line of one second, gets that of another after a delay, and then stays silent.
+    fn log(past: i64, delay: Duration, added: i64) -> Updates<LogEntry> {
+        let added = stream::once(async move {
+            sleep(delay).await;
+            line(added)
+        });
+        stream::iter([line(past), LogEntry::UpToDate]).chain(added).chain(stream::pending()).map(Ok).boxed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_lines_are_put_in_order_and_a_broken_log_stops_no_other() {
+        let broken = stream::iter([Err(anyhow::anyhow!("gone"))]).boxed();
+        let logs = vec![log(2, Duration::ZERO, 4), log(1, HOLD / 2, 3), broken, log(0, HOLD * 2, 0)];
+        let mut merge = Merge::new(logs);
+        let mut printed = Vec::new();
+        merge.past(&mut printed).await.unwrap();
+        assert_eq!(printed, ["log 2: gone", "0", "1", "2"]);
+        printed.clear();
+        merge.follow(&mut printed, sleep(HOLD * 5 / 2)).await.unwrap();
+        assert_eq!(printed, ["3", "4", "0"], "no line waits for ever, and the end loses none");
+    }
+}

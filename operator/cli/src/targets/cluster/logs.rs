@@ -1,0 +1,101 @@
+//! A node's output, with the time at which its machine received each line.
+
+use anyhow::{Context as _, Result};
+use futures::{
+    AsyncBufReadExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, future::ready, stream,
+};
+use jiff::Timestamp;
+use kube::api::LogParams;
+use netsplit_backend::kubernetes::NODE_CONTAINER;
+
+use super::api::{Cluster, pod_name};
+use crate::targets::{LogEntry, Logged, Updates};
+
+pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
+    let object = cluster.testnets().get_opt(testnet).await;
+    let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
+    let prefix = pod_name(testnet, "");
+    let pods = cluster.pods_of(testnet).await?;
+    let nodes = pods.iter().filter_map(|pod| pod.metadata.name.as_deref()?.strip_prefix(&prefix));
+    Ok(Logged {
+        nodes: nodes.map(str::to_owned).collect(),
+        spec: object.and_then(|object| object.running().ok()),
+    })
+}
+
+/// Two requests: the answer to one that follows does not say where the past ends.
+pub fn read(cluster: &Cluster, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
+    let log = Log { cluster: cluster.clone(), pod: pod_name(testnet, node) };
+    // At least one, whose time says where to go on.
+    let tail_lines = lines.map(|lines| i64::try_from(lines.max(1)).unwrap_or(i64::MAX));
+    let past = Past { lines: log.request(LogParams { tail_lines, ..LogParams::default() }), last: None, log };
+    let parts = stream::try_unfold(Some(past), move |past| async move {
+        let Some(mut past) = past else { return anyhow::Ok(None) };
+        let Some(line) = past.lines.try_next().await? else {
+            let added = stream::iter([Ok(LogEntry::UpToDate)]).chain(past.log.after(past.last));
+            return Ok(Some((added.boxed(), None)));
+        };
+        past.last = Some(line.at);
+        let shown = (lines != Some(0)).then(|| Ok(line.into()));
+        Ok(Some((stream::iter(shown).boxed(), Some(past))))
+    });
+    parts.try_flatten().boxed()
+}
+
+struct Past {
+    lines: Updates<Stamped>,
+    last: Option<Timestamp>,
+    log: Log,
+}
+
+struct Log {
+    cluster: Cluster,
+    pod: String,
+}
+
+impl Log {
+    /// The lines after the one of that time, as they are written.
+    fn after(&self, last: Option<Timestamp>) -> Updates<LogEntry> {
+        // The API server takes whole seconds.
+        let since_time = last.and_then(|last| Timestamp::from_second(last.as_second()).ok());
+        let lines = self.request(LogParams { follow: true, since_time, ..LogParams::default() });
+        lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).map_ok(LogEntry::from).boxed()
+    }
+
+    /// It is sent when its first line is asked for.
+    fn request(&self, params: LogParams) -> Updates<Stamped> {
+        let params = LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..params };
+        let cluster = self.cluster.clone();
+        let pod = self.pod.clone();
+        let answer = async move {
+            let answer = cluster.pods().log_stream(&pod, &params).await;
+            let answer = answer.map_err(|error| cluster.explain(error, "cannot read the log"))?;
+            anyhow::Ok(
+                answer
+                    .lines()
+                    .map(|line| line.context("the log broke off").and_then(|line| Stamped::read(&line))),
+            )
+        };
+        answer.try_flatten_stream().boxed()
+    }
+}
+
+struct Stamped {
+    at: Timestamp,
+    text: String,
+}
+
+impl Stamped {
+    /// A line without a time is the kubelet's own, and says why there is no log.
+    fn read(line: &str) -> Result<Self> {
+        let (time, text) = line.split_once(' ').unwrap_or((line, ""));
+        let at = time.parse().ok().with_context(|| format!("cannot read the log: {line}"))?;
+        Ok(Self { at, text: text.to_owned() })
+    }
+}
+
+impl From<Stamped> for LogEntry {
+    fn from(Stamped { at, text }: Stamped) -> Self {
+        Self::Line { at, text }
+    }
+}
