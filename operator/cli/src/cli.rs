@@ -50,6 +50,17 @@ pub enum Place {
 pub enum Command {
     /// Write a commented quickstart.yaml and split-brain.yaml
     Init(InitArgs),
+    /// Check files for mistakes, and start nothing
+    ///
+    /// An experiment is also checked against its testnet: that of the same file, of another one that is given,
+    /// or of a file beside it.
+    #[command(
+        after_help = "Exit codes: 0 all are valid, 2 not.\n\nExample:\n  netsplit validate quickstart.yaml split-brain.yaml"
+    )]
+    Validate(ValidateArgs),
+    /// Print the JSON Schema of testnets and experiments, for editors
+    #[command(after_help = "Example:\n  netsplit schema > netsplit.schema.json")]
+    Schema,
     /// Check that testnets can run here; say what to enable where they cannot
     Doctor(JsonArgs),
     /// Launch a testnet: in the foreground until Ctrl-C, or detached
@@ -66,6 +77,9 @@ pub enum Command {
     /// Resume a stopped testnet: the same chain, keys, addresses and ports
     #[command(after_help = "Example:\n  netsplit start quickstart")]
     Start(StartArgs),
+    /// List the testnets, running or stopped
+    #[command(after_help = "Example:\n  netsplit list --json")]
+    List(JsonArgs),
     /// Show a testnet's nodes and active faults
     Status(StatusArgs),
     /// Watch a testnet in the terminal: nodes, heights, peers, CPU, memory, faults, events
@@ -148,6 +162,11 @@ pub enum Command {
     Logs(LogsArgs),
     /// Stop a testnet and remove what it left
     Down(DownArgs),
+    /// Print the script with which a shell completes commands and options
+    #[command(after_help = "Examples:\n  source <(netsplit completions bash)     # in ~/.bashrc\n  \
+                            source <(netsplit completions zsh)      # in ~/.zshrc, after compinit\n  \
+                            netsplit completions fish | source      # in ~/.config/fish/config.fish")]
+    Completions(CompletionsArgs),
     /// Run testnets and experiments that are objects of a Kubernetes cluster (the chart starts it there)
     Operator(OperatorArgs),
     /// The supervisor: the process that holds a testnet (started by `up` and `run`)

@@ -59,8 +59,12 @@ fn standard_input() -> Result<String> {
 
 /// All documents in the text of a file, with the contents of the files that they name; every problem at once.
 pub fn parse_at(text: &str, path: &Path) -> Result<Vec<Document>> {
-    let documents = netsplit_spec::parse_with(text, &name(path), &named_files(text, path));
-    documents.map_err(|problems| Usage(problems.to_string()).into())
+    check_at(text, path).map_err(|problems| Usage(problems.to_string()).into())
+}
+
+/// The same, with the problems one by one.
+pub fn check_at(text: &str, path: &Path) -> Result<Vec<Document>, netsplit_spec::Problems> {
+    netsplit_spec::parse_with(text, &name(path), &named_files(text, path))
 }
 
 /// The same for text that came without its folder: the files that it names are not read.

@@ -95,19 +95,21 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::JoinFiles { from, to, prefix } => {
             netsplit_backend::kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
         }
-        Command::Init(args) => {
-            shutdown::listen_as_first_process()?;
-            commands::init::run(&args)?;
-        }
-        // Needs no target: it starts nothing.
-        Command::Run(args) if args.dry_run => {
-            shutdown::listen_as_first_process()?;
-            commands::dry_run::run(&args)?;
-        }
-        command => {
-            shutdown::listen_as_first_process()?;
-            return runtime()?.block_on(dispatch_async(&cli.place, command));
-        }
+        command => return dispatch_for_user(&cli.place, command),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
+    shutdown::listen_as_first_process()?;
+    match command {
+        // These need no target.
+        Command::Init(args) => commands::init::run(&args)?,
+        Command::Validate(args) => commands::validate::run(&args)?,
+        Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
+        Command::Completions(args) => commands::completions::run(&args),
+        Command::Run(args) if args.dry_run => commands::dry_run::run(&args)?,
+        command => return runtime()?.block_on(dispatch_async(place, command)),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -136,6 +138,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Up(args) => commands::up::run(target, &args).await?,
         Command::Stop(args) => commands::stop::run(target, &args).await?,
         Command::Start(args) => commands::start::run(target, &args).await?,
+        Command::List(args) => commands::list::run(target, &args).await?,
         Command::Status(args) => commands::status::run(target, &args).await?,
         Command::Top(args) => commands::top::run(target, &args).await?,
         Command::Page(args) => commands::page::run(target, &args).await?,

@@ -173,9 +173,43 @@ fn wrong_files() {
 }
 
 #[test]
+fn validate() {
+    let mut session = Session::new();
+    for line in [
+        "netsplit validate split-brain.yaml every-fault.yaml spies.yaml",
+        "netsplit validate mistakes.yaml",
+        "netsplit validate wrong-nodes.yaml several.yaml missing.yaml crashes.yaml",
+        "netsplit validate crashes.yaml no-yaml.yaml --json",
+    ] {
+        session.run(line);
+    }
+    session.compare("validate");
+}
+
+#[test]
+fn bash_completes_commands_and_options_but_nothing_hidden() {
+    let folder = Folder::new();
+    for shell in ["zsh", "fish", "bash"] {
+        let script = folder.ok(["completions", shell]);
+        assert!(script.contains("dry-run") && !script.contains("__outer"), "{shell}: {script}");
+        fs::write(folder.path().join(shell), script).unwrap();
+    }
+    let complete = r#"source bash; COMP_WORDS=(netsplit "$@"); COMP_CWORD=$#
+        _netsplit netsplit "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}""#;
+    for (typed, offered) in [("val", "validate"), ("run --dr", "--dry-run"), ("status --on k", "kubernetes")]
+    {
+        let mut bash = std::process::Command::new("bash");
+        let ended = bash.args(["-c", complete, "bash"]).args(typed.split(' ')).current_dir(folder.path());
+        assert_eq!(String::from_utf8(ended.output().unwrap().stdout).unwrap().trim(), offered);
+    }
+}
+
+#[test]
 fn no_testnet_runs() {
     let mut session = Session::new();
     for line in [
+        "netsplit list",
+        "netsplit list --json",
         "netsplit status",
         "netsplit status --json",
         "netsplit status -t other --json",
@@ -211,6 +245,8 @@ fn a_testnet_is_stopped() {
     fs::write(state.join("testnet.yaml"), "{}").unwrap();
     fs::write(state.join("logs/validator-0.log"), "first\nsecond\n").unwrap();
     for line in [
+        "netsplit list",
+        "netsplit list --json",
         "netsplit status",
         "netsplit status -t rested --json",
         "netsplit status rested",

@@ -9,7 +9,15 @@ use std::fs::{self, File};
 use common::Folder;
 
 /// Commands that print without a running testnet.
-const PRINTING: [&str; 4] = ["--help", "init --force", "run split-brain.yaml --dry-run", "down --all"];
+const PRINTING: [&str; 7] = [
+    "--help",
+    "schema",
+    "completions bash",
+    "list --json",
+    "init --force",
+    "run split-brain.yaml --dry-run",
+    "down --all",
+];
 
 fn full() -> File {
     File::options().write(true).open("/dev/full").unwrap()

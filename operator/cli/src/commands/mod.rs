@@ -1,6 +1,7 @@
 //! One file a command.
 
 mod agree;
+pub mod completions;
 pub mod doctor;
 pub mod down;
 pub mod dry_run;
@@ -9,6 +10,7 @@ pub mod faults;
 pub mod files;
 pub mod init;
 pub mod links;
+pub mod list;
 pub mod load;
 pub mod logs;
 pub mod page;
@@ -23,4 +25,5 @@ pub mod stop;
 mod story;
 pub mod top;
 pub mod up;
+pub mod validate;
 pub mod wallet;

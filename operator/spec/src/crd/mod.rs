@@ -7,6 +7,7 @@
 
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod experiment;
+mod json_schema;
 mod pods;
 mod schema;
 mod status;
@@ -18,6 +19,7 @@ pub use experiment::{
     AbortSpec, CutSpec, ExpectSpec, ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus,
     FaultSpec, FaultStatus, LatencySpec, LinkSpec, RampSpec, ThroughputSpec, WithinSpec,
 };
+pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube_core::CustomResourceExt as _;
 pub use pods::PodFieldsSpec;

@@ -19,8 +19,8 @@ pub enum TextOrNumber {
 
 /// Rules for a value with a unit. API servers before 1.34 refuse `type(self) != int`: they know no size of a
 /// type, and so estimate no bound for the cost of comparing two.
-const TEXT: &str = "!(type(self) in [int])";
-const TEXT_OR_ZERO: &str = "!(type(self) in [int]) || self == 0";
+pub(super) const TEXT: &str = "!(type(self) in [int])";
+pub(super) const TEXT_OR_ZERO: &str = "!(type(self) in [int]) || self == 0";
 
 /// Spaces, the no-break ones included.
 const SPACE: &str = r"[\s\p{Z}]*";

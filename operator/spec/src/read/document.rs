@@ -28,7 +28,7 @@ pub(crate) struct Item<'n> {
 }
 
 /// What the API server adds to an object's metadata. It is ignored.
-const SERVED: [&str; 12] = [
+pub(crate) const SERVED: [&str; 12] = [
     "uid",
     "resourceVersion",
     "generation",

@@ -10,7 +10,7 @@ pub(crate) mod matrix;
 mod pods;
 mod sharing;
 pub(crate) mod testnet;
-mod topology;
+pub(crate) mod topology;
 
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ const MAX_EDGES: usize = 5_000;
 const DEFAULT_REWIRE_MILLIONTHS: u32 = 200_000;
 
 /// Each kind of layer with its fields, and as an example.
-const KINDS: [(&str, &[&str], &str); 8] = [
+pub(crate) const KINDS: [(&str, &[&str], &str); 8] = [
     ("mesh", &["nodes"], "{}"),
     ("full", &["nodes"], "{}"),
     ("ring", &["nodes"], "{}"),

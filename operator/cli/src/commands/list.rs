@@ -1,0 +1,64 @@
+//! `netsplit list`: one line a testnet, running or not.
+
+use anyhow::Result;
+use netsplit_engine::table;
+use netsplit_proto::control::Testnet as State;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::{cli::JsonArgs, targets::Target};
+
+/// The keys are those of `--json`: add, never rename. Only a testnet that runs has figures.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Listed {
+    name: String,
+    /// As in `status`; `stopped` if it can be resumed; `ended` if only its logs are left.
+    state: String,
+    nodes: Option<usize>,
+    running_nodes: Option<usize>,
+    faults: Option<usize>,
+    experiment: Option<String>,
+}
+
+impl Listed {
+    fn running(state: State) -> Self {
+        Self {
+            nodes: Some(state.nodes.len()),
+            running_nodes: Some(state.nodes.iter().filter(|node| node.state == "running").count()),
+            faults: Some(state.faults.len()),
+            experiment: Some(state.experiment).filter(|name| !name.is_empty()),
+            name: state.name,
+            state: state.state,
+        }
+    }
+
+    fn row(self) -> Vec<String> {
+        let nodes = self.running_nodes.zip(self.nodes).map(|(running, all)| format!("{running}/{all}"));
+        let faults = self.faults.map(|count| count.to_string());
+        let cells = [Some(self.name), Some(self.state), nodes, faults, self.experiment];
+        cells.into_iter().map(|cell| cell.unwrap_or_else(|| "-".to_owned())).collect()
+    }
+}
+
+pub async fn run(target: &dyn Target, args: &JsonArgs) -> Result<()> {
+    let mut all: Vec<Listed> =
+        target.all().await?.into_iter().map(|found| Listed::running(found.state)).collect();
+    let stopped = target.stopped().await?;
+    for name in target.names().await? {
+        if all.iter().all(|listed| listed.name != name) {
+            let state = if stopped.contains(&name) { "stopped" } else { "ended" };
+            all.push(Listed { name, state: state.to_owned(), ..Listed::default() });
+        }
+    }
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    if args.json {
+        println!("{:#}", json!({ "testnets": all }));
+    } else if all.is_empty() {
+        eprintln!("there is no testnet {}: `{} up FILE` starts one", target.place(), target.command());
+    } else {
+        let rows: Vec<_> = all.into_iter().map(Listed::row).collect();
+        print!("{}", table::render(&["NAME", "STATE", ">NODES", ">FAULTS", "EXPERIMENT"], &rows));
+    }
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! `netsplit validate`: every mistake in files, without a testnet and without starting one.
+
+use std::path::Path;
+
+use anyhow::Result;
+use netsplit_spec::{Document, Experiment, Problem, Testnet};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::{cli::ValidateArgs, documents, problem::Usage};
+
+/// What was found in one file. The keys are those of `--json`: add, never rename.
+#[derive(Serialize)]
+struct Checked {
+    file: String,
+    /// `Testnet/quickstart`; none if the file cannot be read.
+    documents: Vec<String>,
+    problems: Vec<Problem>,
+}
+
+pub fn run(args: &ValidateArgs) -> Result<()> {
+    let read: Vec<_> = args.files.iter().map(|path| read(path)).collect();
+    let given: Vec<&Document> = read.iter().flatten().flatten().collect();
+    let checked: Vec<Checked> =
+        args.files.iter().zip(&read).map(|(path, read)| check(path, read, &given)).collect();
+    let wrong = checked.iter().filter(|file| !file.problems.is_empty()).count();
+    if args.json {
+        println!("{:#}", json!({ "valid": wrong == 0, "files": checked }));
+    } else {
+        for Checked { file, documents, problems } in &checked {
+            if problems.is_empty() {
+                println!("{file} is valid: {}", documents.join(", "));
+            }
+            for problem in problems {
+                eprintln!("{problem}");
+            }
+        }
+    }
+    match checked.as_slice() {
+        _ if wrong == 0 => Ok(()),
+        [only] => Err(Usage(format!("{} is not valid", only.file)).into()),
+        all => Err(Usage(format!("not valid: {wrong} of {} files", all.len())).into()),
+    }
+}
+
+type Read = Result<Vec<Document>, Vec<Problem>>;
+
+fn read(path: &Path) -> Read {
+    let text = documents::text(path).map_err(|error| vec![of_file(path, format!("{error:#}"))])?;
+    documents::check_at(&text, path).map_err(|problems| problems.iter().cloned().collect())
+}
+
+fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
+    let mut checked = Checked { file: documents::name(path), documents: Vec::new(), problems: Vec::new() };
+    let own = match read {
+        Ok(own) => own,
+        Err(problems) => return Checked { problems: problems.clone(), ..checked },
+    };
+    for document in own {
+        match document {
+            Document::Testnet(testnet) => checked.documents.push(format!("Testnet/{}", testnet.name)),
+            Document::Experiment(experiment) => {
+                checked.documents.push(format!("Experiment/{}", experiment.name));
+                let known = own.iter().chain(given.iter().copied());
+                checked.problems.extend(against_its_testnet(path, experiment, known));
+            }
+        }
+    }
+    checked
+}
+
+/// The testnet is the first of its name among the `known` documents, else the one that `run` would find.
+fn against_its_testnet<'a>(
+    path: &Path,
+    experiment: &Experiment,
+    mut known: impl Iterator<Item = &'a Document>,
+) -> Vec<Problem> {
+    let name = &experiment.testnet;
+    let problems = |testnet: &Testnet| match netsplit_spec::validate(experiment, testnet) {
+        Ok(_) => Vec::new(),
+        Err(problems) => problems.iter().cloned().collect(),
+    };
+    let is_it =
+        |document: &&Document| matches!(document, Document::Testnet(testnet) if testnet.name == *name);
+    if let Some(Document::Testnet(testnet)) = known.find(is_it) {
+        return problems(testnet);
+    }
+    let why = match documents::beside(path, name) {
+        Ok(Some((_, testnet))) => return problems(&testnet),
+        Ok(None) => "it is in no file beside this one: name its file, too".to_owned(),
+        Err(error) => format!("{error:#}"),
+    };
+    vec![of_file(path, format!("Experiment/{} needs testnet `{name}`, but {why}", experiment.name))]
+}
+
+fn of_file(path: &Path, message: String) -> Problem {
+    let file = documents::name(path);
+    Problem { file, line: None, column: None, document: String::new(), path: String::new(), message }
+}

@@ -1,0 +1,160 @@
+//! The JSON Schema of a document in a file, for editors. It is made from the schema of the custom resources,
+//! so a new field is in both. The reader checks more: what depends on other fields, and most limits.
+
+use serde_json::{Map, Value, json};
+
+use super::schema::{TEXT, TEXT_OR_ZERO};
+use crate::API_VERSION;
+use crate::read::{document::SERVED, topology::KINDS};
+
+/// The schema of one Testnet or Experiment, by draft 7, which most editors know.
+pub fn json_schema() -> Value {
+    let [mut testnet, mut experiment] = super::definitions().map(|(_, definition)| {
+        let definition = serde_json::to_value(definition).expect("a definition is JSON");
+        let mut spec =
+            definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone();
+        translate(&mut spec);
+        spec
+    });
+    // What only a file may say, or what a structural schema cannot.
+    testnet["properties"]["links"]["properties"]["matrix"]["type"] = json!(["array", "string", "null"]);
+    let description = testnet["properties"]["topology"]["description"].take();
+    testnet["properties"]["topology"] = topology(&description);
+    let expectation = &mut experiment["properties"]["expect"]["items"];
+    expectation["type"] = json!(["object", "string"]);
+    expectation["pattern"] = json!("^(agreement|validity|progress)$");
+
+    let spec_of = |kind: &str, spec: Value| {
+        json!({
+            "if": { "properties": { "kind": { "const": kind } }, "required": ["kind"] },
+            "then": { "properties": { "spec": spec } },
+        })
+    };
+    json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "A Testnet or an Experiment of netsplit",
+        "type": "object",
+        "required": ["apiVersion", "kind", "metadata", "spec"],
+        "additionalProperties": false,
+        "properties": {
+            "apiVersion": { "const": API_VERSION },
+            "kind": { "enum": ["Testnet", "Experiment"] },
+            "metadata": metadata(),
+            "spec": { "type": "object" },
+            "status": { "description": "Written by Kubernetes; ignored in a file." },
+        },
+        "allOf": [spec_of("Testnet", testnet), spec_of("Experiment", experiment)],
+    })
+}
+
+fn metadata() -> Value {
+    let mut metadata = json!({
+        "type": "object",
+        "required": ["name"],
+        "additionalProperties": false,
+        "properties": {
+            "name": { "type": "string", "maxLength": 40, "pattern": "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$" },
+            "namespace": { "type": "string" },
+            "labels": { "type": "object" },
+            "annotations": { "type": "object" },
+        },
+    });
+    // As a pattern, so that editors do not suggest them.
+    metadata["patternProperties"][format!("^({})$", SERVED.join("|"))] = json!({});
+    metadata
+}
+
+/// A word, a layer, or a list of layers.
+fn topology(description: &Value) -> Value {
+    let names = json!({ "type": "array", "items": { "type": "string" } });
+    let option = |name: &&str| {
+        let schema = match *name {
+            "nodes" | "hubs" => names.clone(),
+            "degree" | "uplinks" => json!({ "type": "integer" }),
+            _ => json!({}),
+        };
+        ((*name).to_owned(), schema)
+    };
+    let mut layer =
+        json!({ "type": "object", "additionalProperties": false, "minProperties": 1, "maxProperties": 1 });
+    for (kind, options, _) in KINDS {
+        let options: Map<String, Value> = options.iter().map(option).collect();
+        layer["properties"][kind] = match kind {
+            "edges" => json!({ "type": "array", "items": names }),
+            _ => json!({ "type": "object", "additionalProperties": false, "properties": options }),
+        };
+    }
+    json!({
+        "description": description,
+        "anyOf": [{ "enum": ["mesh", "full", "ring", "star", null] }, layer, { "type": "array", "items": layer }],
+    })
+}
+
+/// From the dialect of Kubernetes to plain JSON Schema. An API server refuses unknown fields by itself.
+fn translate(schema: &mut Value) {
+    let Some(schema) = schema.as_object_mut() else { return };
+    let mut types: Vec<Value> = schema.remove("type").into_iter().collect();
+    if schema.contains_key("x-kubernetes-int-or-string") {
+        types = vec![json!("string")];
+        let rule = schema.get("x-kubernetes-validations").and_then(|rules| rules[0]["rule"].as_str());
+        if rule != Some(TEXT) {
+            types.push(json!("integer"));
+        }
+        if rule == Some(TEXT_OR_ZERO) {
+            schema.insert("minimum".to_owned(), json!(0));
+            schema.insert("maximum".to_owned(), json!(0));
+        }
+    }
+    if types == ["object"] && !schema.contains_key("x-kubernetes-preserve-unknown-fields") {
+        schema.entry("additionalProperties").or_insert(json!(false));
+    }
+    if types == ["boolean"] {
+        // Editors read YAML 1.2, in which these words are text.
+        types.push(json!("string"));
+        schema.insert("enum".to_owned(), json!([true, false, "on", "off", "yes", "no", null]));
+    }
+    if !types.is_empty() {
+        types.extend(schema.contains_key("nullable").then(|| json!("null")));
+        schema.insert("type".to_owned(), types.into());
+    }
+    schema.retain(|key, _| !key.starts_with("x-kubernetes-") && key != "nullable" && key != "format");
+    for (key, value) in schema {
+        match (key.as_str(), value) {
+            ("pattern", Value::String(pattern)) => *pattern = portable(pattern),
+            ("properties", Value::Object(fields)) => fields.values_mut().for_each(translate),
+            ("items", items) => translate(items),
+            _ => {}
+        }
+    }
+}
+
+/// A pattern of [`super::schema`] for JavaScript, which knows neither `(?i)` nor `\x{..}`, and whose `\s` has
+/// the no-break spaces.
+fn portable(pattern: &str) -> String {
+    let Some(pattern) = pattern.strip_prefix("(?i)") else { return pattern.to_owned() };
+    let pattern = pattern.replace(r"[\s\p{Z}]", r"\s");
+    let mut portable = String::new();
+    let mut characters = pattern.chars();
+    let mut is_in_class = false;
+    while let Some(character) = characters.next() {
+        let upper = character.to_ascii_uppercase();
+        match character {
+            '\\' => match characters.next() {
+                Some('x') => {
+                    let digits: String =
+                        characters.by_ref().skip(1).take_while(|digit| *digit != '}').collect();
+                    let escape = format!("\\u{digits:0>4}");
+                    portable.push_str(&escape);
+                }
+                escaped => portable.extend(['\\'].into_iter().chain(escaped)),
+            },
+            'a'..='z' if is_in_class => portable.extend([character, upper]),
+            'a'..='z' => portable.extend(['[', character, upper, ']']),
+            _ => {
+                is_in_class = character == '[' || is_in_class && character != ']';
+                portable.push(character);
+            }
+        }
+    }
+    portable
+}
