@@ -23,7 +23,7 @@ fn the_examples_run_to_a_verdict() {
     let here = Installed::new("examples");
     here.namespace.apply(QUICKSTART);
     here.wait_for("testnet/quickstart", "condition=Ready");
-    // The same file as for `netsplit run`; it has the testnet, too.
+    // The same file as for `netsplit run`.
     here.namespace.apply(SPLIT_BRAIN);
     let (phase, status) = here.verdict("split-brain");
     assert_eq!(phase, "Passed", "{status}");

@@ -23,8 +23,7 @@ pub fn quickstart() -> String {
 
 /// The example's experiment, for a testnet that runs, with a split that begins sooner and lasts so long.
 pub fn split_brain(lasts: Duration) -> String {
-    let (_, experiment) = SPLIT_BRAIN.split_once("---\n").expect("a testnet and an experiment");
-    experiment
+    SPLIT_BRAIN
         .replace("at: 5s", "at: 2s")
         .replace("for: 15s", &format!("for: {}s", lasts.as_secs()))
         .replace("stall: {within: 5s}", "stall: {within: 2s}")

@@ -134,8 +134,8 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     Ok(all.swap_remove(place).1)
 }
 
-/// Looks for a testnet in the YAML and JSON files beside `file`. Files that do not parse are passed over:
-/// they may be anything.
+/// Looks for a testnet in the YAML and JSON files beside `file`, first in one that has its name. Files that do
+/// not parse are passed over, since they may be anything; but not one that seems to be meant.
 pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
     let dir = folder(file);
     let entries = std::fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))?;
@@ -143,17 +143,34 @@ pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
     let is_document =
         |extension: &OsStr| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known));
     paths.retain(|path| path.extension().is_some_and(is_document));
+    let has_its_name = |path: &Path| path.file_stem().is_some_and(|stem| stem == name);
     paths.sort();
+    paths.sort_by_key(|path| !has_its_name(path));
+    let mut broken = None;
     for path in paths {
         let Ok(text) = text(&path) else { continue };
-        let Ok(documents) = parse_at(&text, &path) else { continue };
-        for document in documents {
-            if let Document::Testnet(testnet) = document
-                && testnet.name == name
-            {
-                return Ok(Some((path, testnet)));
+        match parse_at(&text, &path) {
+            Ok(documents) => {
+                if let Ok(testnet) = testnet(documents, "", Some(name)) {
+                    return Ok(Some((path, testnet)));
+                }
             }
+            Err(error) if text.contains("Testnet") && text.contains(name) => {
+                let error = error.context(format!("{} has mistakes", path.display()));
+                if has_its_name(&path) {
+                    return Err(error);
+                }
+                broken.get_or_insert(error);
+            }
+            Err(_) => {}
         }
     }
-    Ok(None)
+    broken.map_or(Ok(None), Err)
+}
+
+/// The file beside `file` that has the testnet's name, if it describes that testnet otherwise.
+pub fn namesake(file: &Path, used: &Testnet) -> Option<PathBuf> {
+    let path = folder(file).join(format!("{}.yaml", used.name));
+    let other = testnet(read(&path).ok()?, "", Some(&used.name)).ok()?;
+    (other != *used).then_some(path)
 }

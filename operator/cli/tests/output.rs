@@ -110,6 +110,25 @@ fn init() {
 }
 
 #[test]
+fn an_edit_to_the_testnet_of_init_counts() {
+    let mut session = Session { folder: Folder::new(), printed: String::new() };
+    session.folder.ok(["init"]);
+    let file = |name: &str| session.folder.path().join(name);
+    let [quickstart, experiment, copy] = ["quickstart.yaml", "split-brain.yaml", "a-copy.yaml"].map(file);
+    let testnet = fs::read_to_string(&quickstart).unwrap();
+    fs::write(&copy, format!("{testnet}---\n{}", fs::read_to_string(experiment).unwrap())).unwrap();
+
+    fs::write(&quickstart, testnet.replace("latency: 20ms", "latency: 83ms")).unwrap();
+    assert!(session.run("netsplit run split-brain.yaml --dry-run").contains("83ms"));
+    session.run("netsplit run a-copy.yaml --dry-run");
+    assert!(session.printed.contains("`-f ./quickstart.yaml` takes the other one"), "{}", session.printed);
+
+    fs::write(&quickstart, testnet.replace("latency: 20ms", "latenzy: 83ms")).unwrap();
+    assert_eq!(session.run("netsplit run split-brain.yaml --dry-run"), "");
+    assert!(session.printed.contains("did you mean `latency`?"), "{}", session.printed);
+}
+
+#[test]
 fn wrong_command_lines() {
     let mut session = Session::new();
     for line in [

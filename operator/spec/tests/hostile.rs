@@ -3,7 +3,11 @@
 use netsplit_spec::{Document, parse, validate, validate_testnet};
 use proptest::prelude::*;
 
-const SPLIT_BRAIN: &str = include_str!("../../../examples/split-brain.yaml");
+const SPLIT_BRAIN: &str = concat!(
+    include_str!("../../../examples/quickstart.yaml"),
+    "---\n",
+    include_str!("../../../examples/split-brain.yaml")
+);
 
 /// Pieces that make a mutated file reach many branches of the parser.
 const PIECES: [&str; 40] = [

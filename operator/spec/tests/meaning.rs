@@ -35,10 +35,10 @@ fn seconds(n: u64) -> Duration {
 }
 
 #[test]
-fn the_examples_are_valid_and_show_the_same_testnet() {
+fn the_examples_are_valid_and_describe_their_testnet_once() {
     let (quickstart, _) = documents(QUICKSTART);
     let (testnets, experiments) = documents(SPLIT_BRAIN);
-    assert_eq!(quickstart, testnets, "split-brain.yaml repeats the testnet of quickstart.yaml");
+    assert_eq!(testnets, [], "an edit to quickstart.yaml would not count");
     let testnet = &quickstart[0];
     assert_eq!(
         testnet.consensus,
@@ -73,7 +73,7 @@ fn the_examples_are_valid_and_show_the_same_testnet() {
 
 #[test]
 fn documents_survive_serde_in_the_shape_of_the_yaml() {
-    for document in parse(SPLIT_BRAIN, "x").unwrap() {
+    for document in parse(&format!("{QUICKSTART}---\n{SPLIT_BRAIN}"), "x").unwrap() {
         let json = serde_json::to_value(&document).unwrap();
         if let Document::Experiment(_) = document {
             assert_eq!(json["faults"][0]["for"], "15s");

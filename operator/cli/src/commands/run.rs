@@ -279,6 +279,12 @@ pub(super) fn find_testnet(args: &RunArgs, asked: &RequestedExperiment) -> Resul
     if let Ok(testnet) =
         documents::testnet(documents::parse_at(document, &args.experiment)?, file, Some(name))
     {
+        if let Some(unused) = documents::namesake(&args.experiment, &testnet) {
+            eprintln!(
+                "note: {file} has its own testnet `{name}`; `-f {}` takes the other one",
+                unused.display()
+            );
+        }
         return Ok(testnet);
     }
     if let Some((path, testnet)) = documents::beside(&args.experiment, name)? {
