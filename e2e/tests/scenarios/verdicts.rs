@@ -1,8 +1,8 @@
 //! Experiments that pass, fail or are invalid.
 
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
-use netsplit_e2e::{Experiment, Kind, Lab, Testnet, exit, kill, until};
+use netsplit_e2e::{Experiment, Kind, Lab, Testnet, exit, kill, observe_script, until};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -12,16 +12,19 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// A user's first steps; `netsplit init` writes the files of `examples/`.
+/// By a validator that is not ours, as an editor would ask it.
+#[test]
+fn the_schema_takes_every_example_and_refuses_typos() {
+    let lab = Lab::new();
+    lab.ok(&["examples", "--all"]);
+    observe_script("schema.py", &[&lab.work().to_string_lossy()]);
+}
+
+/// A user's first steps.
 #[test]
 fn the_example_passes_and_leaves_nothing() {
     let lab = Lab::new();
     lab.ok(&["init"]);
-    for file in ["quickstart.yaml", "split-brain.yaml"] {
-        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples").join(file);
-        let (written, example) = (fs::read(lab.work().join(file)).unwrap(), fs::read(example).unwrap());
-        assert!(written == example, "`netsplit init` writes another {file} than examples/ holds");
-    }
     let (code, outcome) = lab.decided("split-brain.yaml");
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
     assert_eq!((outcome.experiment.as_str(), outcome.testnet.as_str()), ("split-brain", "quickstart"));

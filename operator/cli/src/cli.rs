@@ -48,8 +48,13 @@ pub enum Place {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write a commented quickstart.yaml and split-brain.yaml
+    /// Write a commented quickstart.yaml and split-brain.yaml, and their schema for editors
     Init(InitArgs),
+    /// List the examples, or write some into a folder
+    #[command(
+        after_help = "Examples:\n  netsplit examples\n  netsplit examples crashes counter\n  netsplit examples --all --dir examples"
+    )]
+    Examples(ExamplesArgs),
     /// Check files for mistakes, and start nothing
     ///
     /// An experiment is also checked against its testnet: that of the same file, of another one that is given,
@@ -96,7 +101,7 @@ pub enum Command {
                             anything was started, 3 invalid (the run proves nothing) or aborted.\n\n\
                             Ctrl-C or SIGTERM heals, reports and takes down; a second Ctrl-C ends at once.\n\n\
                             Examples:\n  netsplit run split-brain.yaml --json > verdict.json\n  \
-                            netsplit run split-brain.yaml --report out\n  netsplit run crashes.yaml --dry-run"
+                            netsplit run split-brain.yaml --report out\n  netsplit run split-brain.yaml --dry-run"
     )]
     Run(RunArgs),
     /// Split the network into groups that cannot reach each other

@@ -33,7 +33,7 @@ pub fn text(path: &Path) -> Result<String> {
     }
     let text = File::open(path).map_err(|error| {
         let is_missing = error.kind() == std::io::ErrorKind::NotFound;
-        format!("{error}{}", if is_missing { " (`netsplit init` writes examples)" } else { "" })
+        if is_missing { format!("{error} ({})", crate::examples::advice(path)) } else { error.to_string() }
     });
     let text = text.and_then(read_bounded);
     text.map_err(|why| Usage(format!("cannot read {}: {why}", path.display())).into())

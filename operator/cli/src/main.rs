@@ -11,6 +11,7 @@ mod cli;
 mod commands;
 mod disk;
 mod documents;
+mod examples;
 mod lease;
 mod lock;
 mod nearest;
@@ -105,6 +106,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     match command {
         // These need no target.
         Command::Init(args) => commands::init::run(&args)?,
+        Command::Examples(args) => commands::examples::run(&args)?,
         Command::Validate(args) => commands::validate::run(&args)?,
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),

@@ -110,6 +110,28 @@ fn init() {
 }
 
 #[test]
+fn examples_are_listed_and_written_but_not_over_an_edit() {
+    let mut session = Session { folder: Folder::new(), printed: String::new() };
+    for line in [
+        "netsplit examples",
+        "netsplit run crashes.yaml",
+        "netsplit examples crash",
+        "netsplit examples --force",
+        "netsplit examples quickstart swap counter.wasm",
+        "netsplit examples quickstart",
+    ] {
+        session.run(line);
+    }
+    let edited = session.folder.path().join("quickstart.yaml");
+    fs::write(&edited, "# mine").unwrap();
+    session.run("netsplit examples --all");
+    session.run("netsplit examples split-brain --force");
+    assert_eq!(fs::read_to_string(&edited).unwrap(), "# mine");
+    session.run("netsplit examples quickstart --force");
+    session.compare("examples");
+}
+
+#[test]
 fn an_edit_to_the_testnet_of_init_counts() {
     let mut session = Session { folder: Folder::new(), printed: String::new() };
     session.folder.ok(["init"]);

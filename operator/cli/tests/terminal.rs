@@ -9,7 +9,8 @@ use std::fs::{self, File};
 use common::Folder;
 
 /// Commands that print without a running testnet.
-const PRINTING: [&str; 7] = [
+const PRINTING: [&str; 8] = [
+    "examples",
     "--help",
     "schema",
     "completions bash",

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use clap_complete::Shell;
 
 #[derive(Debug, Args)]
@@ -13,6 +13,26 @@ pub struct InitArgs {
     /// Overwrite files that are there
     #[arg(long)]
     pub force: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("written").args(["names", "all"]))]
+pub struct ExamplesArgs {
+    /// The examples to write, each with the files that it needs; without any, all are listed
+    #[arg(value_name = "NAME")]
+    pub names: Vec<String>,
+    /// Write all of them
+    #[arg(long)]
+    pub all: bool,
+    /// Where to write the files
+    #[arg(long, default_value = ".", requires = "written")]
+    pub dir: PathBuf,
+    /// Overwrite the named examples where they were edited
+    #[arg(long, requires = "written")]
+    pub force: bool,
+    /// Print the list as JSON
+    #[arg(long, conflicts_with = "written")]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@ pub mod completions;
 pub mod doctor;
 pub mod down;
 pub mod dry_run;
+pub mod examples;
 pub mod exec;
 pub mod faults;
 pub mod files;

@@ -20,7 +20,8 @@ Examples:
   netsplit wallet send alice 100000
   netsplit wallet create 1000GOLD --decimals 2 --from alice
   netsplit wallet offer 10GOLD 500 --from alice
-  netsplit wallet deploy contracts/wasm/counter.wasm 40";
+  netsplit examples counter
+  netsplit wallet deploy counter.wasm 40";
 
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]

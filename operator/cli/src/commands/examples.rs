@@ -1,0 +1,56 @@
+//! `netsplit examples`: lists them, or writes some.
+
+use anyhow::Result;
+use netsplit_engine::table;
+use serde_json::{Value, json};
+
+use crate::{
+    cli::ExamplesArgs,
+    examples::{self, ALL, Example},
+};
+
+pub fn run(args: &ExamplesArgs) -> Result<()> {
+    if args.names.is_empty() && !args.all {
+        list(args.json);
+        return Ok(());
+    }
+    let named: Vec<&Example> =
+        args.names.iter().map(|name| examples::find(name)).collect::<Result<_, _>>()?;
+    let mut new = Vec::new();
+    let mut kept = Vec::new();
+    for example in ALL {
+        let is_named = args.all || named.contains(&example);
+        if !is_named && !named.iter().any(|one| one.needs.contains(&example.file)) {
+            continue;
+        }
+        let path = args.dir.join(example.file);
+        if !path.exists() || is_named && args.force {
+            new.push(example);
+        } else if is_named && !std::fs::read(&path).is_ok_and(|there| there == *example.contents()) {
+            return Err(examples::is_there(&path).into());
+        } else {
+            // A testnet that the user has edited serves the new experiment as it is.
+            kept.push(path);
+        }
+    }
+    examples::write(&args.dir, &new)?;
+    for path in kept {
+        println!("kept {}", path.display());
+    }
+    Ok(())
+}
+
+fn list(as_json: bool) {
+    if as_json {
+        let entry = |example: &Example| json!({ "file": example.file, "about": example.about, "needs": example.needs });
+        let all: Vec<Value> = ALL.iter().map(entry).collect();
+        println!("{:#}", json!({ "examples": all }));
+        return;
+    }
+    let rows: Vec<_> =
+        ALL.iter().map(|example| vec![example.file.to_owned(), example.about.to_owned()]).collect();
+    print!("{}", table::render(&["EXAMPLE", "WHAT IT IS"], &rows));
+    println!(
+        "\n`netsplit examples crashes` writes one into this folder, `netsplit examples --all` every one"
+    );
+}

@@ -1,0 +1,127 @@
+//! The examples and their contracts, which are part of the program, and how they get into a folder.
+
+use std::{borrow::Cow, fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _, path::Path};
+
+use anyhow::{Context as _, Result};
+
+use crate::{nearest, problem::Usage};
+
+/// Written beside the YAML files, which point editors to it.
+const SCHEMA_FILE: &str = "netsplit.schema.json";
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Example {
+    pub file: &'static str,
+    /// One line, as in docs/guide.md.
+    pub about: &'static str,
+    /// The files that it is of no use without.
+    pub needs: &'static [&'static str],
+    bytes: &'static [u8],
+}
+
+macro_rules! example {
+    ($folder:literal, $file:literal, $about:literal $(, $needs:literal)*) => {
+        Example {
+            file: $file,
+            about: $about,
+            needs: &[$($needs),*],
+            bytes: include_bytes!(concat!("../../../", $folder, "/", $file)),
+        }
+    };
+}
+
+/// In the order in which a newcomer may read them.
+#[rustfmt::skip]
+pub static ALL: &[Example] = &[
+    example!("examples", "quickstart.yaml", "four validators and two full nodes, without an experiment"),
+    example!("examples", "split-brain.yaml", "splits those in half: the chain must stop, and recover", "quickstart.yaml"),
+    example!("examples", "crashes.yaml", "kills a validator three times, for four seconds each"),
+    example!("examples", "far-apart.yaml", "changes links instead of cutting them"),
+    example!("examples", "world.yaml", "puts validators on four continents, by measured latencies"),
+    example!("examples", "super-peers.yaml", "builds a topology from layers, and kills a super-peer"),
+    example!("examples", "discovery.yaml", "lets nodes find each other, kills their seed and splits them"),
+    example!("examples", "churn.yaml", "lets nodes leave and join under load"),
+    example!("examples", "byzantine.yaml", "has a validator that signs twice, and four peers that cheat"),
+    example!("examples", "eclipse.yaml", "surrounds a node with false peers, and restarts it"),
+    example!("examples", "spies.yaml", "guesses who sent a transfer, with Dandelion++ and without; the latter fails"),
+    example!("examples", "mining.yaml", "splits miners, so that the chain forks"),
+    example!("examples", "mining-attacks.yaml", "a 51 % attack and selfish mining; both fail"),
+    example!("examples", "stake.yaml", "elects validators by stake, slashes one, and cuts off a third"),
+    example!("examples", "market.yaml", "sends transfers, calls and trades while a validator crashes"),
+    example!("examples", "files.yaml", "shares a file among ten nodes, three of which give nothing"),
+    example!("examples", "cometbft.yaml", "splits four validators of CometBFT"),
+    example!("examples", "swap.yaml", "two chains, and the faults of swap.sh", "swap.sh"),
+    example!("examples", "swap.sh", "swaps tokens between those chains, with a fault in each swap", "swap.yaml"),
+    example!("contracts/wasm", "counter.wasm", "a contract that counts"),
+    example!("contracts/wasm", "ballot.wasm", "a contract that holds a vote"),
+    example!("contracts/wasm", "auction.wasm", "a contract that takes bids and pays them back"),
+];
+
+/// By its file's name, with or without the extension.
+pub fn find(name: &str) -> Result<&'static Example, Usage> {
+    ALL.iter().find(|example| example.file == name || example.name() == name).ok_or_else(|| {
+        let mut names: Vec<String> = ALL.iter().map(|example| example.name().to_owned()).collect();
+        names.dedup();
+        Usage(format!("there is no example `{name}`{}", nearest::hint(name, &names)))
+    })
+}
+
+/// What to say about a file that is missing.
+pub fn advice(missing: &Path) -> String {
+    match missing.file_name().and_then(|name| find(name.to_str()?).ok()) {
+        Some(example) => format!("`netsplit examples {}` writes {}", example.name(), example.file),
+        None => "`netsplit init` writes a testnet and an experiment".to_owned(),
+    }
+}
+
+impl Example {
+    pub fn name(&self) -> &'static str {
+        self.file.split_once('.').map_or(self.file, |(name, _)| name)
+    }
+
+    fn has_extension(&self, extension: &str) -> bool {
+        Path::new(self.file).extension().is_some_and(|own| own == extension)
+    }
+
+    /// What is written. Editors take the schema of each document of a file from that document's own comment.
+    pub fn contents(&self) -> Cow<'static, [u8]> {
+        if !self.has_extension("yaml") {
+            return Cow::Borrowed(self.bytes);
+        }
+        let comment = format!("# yaml-language-server: $schema={SCHEMA_FILE}\n");
+        let documents = String::from_utf8_lossy(self.bytes).replace("\n---\n", &format!("\n---\n{comment}"));
+        Cow::Owned((comment + &documents).into_bytes())
+    }
+}
+
+/// Writes the examples and their schema over what is there, and names each file.
+pub fn write(dir: &Path, examples: &[&Example]) -> Result<()> {
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let mut written = String::new();
+    let mut write = |file: &str, bytes: &[u8], mode| {
+        let path = dir.join(file);
+        write_file(&path, bytes, mode).with_context(|| format!("cannot write {}", path.display()))?;
+        let line = format!("wrote {}\n", path.display());
+        written.push_str(&line);
+        anyhow::Ok(())
+    };
+    for example in examples {
+        write(example.file, &example.contents(), if example.has_extension("sh") { 0o777 } else { 0o666 })?;
+    }
+    if examples.iter().any(|example| example.has_extension("yaml")) {
+        write(SCHEMA_FILE, format!("{:#}\n", netsplit_spec::crd::json_schema()).as_bytes(), 0o666)?;
+    }
+    // At the end, since a reader that has gone ends the command.
+    print!("{written}");
+    Ok(())
+}
+
+/// The umask applies to `mode`.
+fn write_file(path: &Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
+    OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?.write_all(bytes)
+}
+
+/// The refusal to write over a user's file.
+pub fn is_there(path: &Path) -> Usage {
+    Usage(format!("{} is there already: use --force to overwrite it", path.display()))
+}
