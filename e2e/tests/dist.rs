@@ -68,7 +68,10 @@ fn assert_notices(notices: &str) {
 }
 
 fn the_deb_holds_the_archive(folder: &Path) {
-    sh(folder, "dpkg-deb --extract dist/*.deb deb; diff --recursive --exclude=copyright archive deb/usr");
+    sh(folder, "dpkg-deb --extract dist/*.deb deb");
+    sh(folder, "diff --recursive --exclude=copyright --exclude=zsh archive deb/usr");
+    sh(folder, "cd deb/usr/share; grep -q doctor bash-completion/*/netsplit");
+    sh(folder, "cd deb/usr/share; grep -q doctor zsh/vendor-completions/_netsplit");
     let fields = sh(folder, "dpkg-deb --field dist/*.deb");
     for words in [&format!("Version: {VERSION}\n"), "libc6 (>= ", "libstdc++6 (>= "] {
         assert!(fields.contains(words), "{fields}");

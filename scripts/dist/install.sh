@@ -16,6 +16,13 @@ if [ -n "$library" ]; then
     "$here/relocate.py" "$prefix/bin/netsplit-node"
 fi
 
+completions() { # SHELL FILE
+    "$bin/netsplit" completions "$1" | install -D -m 0644 /dev/stdin "$prefix/share/$2"
+}
+completions bash bash-completion/completions/netsplit
+completions fish fish/vendor_completions.d/netsplit.fish
+completions zsh zsh/site-functions/_netsplit
+
 install -D -m 0644 -t "$docs" "$here"/../../{LICENSE,*.md}
 (cd "$here/../.." && find docs -type f -print0) | while IFS= read -rd '' page; do
     install -D -m 0644 "$here/../../$page" "$docs/$page"

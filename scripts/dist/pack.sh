@@ -39,6 +39,7 @@ pack_deb() {
     mkdir -p "$package/DEBIAN"
     cp -al "$work/$name" "$package/usr"
     cp "$root/LICENSE" "$package/usr/share/doc/netsplit/copyright"
+    mv "$package"/usr/share/zsh/{site-functions,vendor-completions}
     # dpkg-shlibdeps finds the oldest libraries that will do. It wants this file, and reads nothing of it.
     touch "$work/debian/control"
     depends=$(cd "$work" && find "$package/usr" -name share -prune -o -type f -print0 \
