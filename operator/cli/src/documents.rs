@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_spec::{Document, Experiment, Files, NamedFile, Testnet, text::decode};
+use netsplit_spec::{Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Testnet, text::decode};
 
 use crate::problem::Usage;
 
@@ -74,17 +74,26 @@ pub fn parse(text: &str, file: &str) -> Result<Vec<Document>> {
 
 /// The files that documents name, from beside the file that they stand in.
 fn named_files(text: &str, path: &Path) -> Files {
+    let mut bytes = 0;
     let file = |name: String| {
         let path = folder(path).join(&name);
         let text = if name == STANDARD_INPUT {
             Err("standard input is for whole documents: save the table to a file, and write its name"
                 .to_owned())
+        } else if bytes > MAX_NAMED_BYTES {
+            Err(too_many_bytes())
         } else {
             File::open(&path).map_err(|error| error.to_string()).and_then(read_bounded)
         };
+        bytes += text.as_ref().map_or(0, String::len);
+        let text = if bytes > MAX_NAMED_BYTES { Err(too_many_bytes()) } else { text };
         (name, NamedFile { path: path.display().to_string(), text })
     };
     netsplit_spec::named_files(text).into_iter().map(file).collect()
+}
+
+fn too_many_bytes() -> String {
+    format!("the tables of one file may have {} MiB together: split the file", MAX_NAMED_BYTES >> 20)
 }
 
 /// Reads one byte more than is accepted, so that a file that is too large is reported as such.

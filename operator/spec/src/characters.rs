@@ -2,6 +2,7 @@
 
 use std::str::CharIndices;
 
+use crate::problem::Problems;
 use crate::tree::TextProblem;
 
 /// A character with its line and column, from 1.
@@ -137,6 +138,7 @@ pub(crate) fn clean(text: &str) -> Option<(String, Vec<TextProblem>)> {
             }
             _ => replaced.push((found, replacement, 1)),
         }
+        replaced.truncate(Problems::MOST_COUNTED);
     }
     cleaned.push_str(&text[copied..]);
     let problems: Vec<TextProblem> =

@@ -49,6 +49,10 @@ impl Discovery {
 
     /// The nodes that `seeds` selects. A valid testnet gives no error.
     pub fn seed_nodes(&self, testnet: &Testnet) -> Result<Vec<NodeIndex>, String> {
-        if self.seeds.is_empty() { Ok(vec![0]) } else { select(&NodeTable::of(testnet), &self.seeds) }
+        self.seeds_in(&NodeTable::of(testnet))
+    }
+
+    pub(crate) fn seeds_in(&self, table: &NodeTable) -> Result<Vec<NodeIndex>, String> {
+        if self.seeds.is_empty() { Ok(vec![0]) } else { select(table, &self.seeds) }
     }
 }

@@ -6,6 +6,9 @@ use crate::characters;
 use crate::read::document::{field, nodes};
 use crate::tree::{self, Node, Value};
 
+/// The most bytes that the caller should read of all files that one text names.
+pub const MAX_NAMED_BYTES: usize = 4 << 20;
+
 /// A file that a document names, with what the caller read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedFile {

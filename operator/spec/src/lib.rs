@@ -4,6 +4,7 @@
 //! line, its path, what is wrong and what to write instead. [`validate`] checks an experiment against its
 //! testnet: after that, planning cannot fail. This crate is pure: no clock, no files, no network.
 
+mod allowance;
 mod attack;
 mod characters;
 mod check;
@@ -20,6 +21,7 @@ mod read;
 mod report;
 mod sharing;
 mod suggest;
+mod table;
 mod testnet;
 pub mod text;
 mod topology;
@@ -35,7 +37,7 @@ pub use discovery::{Discovery, DiscoveryMethod};
 pub use experiment::{
     Abort, Cut, Expectation, Experiment, Fault, FaultKind, ForkLimits, LatencyLimits, NodeFault, Ramp, Rest,
 };
-pub use files::{Files, NamedFile, named_files};
+pub use files::{Files, MAX_NAMED_BYTES, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
@@ -91,13 +93,14 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         report.problem("spec.testnet", "the testnet itself is not valid: it has too many nodes");
         return Err(Problems::of(report.take_problems()));
     }
-    let table = check::NodeTable::of(testnet);
+    let table = check::NodeTable::within(testnet, report.allowance.clone());
     let block_time = testnet.consensus.block_time();
     let valid = check::experiment::TestnetContext {
         table: &table,
         block_time,
         chain: testnet.chain,
         faults: testnet.faults,
+        is_check_only: false,
         load: testnet.load.map(|load| load.transfers_per_second),
     }
     .check(&mut report, experiment);

@@ -84,7 +84,7 @@ impl BaseLinks {
     /// The rows of the pack or of the matrix; none if links do not depend on regions.
     pub fn rows(&self) -> Vec<MatrixRow> {
         match (&self.regions, &self.matrix) {
-            (Some(name), _) => wan::rows(name).unwrap_or_default(),
+            (Some(name), _) => wan::table(name).map(|table| table.rows.clone()).unwrap_or_default(),
             (None, Some(Matrix::Rows(rows))) => rows.clone(),
             (None, Some(Matrix::File(_)) | None) => Vec::new(),
         }

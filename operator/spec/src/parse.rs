@@ -11,10 +11,11 @@ use crate::files::Files;
 use crate::links::Matrix;
 use crate::problem::{Problem, Problems};
 use crate::read::document::{self, Draft};
+use crate::read::tables::Tables;
 use crate::report::Report;
 use crate::testnet::{Chain, Testnet};
 use crate::tree::{self, Node, Value};
-use crate::{API_VERSION, Document, characters, suggest};
+use crate::{API_VERSION, Document, characters};
 
 /// Most documents in one file.
 const MAX_DOCUMENTS: usize = 200;
@@ -31,7 +32,7 @@ pub(crate) fn parse(text: &str, file: &str, files: Option<&Files>) -> Result<Vec
     if others == problems {
         return Err(Problems::of(problems));
     }
-    let mut report = Report::reading(file, "");
+    let mut report = Report::reading(file);
     report.text(removed);
     report.problems.extend(others);
     Err(Problems::of(report.problems))
@@ -39,7 +40,7 @@ pub(crate) fn parse(text: &str, file: &str, files: Option<&Files>) -> Result<Vec
 
 fn read(text: &str, file: &str, files: Option<&Files>) -> Result<Vec<Document>, Vec<Problem>> {
     let (nodes, problems) = tree::read(text);
-    let mut report = Report::reading(file, "");
+    let mut report = Report::reading(file);
     report.text(problems);
     documents_of(report, nodes, files)
 }
@@ -65,7 +66,7 @@ fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Pro
     let document = serde_json::json!({
         "apiVersion": API_VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec,
     });
-    let report = Report::reading("", "");
+    let report = Report::reading("");
     let documents = documents_of(report, vec![tree::of_json(&document)], None).map_err(Problems::of)?;
     Ok(documents.into_iter().next().expect("one document without a problem is read"))
 }
@@ -76,8 +77,7 @@ fn documents_of(
     nodes: Vec<Node>,
     files: Option<&Files>,
 ) -> Result<Vec<Document>, Vec<Problem>> {
-    let origin = report.origin();
-    let file = origin.file();
+    let tables = files.map(Tables::of);
     let nodes: Vec<Node> = nodes.into_iter().filter(|node| !matches!(node.value, Value::Null)).collect();
     if nodes.is_empty() && report.problems.is_empty() {
         report.at(None, "", "has no document: write a Testnet, or run `netsplit init` for an example");
@@ -85,7 +85,7 @@ fn documents_of(
     let mut problems = Vec::new();
     let mut items = Vec::new();
     for node in &nodes {
-        let mut report = Report::reading(file, "");
+        let mut report = report.of_document("");
         items.extend(document::items(&mut report, node, MAX_DOCUMENTS));
         problems.append(&mut report.take_problems());
     }
@@ -95,13 +95,13 @@ fn documents_of(
     problems.append(&mut report.take_problems());
     let mut drafts: Vec<(Report, Draft)> = Vec::new();
     for item in items.iter().take(MAX_DOCUMENTS) {
-        match document::read(file, item, files) {
+        match document::read(&report, item, tables.as_ref()) {
             (report, Some(draft)) => drafts.push((report, draft)),
             (mut report, None) => problems.append(&mut report.take_problems()),
         }
     }
     unique_names(&mut drafts);
-    let testnets = check_testnets(&mut drafts);
+    let testnets = check_testnets(&mut drafts, tables.as_ref());
     let documents = finish(drafts, &testnets, &mut problems);
     if problems.is_empty() { Ok(documents) } else { Err(problems) }
 }
@@ -140,15 +140,20 @@ struct KnownTestnet {
     load: Option<u32>,
 }
 
-fn check_testnets(drafts: &mut [(Report, Draft)]) -> Vec<KnownTestnet> {
+fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -> Vec<KnownTestnet> {
     let mut known = Vec::new();
     for (report, draft) in drafts {
         if let Draft::Testnet(draft) = draft {
-            let testnet = &draft.testnet;
-            check_testnet::check(report, testnet, draft.nodes_known || !testnet.nodes.is_empty());
+            let testnet = &mut draft.testnet;
+            let file = match testnet.links.as_ref().and_then(|links| links.matrix.as_ref()) {
+                Some(Matrix::File(name)) => tables.and_then(|tables| tables.get(name)),
+                Some(Matrix::Rows(_)) | None => None,
+            };
+            let with_nodes = draft.nodes_known || !testnet.nodes.is_empty();
+            let table = check_testnet::check(report, testnet, with_nodes, file.as_deref());
+            let table = table.filter(|_| draft.nodes_known);
+            regions::keep_named(report, testnet, file.as_deref());
             let block_time = testnet.consensus.block_time();
-            let table =
-                (draft.nodes_known && check_testnet::is_bounded(testnet)).then(|| NodeTable::of(testnet));
             known.push(KnownTestnet {
                 name: testnet.name.clone(),
                 table,
@@ -170,17 +175,14 @@ fn finish(
     let mut documents = Vec::new();
     for (mut report, draft) in drafts {
         match draft {
-            Draft::Testnet(mut draft) => {
-                regions::trim(&mut draft.testnet);
-                documents.push(Document::Testnet(draft.testnet));
-            }
+            Draft::Testnet(draft) => documents.push(Document::Testnet(draft.testnet)),
             Draft::Experiment(draft) => {
                 let known =
                     draft.testnet.as_ref().and_then(|name| testnets.iter().find(|known| known.name == *name));
                 if let (Some(name), None) = (&draft.testnet, known) {
                     // The testnet may be in another file, unless the name is a typo of one in this file.
-                    let here = testnets.iter().map(|known| known.name.as_str());
-                    if let Some(near) = suggest::nearest(name, here) {
+                    let here: Vec<&str> = testnets.iter().map(|known| known.name.as_str()).collect();
+                    if let Some(near) = report.allowance.nearest(name, &here) {
                         let name = crate::units::clip(name);
                         report.problem(
                             "spec.testnet",
@@ -195,6 +197,7 @@ fn finish(
                         chain: known.chain,
                         faults: known.faults,
                         load: known.load,
+                        is_check_only: true,
                     })
                 });
                 check_experiment::check(&mut report, &draft, context.as_ref());
@@ -215,7 +218,7 @@ pub(crate) fn testnet_problems(testnet: &Testnet) -> Vec<Problem> {
     if testnet.nodes.len() > check_testnet::MAX_GROUPS {
         report.problem("spec.nodes", format!("more than {} groups", check_testnet::MAX_GROUPS));
     }
-    check_testnet::check(&mut report, testnet, true);
+    check_testnet::check(&mut report, testnet, true, None);
     if let Some(Matrix::File(name)) = testnet.links.as_ref().and_then(|links| links.matrix.as_ref()) {
         let name = crate::units::clip(name);
         report.problem("spec.links.matrix", format!("the file `{name}` has not been read"));

@@ -59,17 +59,9 @@ impl PodFields {
     /// that of `all`.
     #[must_use]
     pub fn over(&self, all: &Self) -> Self {
-        let resources = match (&self.resources, &all.resources) {
-            (Some(own), Some(all)) => Some(ResourceRequirements {
-                claims: own.claims.clone(),
-                limits: merged(own.limits.as_ref(), all.limits.as_ref()),
-                requests: merged(own.requests.as_ref(), all.requests.as_ref()),
-            }),
-            (own, all) => own.as_ref().or(all.as_ref()).cloned(),
-        };
         let spread = self.topology_spread_constraints.as_ref().or(all.topology_spread_constraints.as_ref());
         Self {
-            resources,
+            resources: self.resources_over(all),
             node_selector: merged(self.node_selector.as_ref(), all.node_selector.as_ref()),
             tolerations: self.tolerations.as_ref().or(all.tolerations.as_ref()).cloned(),
             affinity: self.affinity.as_ref().or(all.affinity.as_ref()).cloned(),
@@ -83,6 +75,17 @@ impl PodFields {
             labels: merged(self.labels.as_ref(), all.labels.as_ref()),
             annotations: merged(self.annotations.as_ref(), all.annotations.as_ref()),
             image_pull_secrets: self.image_pull_secrets.as_ref().or(all.image_pull_secrets.as_ref()).cloned(),
+        }
+    }
+
+    pub(crate) fn resources_over(&self, all: &Self) -> Option<ResourceRequirements> {
+        match (&self.resources, &all.resources) {
+            (Some(own), Some(all)) => Some(ResourceRequirements {
+                claims: own.claims.clone(),
+                limits: merged(own.limits.as_ref(), all.limits.as_ref()),
+                requests: merged(own.requests.as_ref(), all.requests.as_ref()),
+            }),
+            (own, all) => own.as_ref().or(all.as_ref()).cloned(),
         }
     }
 

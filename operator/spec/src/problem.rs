@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::allowance::EXCEEDED;
+
 /// One problem of a file or a document.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Problem {
@@ -53,12 +55,17 @@ pub struct Problems(Vec<Problem>);
 impl Problems {
     /// At most this many are listed; the rest is counted.
     pub const MAX: usize = 100;
+    /// Where each character of a text can be a problem, the search ends after this many.
+    pub(crate) const MOST_COUNTED: usize = 1_000;
 
     /// `found` must not be empty.
     pub(crate) fn of(mut found: Vec<Problem>) -> Self {
         // A document can name other files, which may have problems, too.
         found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
         found.dedup();
+        // Once the allowance is spent, everything later is refused for the same reason.
+        let mut is_said = false;
+        found.retain(|problem| problem.message != EXCEEDED || !std::mem::replace(&mut is_said, true));
         if found.len() > Self::MAX {
             let left = found.len() - Self::MAX;
             found.truncate(Self::MAX);

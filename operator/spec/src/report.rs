@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::allowance::Allowance;
 use crate::problem::{Origin, Problem, line_of};
 use crate::tree::TextProblem;
 use crate::units::clip;
@@ -14,29 +15,30 @@ pub(crate) struct Report {
     /// Their paths are relative to the document until [`Self::take_problems`] makes them relative to the
     /// file.
     pub problems: Vec<Problem>,
+    /// Shared by all documents of a file.
+    pub allowance: Allowance,
 }
 
 impl Report {
-    /// For a document or a whole file that is being read. `within` is the document's path in a list.
-    pub fn reading(file: &str, within: &str) -> Self {
-        Self {
-            origin: Origin::new(file, within),
-            lines: BTreeMap::new(),
-            document: String::new(),
-            problems: Vec::new(),
-        }
+    /// For a whole file that is being read.
+    pub fn reading(file: &str) -> Self {
+        Self::of(Origin::new(file, ""), Allowance::of_a_file())
+    }
+
+    /// For a document of this file. `within` is its path in a list.
+    pub fn of_document(&self, within: &str) -> Self {
+        Self::of(Origin::new(self.origin.file(), within), self.allowance.clone())
     }
 
     /// For a document that was read before, or made by a program.
     pub fn checking(origin: &Origin, kind: &str, name: &str) -> Self {
-        let mut report = Self {
-            origin: origin.clone(),
-            lines: BTreeMap::new(),
-            document: String::new(),
-            problems: Vec::new(),
-        };
+        let mut report = Self::of(origin.clone(), Allowance::of_a_file());
         report.set_document(kind, name);
         report
+    }
+
+    fn of(origin: Origin, allowance: Allowance) -> Self {
+        Self { origin, lines: BTreeMap::new(), document: String::new(), problems: Vec::new(), allowance }
     }
 
     /// Names the document in the problems that follow.

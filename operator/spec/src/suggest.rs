@@ -15,6 +15,7 @@ pub(crate) fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a s
     candidates
         .into_iter()
         .filter(|candidate| candidate.len() <= MAX_WORD)
+        .filter(|candidate| candidate.chars().count().abs_diff(lower.chars().count()) <= limit)
         .map(|candidate| (strsim::damerau_levenshtein(&lower, &candidate.to_lowercase()), candidate))
         .filter(|(distance, _)| *distance <= limit)
         .min_by_key(|(distance, _)| *distance)
@@ -23,9 +24,14 @@ pub(crate) fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a s
 
 /// ``unknown WHAT `word`, did you mean `near`?`` or the list of what is valid.
 pub(crate) fn unknown(what: &str, word: &str, candidates: &[&str]) -> String {
+    unknown_near(what, word, nearest(word, candidates.iter().copied()), candidates)
+}
+
+/// The same, if the nearest candidate has been looked for.
+pub(crate) fn unknown_near(what: &str, word: &str, near: Option<&str>, candidates: &[&str]) -> String {
     const LISTED: usize = 12;
     let shown = clip(word);
-    if let Some(near) = nearest(word, candidates.iter().copied()) {
+    if let Some(near) = near {
         return format!("unknown {what} `{shown}`, did you mean `{near}`?");
     }
     let listed: Vec<String> = candidates.iter().take(LISTED).map(|name| format!("`{name}`")).collect();

@@ -1,7 +1,9 @@
 //! Packs of measured wide-area links. `wan/README.md` has their sources, dates and licences.
 
-use crate::links::MatrixRow;
+use std::sync::OnceLock;
+
 use crate::read::matrix;
+use crate::table::Table;
 
 const PACKS: [(&str, &str); 5] = [
     ("aws-cometbft-e2e", include_str!("../wan/aws-cometbft-e2e.csv")),
@@ -22,10 +24,12 @@ pub fn text(name: &str) -> Option<&'static str> {
     PACKS.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
 }
 
-/// The rows of a pack.
-pub(crate) fn rows(name: &str) -> Option<Vec<MatrixRow>> {
+/// The rows of a pack, which are read once.
+pub(crate) fn table(name: &str) -> Option<&'static Table> {
+    static READ: [OnceLock<Table>; PACKS.len()] = [const { OnceLock::new() }; PACKS.len()];
+    let place = PACKS.iter().position(|(other, _)| *other == name)?;
     // A test checks that no pack has a problem.
-    text(name).map(|text| matrix::read(text, &mut |_, _| {}))
+    Some(READ[place].get_or_init(|| Table::of(matrix::read(PACKS[place].1, &mut |_, _| {}))))
 }
 
 #[cfg(test)]

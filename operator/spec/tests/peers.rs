@@ -22,6 +22,15 @@ fn graph(full: usize, topology: &str) -> Vec<Vec<usize>> {
     neighbours(&testnet(full, &format!("topology: {topology}")).unwrap())
 }
 
+/// A stopped testnet goes on with the peers that it had.
+#[test]
+fn random_graphs_are_those_of_earlier_releases() {
+    let graph = graph(9, "[{regular: {degree: 3}}, {smallWorld: {nodes: [f], degree: 4, rewire: 50%}}]");
+    let earlier = "[[5,9,10],[4,5,6],[4,9,10],[4,6,7,8,10,11],[1,2,3,5,7,8,11],[0,1,4,6,7,8],[1,3,5,7,9],\
+                   [3,4,5,6,8,10,11],[3,4,5,7,9],[0,2,6,8,10,11],[0,2,3,7,9,11],[3,4,7,9,10]]";
+    assert_eq!(serde_json::json!(graph).to_string(), earlier);
+}
+
 /// The hops from the first node to the furthest.
 fn hops(graph: &[Vec<usize>]) -> usize {
     let mut reached = std::collections::BTreeSet::from([0]);

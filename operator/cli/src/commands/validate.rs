@@ -61,8 +61,12 @@ fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
             Document::Testnet(testnet) => checked.documents.push(format!("Testnet/{}", testnet.name)),
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
-                let known = own.iter().chain(given.iter().copied());
-                checked.problems.extend(against_its_testnet(path, experiment, known));
+                // Reading has checked it against a testnet of its own file, within the file's limits.
+                let is_its =
+                    |one: &Document| matches!(one, Document::Testnet(it) if it.name == experiment.testnet);
+                if !own.iter().any(is_its) {
+                    checked.problems.extend(against_its_testnet(path, experiment, given.iter().copied()));
+                }
             }
         }
     }

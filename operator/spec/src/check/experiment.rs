@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;
 use crate::experiment::{Experiment, FaultKind, Ramp};
 use crate::read::experiment::{Draft, ExpectDraft, FaultDraft};
 use crate::report::Report;
-use crate::suggest;
 use crate::testnet::Chain;
 use crate::units::{clip, format_duration};
-use crate::valid::{LiveFault, Pick, ValidExpectation, ValidExperiment, ValidFault};
+use crate::valid::{ValidExpectation, ValidExperiment};
 
 /// Each occurrence of a repeated fault counts.
 pub(crate) const MAX_FAULTS: usize = 100;
@@ -21,11 +21,9 @@ pub(crate) const MAX_SELECTORS: usize = 1_000;
 
 /// A fault must last long enough to be proven, and end within a day.
 pub(crate) const LASTS: (Duration, Duration) = (Duration::from_secs(1), Experiment::LONGEST_FAULT);
-const LATEST_START: Duration = Duration::from_hours(24);
+pub(super) const LATEST_START: Duration = Duration::from_hours(24);
 /// The limit of the same field of a Job.
 const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
-/// From the heal of a fault to its next start: the heal must be observed.
-const HEAL_TIME: Duration = Duration::from_secs(1);
 /// From the end of a ramp to the heal: the full change must be proven.
 const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
@@ -41,9 +39,11 @@ pub(crate) struct TestnetContext<'a> {
     pub faults: bool,
     /// The transfers a second of its load, if it has one.
     pub load: Option<u32>,
+    /// Only problems are wanted. A file has many experiments, of which one is run.
+    pub is_check_only: bool,
 }
 
-/// `None` if there was a problem, or if `context` is `None`.
+/// `None` if there was a problem, if `context` is `None`, or if only problems are wanted.
 pub(crate) fn check(
     report: &mut Report,
     draft: &Draft,
@@ -61,34 +61,19 @@ pub(crate) fn check(
     }
     let ids = fault_ids(report, draft);
     times(report, draft);
-    let occurrences = occurrences(report, draft, &ids);
-    let mut faults = Vec::new();
-    let mut picks = Vec::new();
+    let occurrences = repeats::occurrences(report, draft, &ids);
+    let mut resolver = context.map(|context| Resolver::new(context, &draft.name));
     let mut whole = true;
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
-        let mut resolve = |report: &mut Report, scope: &str, id: &str| {
-            let mut selection = NodeSelector::new(context?.table, scope).with(&context?.table.standing);
-            let valid = fault::check(report, &path, fault.kind.as_ref()?, context?.chain, &mut selection);
-            let pick = |(selector, nodes)| Pick { fault: id.to_owned(), selector, nodes };
-            picks.extend(selection.picks.into_iter().map(pick));
-            let live = LiveFault { scope: scope.to_owned(), path: path.clone(), kind: fault.kind.clone()? };
-            Some((valid?, selection.is_live.then_some(live)))
-        };
-        let is_churn = matches!(fault.kind, Some(FaultKind::Leave { .. } | FaultKind::Join { .. }));
-        let mut kind = resolve(report, &draft.name, &ids[n]);
+        if let Some(resolver) = &mut resolver {
+            let own = occurrences.iter().filter(|occurrence| occurrence.fault == n);
+            resolver.add(report, &path, fault, &ids[n], own);
+        }
         if let Some(ramp) = &fault.ramp {
             ramp_of(report, &format!("{path}.ramp"), ramp, fault);
-        }
-        for (turn, occurrence) in occurrences.iter().filter(|occurrence| occurrence.fault == n).enumerate() {
-            let id = occurrence.id.clone();
-            if is_churn && turn > 0 && kind.is_some() {
-                kind = resolve(report, &format!("{}/{turn}", draft.name), &id);
-            }
-            let (Some(lasts), Some((kind, live))) = (fault.lasts, kind.clone()) else { break };
-            faults.extend(occurrence.at.map(|at| ValidFault { id, at, lasts, ramp: fault.ramp, kind, live }));
         }
     }
     let mut expect = Vec::new();
@@ -100,7 +85,8 @@ pub(crate) fn check(
         }
     }
     let context = context?;
-    if report.problems.len() > before || !whole || faults.len() < occurrences.len() {
+    let Resolver { faults, picks, .. } = resolver?;
+    if context.is_check_only || report.problems.len() > before || !whole || faults.len() < occurrences.len() {
         return None;
     }
     let experiment = draft.finish(crate::Origin::default())?;
@@ -150,54 +136,6 @@ fn ramp_of(report: &mut Report, path: &str, ramp: &Ramp, fault: &FaultDraft) {
         report.problem(path, "has nothing to change: write `latency` or `loss` in the `link`");
     }
     bounded(report, &format!("{path}.latency"), ramp.latency, (Duration::ZERO, super::links::LONGEST));
-}
-
-/// One run of a fault. A repeated fault has several.
-struct Occurrence {
-    /// Index in the spec.
-    fault: usize,
-    id: String,
-    at: Option<Duration>,
-}
-
-/// In the order of the spec. Expectations refer to a fault by its index in this list.
-fn occurrences(report: &mut Report, draft: &Draft, ids: &[String]) -> Vec<Occurrence> {
-    let mut all = Vec::new();
-    for (n, fault) in draft.faults.iter().enumerate() {
-        let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
-            all.push(Occurrence { fault: n, id: ids[n].clone(), at: fault.at });
-            continue;
-        };
-        let path = format!("spec.faults[{n}]");
-        if repeat == 0 || repeat as usize > MAX_FAULTS {
-            report.problem(&format!("{path}.repeat"), format!("must be between 1 and {MAX_FAULTS}"));
-            continue;
-        }
-        if let Some(lasts) = fault.lasts.filter(|lasts| every < lasts.saturating_add(HEAL_TIME)) {
-            let least = format_duration(lasts.saturating_add(HEAL_TIME));
-            let (every, lasts) = (format_duration(every), format_duration(lasts));
-            let message = format!(
-                "{every} is too short for a fault of {lasts}, whose heal must be observed before it repeats: write {least} or \
-                 more"
-            );
-            report.problem(&format!("{path}.every"), message);
-        }
-        let start = |time: u32| fault.at.map(|at| at.saturating_add(every.saturating_mul(time)));
-        if let Some(last) = start(repeat - 1).filter(|last| *last > LATEST_START) {
-            let (last, most) = (format_duration(last), format_duration(LATEST_START));
-            let message = format!("the last repeat would start at {last}: at most {most} is allowed");
-            report.problem(&format!("{path}.repeat"), message);
-        }
-        let occurrence =
-            |time: u32| Occurrence { fault: n, id: format!("{}/{}", ids[n], time + 1), at: start(time) };
-        all.extend((0..repeat).map(occurrence));
-    }
-    if all.len() > MAX_FAULTS {
-        let message =
-            format!("run {} times in total, repeats included: at most {MAX_FAULTS} are allowed", all.len());
-        report.problem("spec.faults", message);
-    }
-    all
 }
 
 /// By index in the spec. A name must not equal another fault's default name.
@@ -268,6 +206,10 @@ fn check_download(
     context: &TestnetContext<'_>,
 ) {
     let table = context.table;
+    if let Err(problem) = table.allowance.spend(2 * table.nodes().len()) {
+        report.problem(path, problem);
+        return;
+    }
     let count = |attack| {
         (0..table.nodes().len())
             .filter(|node| table.attack(*node) == attack && table.role(*node) != crate::Role::Light)
@@ -444,7 +386,8 @@ fn faults_of(
         let found: Vec<usize> = (0..occurrences.len()).filter(|n| is_named(&occurrences[*n])).collect();
         if found.is_empty() {
             let known: Vec<&str> = occurrences.iter().map(|occurrence| occurrence.id.as_str()).collect();
-            report.problem(&format!("{path}.after"), suggest::unknown("fault", after, &known));
+            let message = report.allowance.unknown("fault", after, &known);
+            report.problem(&format!("{path}.after"), message);
         }
         return (!found.is_empty()).then_some(found);
     }

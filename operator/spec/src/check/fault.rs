@@ -1,8 +1,9 @@
 //! Rules of a fault: its nodes, its limits, the sides of a partition.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::selector::is_random;
 use super::{NodeSelector, NodeTable, links};
 use crate::experiment::{Cut, FaultKind, Rest};
 use crate::links::LinkChange;
@@ -17,6 +18,19 @@ const OFFSETS: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 
 /// The delay of each write of a node's log.
 const DELAYS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(10));
+
+/// What it costs to put a node on a side, in steps of the [allowance](crate::allowance).
+const STEPS_TO_PLACE: usize = 6;
+
+/// By node, its side of a partition.
+type Placed<'a> = [Option<Place<'a>>];
+
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    side: usize,
+    /// The selector that named the node.
+    by: &'a str,
+}
 
 /// `None` if there was a problem.
 pub(crate) fn check(
@@ -205,19 +219,28 @@ pub(super) fn selected(
     }
     selection.reserve_single(selectors);
     let mut nodes = Vec::new();
+    let mut is_named = vec![false; selection.table.nodes().len()];
+    let mut resolved = BTreeSet::new();
     let mut whole = true;
     for (n, selector) in selectors.iter().enumerate() {
+        if resolved.contains(selector) && !is_random(selector) {
+            continue;
+        }
         let place = format!("{path}[{n}]");
         match selection.find(&place, selector) {
-            Ok(found) => nodes.extend(found),
+            Ok(found) => {
+                nodes.extend(found.into_iter().filter(|node| !std::mem::replace(&mut is_named[*node], true)));
+                resolved.insert(selector);
+            }
             Err(message) => {
                 report.problem(&place, message);
                 whole = false;
             }
         }
     }
-    nodes.sort_unstable();
-    nodes.dedup();
+    // Each selector's nodes are in order, and this sort only merges them.
+    #[expect(clippy::stable_sort_primitive, reason = "the other sort would not use that order")]
+    nodes.sort();
     whole.then_some(nodes)
 }
 
@@ -230,13 +253,16 @@ fn partition_of(
 ) -> Option<FaultKind<NodeIndex>> {
     let table = selection.table;
     let before = report.problems.len();
+    if let Err(problem) = table.allowance.spend(STEPS_TO_PLACE * table.nodes().len()) {
+        report.problem(path, problem);
+        return None;
+    }
     // A random pick skips the nodes that another side names.
     for side in partition {
         selection.reserve_all(side);
     }
     let mut sides: Vec<Vec<NodeIndex>> = vec![Vec::new(); partition.len()];
-    // The side of each node, and the selector that named it.
-    let mut placed: BTreeMap<NodeIndex, (usize, &str)> = BTreeMap::new();
+    let mut placed = vec![None; table.nodes().len()];
     for (side, selectors) in partition.iter().enumerate() {
         let path = format!("{path}.partition[{side}]");
         if selectors.is_empty() {
@@ -254,13 +280,16 @@ fn partition_of(
             }
         }
     }
-    for (node, (side, _)) in &placed {
-        sides[*side].push(*node);
+    let mut others = Vec::new();
+    for (node, place) in placed.iter().enumerate() {
+        match place {
+            Some(place) => sides[place.side].push(node),
+            None => others.push(node),
+        }
     }
     if report.problems.len() > before {
         return None;
     }
-    let others: Vec<NodeIndex> = (0..table.nodes().len()).filter(|node| !placed.contains_key(node)).collect();
     match rest {
         None if !others.is_empty() => {
             report.problem(
@@ -285,17 +314,19 @@ fn place<'a>(
     found: &[NodeIndex],
     side: usize,
     selector: &'a str,
-    placed: &mut BTreeMap<NodeIndex, (usize, &'a str)>,
+    placed: &mut Placed<'a>,
     table: &NodeTable,
 ) -> Option<String> {
     let mut message = None;
     for node in found {
-        if let Some((first, by)) = placed.get(node) {
-            let name = table.name(*node);
-            let how = if *by == name { String::new() } else { format!(", as part of `{by}`") };
-            message.get_or_insert(format!("`{name}` is on side {first} already{how}"));
-        } else {
-            placed.insert(*node, (side, selector));
+        match placed[*node] {
+            None => placed[*node] = Some(Place { side, by: selector }),
+            Some(Place { side: first, by }) if message.is_none() => {
+                let name = table.name(*node);
+                let how = if by == name { String::new() } else { format!(", as part of `{by}`") };
+                message = Some(format!("`{name}` is on side {first} already{how}"));
+            }
+            Some(_) => {}
         }
     }
     message
@@ -308,7 +339,7 @@ fn join(
     rest: &Rest,
     others: &[NodeIndex],
     sides: &mut Vec<Vec<NodeIndex>>,
-    placed: &BTreeMap<NodeIndex, (usize, &str)>,
+    placed: &Placed<'_>,
     table: &NodeTable,
 ) {
     let path = format!("{path}.rest");
@@ -339,17 +370,13 @@ fn join(
 }
 
 /// The side that all nodes of a selector are on.
-fn side_of(
-    word: &str,
-    placed: &BTreeMap<NodeIndex, (usize, &str)>,
-    table: &NodeTable,
-) -> Result<usize, String> {
+fn side_of(word: &str, placed: &Placed<'_>, table: &NodeTable) -> Result<usize, String> {
     let nodes = table.find(word).map_err(|message| {
         let near = suggest::nearest(word, ["bridge", "isolate"]);
         near.map_or(message, |near| format!("unknown side `{}`, did you mean `{near}`?", clip(word)))
     })?;
     let mut sides: Vec<usize> =
-        nodes.iter().filter_map(|node| placed.get(node).map(|(side, _)| *side)).collect();
+        nodes.iter().filter_map(|node| placed[*node].map(|place| place.side)).collect();
     let all_placed = sides.len() == nodes.len();
     sides.dedup();
     match sides[..] {

@@ -8,6 +8,7 @@ mod node_table;
 mod peers;
 mod pods;
 pub(crate) mod regions;
+mod repeats;
 mod roles;
 mod selector;
 mod standing;

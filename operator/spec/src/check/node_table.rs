@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Standing;
+use crate::allowance::Allowance;
 use crate::attack::Attack;
 use crate::consensus::Consensus;
 use crate::suggest;
@@ -23,6 +24,8 @@ pub(crate) struct NodeTable {
     pub seed: u64,
     pub standing: Standing,
     pub finality: Finality,
+    /// Whatever lists nodes pays for them here.
+    pub allowance: Allowance,
 }
 
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
@@ -43,8 +46,13 @@ impl NodeTable {
         self.finality.depth > 0
     }
 
-    /// The size of the testnet must have been checked.
+    /// Of a valid testnet.
     pub fn of(testnet: &Testnet) -> Self {
+        Self::within(testnet, Allowance::unlimited())
+    }
+
+    /// The size of the testnet must have been checked.
+    pub fn within(testnet: &Testnet, allowance: Allowance) -> Self {
         let nodes = crate::node_names(testnet);
         let by_name = nodes.iter().enumerate().map(|(index, name)| (name.clone(), index)).collect();
         let mut groups = BTreeMap::new();
@@ -74,6 +82,7 @@ impl NodeTable {
             regions,
             seed: testnet.seed(),
             standing: Standing::assumed(testnet),
+            allowance,
         }
     }
 
@@ -100,6 +109,15 @@ impl NodeTable {
 
     /// The nodes of a group, a role or a region, or one node; ascending and at least one.
     pub fn find(&self, selector: &str) -> Result<Vec<NodeIndex>, String> {
+        self.allowance.spend(1)?;
+        let found = self.look_up(selector);
+        // A role and the message for a wrong name take a look at all nodes.
+        let looks = found.as_ref().ok().filter(|_| !selector.starts_with("role:"));
+        self.allowance.spend(2 * looks.map_or(self.nodes.len(), Vec::len))?;
+        found
+    }
+
+    fn look_up(&self, selector: &str) -> Result<Vec<NodeIndex>, String> {
         match selector.split_once(':') {
             None => self.find_name(selector),
             Some(("role", role)) => self.find_role(role),
@@ -127,13 +145,16 @@ impl NodeTable {
         if self.regions.is_empty() {
             return Err("no node has a region: give the groups a `region` in the testnet".to_owned());
         }
-        let known: Vec<&str> = self.regions.keys().map(String::as_str).collect();
         match self.regions.get(name) {
             Some(nodes) if nodes.is_empty() => {
                 Err(format!("no node is in region `{name}`: raise the `count` of a group there"))
             }
             Some(nodes) => Ok(nodes.clone()),
-            None => Err(suggest::unknown("region", name, &known)),
+            None => {
+                self.allowance.spend(self.regions.len())?;
+                let known: Vec<&str> = self.regions.keys().map(String::as_str).collect();
+                Err(self.allowance.unknown("region", name, &known))
+            }
         }
     }
 
@@ -157,6 +178,6 @@ impl NodeTable {
         }
         let candidates: Vec<&str> =
             self.groups.keys().map(String::as_str).chain(self.nodes.iter().map(String::as_str)).collect();
-        Err(suggest::unknown("node or group", name, &candidates))
+        Err(self.allowance.unknown("node or group", name, &candidates))
     }
 }

@@ -5,19 +5,16 @@ use super::testnet::between;
 use crate::discovery::DiscoveryMethod;
 use crate::report::Report;
 use crate::testnet::{Chain, Role, Testnet};
-use crate::topology::{Graph, Topology};
+use crate::topology::{Reach, Topology};
 
 /// Each node asks all of them.
 const MAX_SEEDS: usize = 16;
 
-/// The size of the testnet must have been checked.
-pub(super) fn topology(report: &mut Report, testnet: &Testnet) {
+pub(super) fn topology(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let Some(layers) = &testnet.topology.as_ref().map(Topology::layers) else { return };
-    let table = NodeTable::of(testnet);
-    let (graph, problems) = Graph::of(layers, &table);
     let relays = |node| table.role(node) != Role::Light;
     let Some(first) = (0..table.nodes().len()).find(|node| relays(*node)) else { return };
-    let unreached = graph.unreached(first, relays);
+    let Reach { unreached, problems } = Reach::of(layers, table, first);
     let why = if (0..table.nodes().len()).all(relays) { "" } else { " (light nodes relay nothing)" };
     if let Some(node) = unreached.first().filter(|_| problems.is_empty()) {
         let (first, node, count) = (table.name(first), table.name(*node), unreached.len());
@@ -33,15 +30,14 @@ pub(super) fn topology(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-/// The size of the testnet must have been checked.
-pub(super) fn discovery(report: &mut Report, testnet: &Testnet) {
+pub(super) fn discovery(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let Some(discovery) = &testnet.discovery else { return };
     if testnet.chain != Chain::Netsplit {
         report.problem(
             "spec.discovery",
             "only the chain `netsplit` has it: give the nodes a `topology` instead",
         );
-    } else if testnet.topology() != Topology::Mesh {
+    } else if testnet.topology.as_ref().is_some_and(|topology| *topology != Topology::Mesh) {
         report.problem(
             "spec.discovery",
             "nodes that find their peers have no `topology`: remove one of the two",
@@ -50,9 +46,8 @@ pub(super) fn discovery(report: &mut Report, testnet: &Testnet) {
     if !discovery.uses(DiscoveryMethod::List) && !discovery.uses(DiscoveryMethod::Dns) {
         report.problem("spec.discovery.by", "no node would find its first peer: add `list` or `dns`");
     }
-    let (table, seeds) = (NodeTable::of(testnet), discovery.seed_nodes(testnet));
-    let light = table.find("role:light").unwrap_or_default();
-    if let Some(seed) = seeds.iter().flatten().find(|seed| light.contains(seed)) {
+    let seeds = discovery.seeds_in(table);
+    if let Some(seed) = seeds.iter().flatten().find(|seed| table.role(**seed) == Role::Light) {
         report.problem(
             "spec.discovery.seeds",
             format!("{} is a light node, which takes no calls: name another seed", table.name(*seed)),

@@ -1,6 +1,8 @@
 //! Rules of pod settings. The API server checks most of them only when a pod is created, long after it
 //! accepted the testnet.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{ResourceRequirements, Toleration, TopologySpreadConstraint};
 
 use crate::pods::PodFields;
@@ -16,6 +18,8 @@ const OUR_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/mana
 const MAX_LABEL: usize = 63;
 /// Longest name of an object, and longest domain in a label's name.
 const MAX_DOMAIN: usize = 253;
+/// What it costs to compare a request with its limit, in steps of the [allowance](crate::allowance).
+const STEPS_OF_AN_AMOUNT: usize = 100;
 const OPERATORS: [&str; 4] = ["Exists", "Equal", "Lt", "Gt"];
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 const UNSATISFIABLE: [&str; 2] = ["DoNotSchedule", "ScheduleAnyway"];
@@ -26,10 +30,16 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet) {
     for (path, pods) in std::iter::once(("spec".to_owned(), &*testnet.pods)).chain(groups) {
         fields(report, &path, pods);
         // A group's request may exceed the limit that is configured for all nodes.
-        if pods.resources.is_some()
-            && let Some(resources) = pods.over(&testnet.pods).resources
-        {
-            within_limits(report, &format!("{path}.resources"), &resources);
+        if let Some(own) = &pods.resources {
+            let path = format!("{path}.resources");
+            let all = testnet.pods.resources.iter().chain([own]);
+            let amounts = all.flat_map(|one| [&one.limits, &one.requests]).flatten().map(BTreeMap::len);
+            match report.allowance.spend(STEPS_OF_AN_AMOUNT * amounts.sum::<usize>()) {
+                Ok(()) => {
+                    within_limits(report, &path, &pods.resources_over(&testnet.pods).unwrap_or_default())
+                }
+                Err(problem) => report.problem(&path, problem),
+            }
         }
         if pods.storage_class_name.is_some() && testnet.storage.is_none() {
             let message = "has no effect without volumes: write for example `storage: 1Gi` in `spec`";

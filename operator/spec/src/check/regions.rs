@@ -6,14 +6,19 @@ use super::{links, region_name};
 use crate::links::{BaseLinks, Matrix, MatrixRow};
 use crate::report::Report;
 use crate::suggest;
+use crate::table::Table;
 use crate::testnet::Testnet;
 use crate::wan;
 
 /// Most missing pairs that a message lists.
 const LISTED: usize = 4;
+/// What it costs to look a row up, and to keep a copy of it, in steps of the [allowance](crate::allowance).
+const STEPS_TO_FIND: usize = 10;
+const STEPS_TO_KEEP: usize = 80;
 
-/// `with_nodes` is false if the nodes could not be read, which was reported.
-pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
+/// `with_nodes` is false if the nodes could not be read, which was reported. `file` is the table that the
+/// testnet names, if it was read.
+pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool, file: Option<&Table>) {
     let Some(base) = &testnet.links else { return };
     let field = match (&base.regions, &base.matrix) {
         (None, None) => {
@@ -30,32 +35,29 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
             format!("conflicts with `{field}`, which sets the latency of each link: remove one of them"),
         );
     }
-    let Some(rows) = rows(report, base) else { return };
-    if with_nodes {
-        nodes(report, testnet, field, &rows);
-    }
-}
-
-/// `None` if they have a problem, which was reported, or are in a file that the caller has not read.
-fn rows(report: &mut Report, base: &BaseLinks) -> Option<Vec<MatrixRow>> {
+    let check_nodes = |report: &mut Report, table: Option<&Table>| {
+        if let Some(table) = table.filter(|_| with_nodes) {
+            nodes(report, testnet, field, table);
+        }
+    };
     match (&base.regions, &base.matrix) {
         (Some(_), Some(_)) => {
             report.problem("spec.links.matrix", "conflicts with `regions`: remove one of them");
-            None
         }
         (Some(name), None) => {
-            let rows = wan::rows(name);
-            if rows.is_none() {
+            let pack = wan::table(name);
+            if pack.is_none() {
                 report.problem("spec.links.regions", suggest::unknown("pack", name, &wan::names()));
             }
-            rows
+            check_nodes(report, pack);
         }
         (None, Some(Matrix::Rows(rows))) => {
             let before = report.problems.len();
             check_rows(report, rows);
-            (report.problems.len() == before).then(|| rows.clone())
+            let table = (report.problems.len() == before).then(|| Table::of(rows.clone()));
+            check_nodes(report, table.as_ref());
         }
-        (None, Some(Matrix::File(_)) | None) => None,
+        (None, Some(Matrix::File(_)) | None) => check_nodes(report, file),
     }
 }
 
@@ -81,14 +83,14 @@ fn check_rows(report: &mut Report, rows: &[MatrixRow]) {
 }
 
 /// Every node must have a region, and every two regions with nodes a latency.
-fn nodes(report: &mut Report, testnet: &Testnet, field: &str, rows: &[MatrixRow]) {
-    let known: BTreeSet<&str> = rows.iter().flat_map(|row| [row.from.as_str(), row.to.as_str()]).collect();
-    let listed: Vec<&str> = known.iter().copied().collect();
+fn nodes(report: &mut Report, testnet: &Testnet, field: &str, table: &Table) {
+    let listed = table.regions();
     let mut used: BTreeSet<&str> = BTreeSet::new();
     for (n, group) in testnet.nodes.iter().enumerate() {
         let path = format!("spec.nodes[{n}]");
         // A region that could not be read is not missing.
-        let is_of_region = |other: &str| other == path || other.starts_with(&format!("{path}.region"));
+        let region = format!("{path}.region");
+        let is_of_region = |other: &str| other == path || other.starts_with(&region);
         if group.regions.is_empty()
             && group.count > 0
             && !report.problems.iter().any(|problem| is_of_region(&problem.path))
@@ -101,21 +103,26 @@ fn nodes(report: &mut Report, testnet: &Testnet, field: &str, rows: &[MatrixRow]
         }
         let one = group.regions.len() == 1;
         for (k, name) in group.regions.iter().enumerate() {
-            if known.contains(name.as_str()) {
+            if table.knows(name) {
                 // A group without nodes has no links.
                 if group.count > 0 {
                     used.insert(name);
                 }
             } else {
                 let place = if one { "region".to_owned() } else { format!("regions[{k}]") };
-                report.problem(&format!("{path}.{place}"), suggest::unknown("region", name, &listed));
+                let message = report.allowance.unknown("region", name, &listed);
+                report.problem(&format!("{path}.{place}"), message);
             }
         }
     }
-    let pairs: BTreeSet<(&str, &str)> = rows.iter().map(|row| (row.from.as_str(), row.to.as_str())).collect();
+    let pairs = used.len().pow(2).min(table.rows.len());
+    if let Err(problem) = report.allowance.spend(listed.len() + STEPS_TO_FIND * pairs) {
+        report.problem(&format!("spec.links.{field}"), problem);
+        return;
+    }
     let ends = used.iter().flat_map(|from| used.iter().map(move |to| (*from, *to)));
     let missing: Vec<String> = ends
-        .filter(|(from, to)| from != to && !pairs.contains(&(*from, *to)))
+        .filter(|(from, to)| from != to && !table.has_row(from, to))
         .take(LISTED + 1)
         .map(|(from, to)| format!("from `{from}` to `{to}`"))
         .collect();
@@ -129,14 +136,20 @@ fn nodes(report: &mut Report, testnet: &Testnet, field: &str, rows: &[MatrixRow]
     }
 }
 
-/// Removes the rows of regions that no group names, so that a stored testnet stays small.
-pub(crate) fn trim(testnet: &mut Testnet) {
-    let Some(BaseLinks { matrix: Some(Matrix::Rows(rows)), .. }) = &mut testnet.links else { return };
-    let named: BTreeSet<&String> = testnet.nodes.iter().flat_map(|group| &group.regions).collect();
-    let is_kept = |row: &MatrixRow| named.contains(&row.from) && named.contains(&row.to);
-    let known: BTreeSet<String> =
-        rows.iter().filter(|row| is_kept(row)).flat_map(|row| [row.from.clone(), row.to.clone()]).collect();
-    // A region without a link to another one keeps one row, so that it stays a known region.
-    let mut alone: BTreeSet<&String> = named.iter().copied().filter(|name| !known.contains(*name)).collect();
-    rows.retain(|row| is_kept(row) || alone.remove(&row.from) || alone.remove(&row.to));
+/// Leaves the testnet with the rows of the regions that its groups name, so that it stays small when it is
+/// stored. `file` is the table that it names, if that was read.
+pub(crate) fn keep_named(report: &mut Report, testnet: &mut Testnet, file: Option<&Table>) {
+    let Some(BaseLinks { matrix: Some(matrix), .. }) = &mut testnet.links else { return };
+    let written = match matrix {
+        Matrix::Rows(rows) => Some(Table::of(std::mem::take(rows))),
+        Matrix::File(_) => None,
+    };
+    let Some(table) = written.as_ref().or(file) else { return };
+    let named: BTreeSet<&str> =
+        testnet.nodes.iter().flat_map(|group| &group.regions).map(String::as_str).collect();
+    let most_kept = named.len().pow(2).min(table.rows.len());
+    match report.allowance.spend(table.rows.len() + STEPS_TO_KEEP * most_kept) {
+        Ok(()) => *matrix = Matrix::Rows(table.rows_among(&named).into_iter().cloned().collect()),
+        Err(problem) => report.problem("spec.links.matrix", problem),
+    }
 }

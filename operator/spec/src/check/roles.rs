@@ -10,8 +10,7 @@ const MAX_IDENTITIES: u64 = 100;
 /// A snapshot is a few blocks old when it arrives.
 const MIN_SNAPSHOT_LAG: u64 = 20;
 
-/// The size of the testnet must have been checked.
-pub(super) fn check(report: &mut Report, testnet: &Testnet) {
+pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let mut built_in = vec![
         ("dandelion".to_owned(), testnet.dandelion),
         ("snapshotLag".to_owned(), testnet.snapshot_lag.is_some()),
@@ -20,7 +19,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     for (n, group) in testnet.nodes.iter().enumerate() {
         built_in.push((format!("nodes[{n}].role"), group.role == Role::Light));
         built_in.push((format!("nodes[{n}].byzantine"), group.conduct.byzantine.is_some()));
-        conduct(report, &format!("spec.nodes[{n}]"), group, testnet);
+        conduct(report, &format!("spec.nodes[{n}]"), group, testnet, table);
     }
     for (field, _) in built_in.iter().filter(|(_, is_used)| *is_used && testnet.chain != Chain::Netsplit) {
         report.problem(&format!("spec.{field}"), "only the chain `netsplit` has this");
@@ -45,7 +44,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-fn conduct(report: &mut Report, path: &str, group: &NodeGroup, testnet: &Testnet) {
+fn conduct(report: &mut Report, path: &str, group: &NodeGroup, testnet: &Testnet, table: &NodeTable) {
     let Conduct { byzantine, identities, victim } = &group.conduct;
     let poses = matches!(byzantine, Some(Attack::Sybil | Attack::Eclipse));
     let eclipses = *byzantine == Some(Attack::Eclipse);
@@ -77,7 +76,6 @@ fn conduct(report: &mut Report, path: &str, group: &NodeGroup, testnet: &Testnet
     refuse(victim.is_some() && !eclipses, "victim", "only `byzantine: eclipse` has one: remove it");
     refuse(victim.is_none() && eclipses, "victim", "is missing: write for example `victim: full-0`");
     if let Some(victim) = victim {
-        let table = NodeTable::of(testnet);
         let fits = table
             .node(victim)
             .is_some_and(|node| table.attack(node).is_none() && table.role(node) != Role::Light);

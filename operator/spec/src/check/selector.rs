@@ -3,20 +3,25 @@
 use std::collections::BTreeSet;
 
 use super::{NodeTable, Standing};
-use crate::testnet::Testnet;
+use crate::testnet::{Role, Testnet};
 use crate::units::clip;
 use crate::valid::NodeIndex;
+
+/// What it costs to rank a node, in steps of the [allowance](crate::allowance).
+const STEPS_TO_RANK: usize = 8;
 
 /// Resolves the selectors of one fault, one after the other.
 pub(crate) struct NodeSelector<'a> {
     pub table: &'a NodeTable,
     /// The experiment's name: the same selector picks other nodes in another experiment.
     scope: String,
-    /// Nodes that random selectors skip.
-    reserved: BTreeSet<NodeIndex>,
+    /// By node, whether random selectors skip it.
+    reserved: Vec<bool>,
     standing: Option<&'a Standing>,
     /// A selector has used the standing.
     pub is_live: bool,
+    /// A random selector could have picked a validator.
+    pub could_pick_validator: bool,
     /// Each random selector, with the nodes that it picked.
     pub picks: Vec<(String, Vec<NodeIndex>)>,
 }
@@ -26,9 +31,10 @@ impl<'a> NodeSelector<'a> {
         Self {
             table,
             scope: scope.to_owned(),
-            reserved: BTreeSet::new(),
+            reserved: vec![false; table.nodes().len()],
             standing: None,
             is_live: false,
+            could_pick_validator: false,
             picks: Vec::new(),
         }
     }
@@ -39,20 +45,29 @@ impl<'a> NodeSelector<'a> {
 
     /// Excludes nodes that `selectors` name one by one from random picks.
     pub fn reserve_single(&mut self, selectors: &[String]) {
-        self.reserved.extend(selectors.iter().filter_map(|selector| self.table.node(selector)));
+        let table = self.table;
+        self.reserve(selectors.iter().filter_map(|selector| table.node(selector)));
     }
 
     /// Excludes all nodes of `selectors` from random picks, except those that are picked at random
     /// themselves.
     pub fn reserve_all(&mut self, selectors: &[String]) {
-        let found = selectors.iter().filter_map(|selector| self.table.find(selector).ok());
-        self.reserved.extend(found.flatten());
+        let table = self.table;
+        let named = selectors.iter().filter(|selector| !is_random(selector));
+        self.reserve(named.filter_map(|selector| table.find(selector).ok()).flatten());
+    }
+
+    fn reserve(&mut self, nodes: impl Iterator<Item = NodeIndex>) {
+        for node in nodes {
+            self.reserved[node] = true;
+        }
     }
 
     /// The nodes of the selector at `path`, ascending and at least one. Random selectors pick no node twice.
     pub fn find(&mut self, path: &str, selector: &str) -> Result<Vec<NodeIndex>, String> {
         if Standing::is_needed_by(selector) {
             self.is_live = true;
+            self.table.allowance.spend(STEPS_TO_RANK * self.table.standing.powers.len())?;
             return self
                 .standing
                 .map_or_else(|| self.table.find(selector), |standing| standing.find(selector));
@@ -62,7 +77,8 @@ impl<'a> NodeSelector<'a> {
             Some(of) => self.table.find(of)?,
             None => (0..self.table.nodes().len()).collect(),
         };
-        let mut left: Vec<NodeIndex> = all.into_iter().filter(|node| !self.reserved.contains(node)).collect();
+        self.table.allowance.spend(STEPS_TO_RANK * all.len())?;
+        let left: Vec<NodeIndex> = all.into_iter().filter(|node| !self.reserved[*node]).collect();
         if count > left.len() {
             return Err(format!(
                 "`{selector}` needs {count} nodes, but only {} can be picked: nodes that the fault names or has picked \
@@ -70,24 +86,39 @@ impl<'a> NodeSelector<'a> {
                 left.len()
             ));
         }
-        left.sort_by_cached_key(|node| self.rank(path, self.table.name(*node)));
-        left.truncate(count);
-        left.sort_unstable();
-        self.reserved.extend(&left);
-        self.picks.push((selector.to_owned(), left.clone()));
-        Ok(left)
+        self.could_pick_validator |= left.iter().any(|node| self.table.role(*node) == Role::Validator);
+        let picked = self.lowest(path, &left, count);
+        self.reserve(picked.iter().copied());
+        self.picks.push((selector.to_owned(), picked.clone()));
+        Ok(picked)
     }
 
-    /// The nodes with the lowest ranks are picked. A node's rank does not depend on the other nodes.
-    fn rank(&self, path: &str, node: &str) -> [u8; 32] {
-        let mut hasher = blake3::Hasher::new_derive_key("netsplit random selector v1");
-        hasher.update(&self.table.seed.to_le_bytes());
-        for part in [self.scope.as_str(), path, node] {
+    /// The nodes with the lowest ranks, ascending. A node's rank does not depend on the other nodes.
+    fn lowest(&self, path: &str, nodes: &[NodeIndex], count: usize) -> Vec<NodeIndex> {
+        let add = |hasher: &mut blake3::Hasher, part: &str| {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part.as_bytes());
-        }
-        *hasher.finalize().as_bytes()
+        };
+        let mut shared = blake3::Hasher::new_derive_key("netsplit random selector v1");
+        shared.update(&self.table.seed.to_le_bytes());
+        add(&mut shared, &self.scope);
+        add(&mut shared, path);
+        let rank = |node: &NodeIndex| {
+            let mut hasher = shared.clone();
+            add(&mut hasher, self.table.name(*node));
+            (*hasher.finalize().as_bytes(), *node)
+        };
+        let mut ranked: Vec<([u8; 32], NodeIndex)> = nodes.iter().map(rank).collect();
+        ranked.select_nth_unstable(count - 1);
+        let mut picked: Vec<NodeIndex> = ranked[..count].iter().map(|(_, node)| *node).collect();
+        picked.sort_unstable();
+        picked
     }
+}
+
+/// Whether the selector gives other nodes each time that it is written.
+pub(super) fn is_random(selector: &str) -> bool {
+    matches!(random(selector), Ok(Some(_)))
 }
 
 /// Parses `random:2` (of all nodes) and `OTHER/random:2` (of that selector's nodes); `None` for other

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{MAX_NAME, consensus, label, peers, pods, regions, roles};
+use super::{MAX_NAME, NodeTable, consensus, label, peers, pods, regions, roles};
 use crate::report::Report;
+use crate::table::Table;
 use crate::testnet::{Chain, Role, Testnet};
 use crate::units::clip;
 
@@ -23,8 +24,14 @@ const MAX_ACCOUNTS: u32 = 100_000;
 /// With fewer, blocks would be pruned before a node that was cut off for seconds has fetched them.
 const MIN_RETAINED_BLOCKS: u64 = 100;
 
-/// `with_nodes` is false if the nodes could not be read, which was reported.
-pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
+/// `with_nodes` is false if the nodes could not be read, which was reported. `file` is the table that the
+/// testnet names, if it was read. Returns the nodes, unless they are too many to list.
+pub(crate) fn check(
+    report: &mut Report,
+    testnet: &Testnet,
+    with_nodes: bool,
+    file: Option<&Table>,
+) -> Option<NodeTable> {
     if !testnet.name.is_empty() {
         label(report, "metadata.name", &testnet.name);
     }
@@ -32,13 +39,14 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
     if with_nodes {
         nodes(report, testnet);
     }
-    if with_nodes && is_bounded(testnet) {
-        peers::topology(report, testnet);
-        peers::discovery(report, testnet);
-        roles::check(report, testnet);
+    let table = is_bounded(testnet).then(|| NodeTable::within(testnet, report.allowance.clone()));
+    if let Some(table) = table.as_ref().filter(|_| with_nodes) {
+        peers::topology(report, testnet, table);
+        peers::discovery(report, testnet, table);
+        roles::check(report, testnet, table);
         consensus::groups(report, testnet);
     }
-    regions::check(report, testnet, with_nodes);
+    regions::check(report, testnet, with_nodes, file);
     if testnet.links.is_some() && !testnet.faults {
         report.problem(
             "spec.links",
@@ -60,6 +68,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool) {
             report.problem("spec.retention", "CometBFT's key-value store keeps every block: remove it");
         }
     }
+    table
 }
 
 /// Excludes the characters that selectors and rows of a matrix file use.

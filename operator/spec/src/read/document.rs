@@ -1,9 +1,9 @@
 //! Reads what all documents share (`apiVersion`, `kind`, `metadata`), also in a list as `kubectl get -o yaml`
 //! prints it.
 
+use super::tables::Tables;
 use super::{choice, experiment, fields, fields_beside, list, testnet, text};
 use crate::API_VERSION;
-use crate::files::Files;
 use crate::report::Report;
 use crate::tree::{Node, Value};
 
@@ -96,8 +96,8 @@ pub(crate) fn field<'n>(node: &'n Node, name: &str) -> Option<&'n Node> {
 }
 
 /// Reads the shared fields, then the spec.
-pub(crate) fn read(file: &str, item: &Item<'_>, files: Option<&Files>) -> (Report, Option<Draft>) {
-    let mut report = Report::reading(file, &item.within);
+pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) -> (Report, Option<Draft>) {
+    let mut report = file.of_document(&item.within);
     report.record_line("", item.node.line);
     let known = ["apiVersion", "kind", "metadata", "spec"];
     let Some(root) = fields_beside(&mut report, item.node, "", &known, &["status"]) else {
@@ -139,7 +139,7 @@ pub(crate) fn read(file: &str, item: &Item<'_>, files: Option<&Files>) -> (Repor
         match kind {
             Kind::Testnet => {
                 report.set_document("Testnet", &name);
-                Draft::Testnet(Box::new(testnet::read(&mut report, spec, name.clone(), files)))
+                Draft::Testnet(Box::new(testnet::read(&mut report, spec, name.clone(), tables)))
             }
             Kind::Experiment => {
                 report.set_document("Experiment", &name);

@@ -9,6 +9,7 @@ mod links;
 pub(crate) mod matrix;
 mod pods;
 mod sharing;
+pub(crate) mod tables;
 pub(crate) mod testnet;
 pub(crate) mod topology;
 
@@ -78,12 +79,11 @@ pub(crate) fn fields_beside<'n>(
     for entry in entries {
         report.record_line(&join(path, &clip(&entry.key)), entry.line);
         if !known.contains(&entry.key.as_str()) && !served.contains(&entry.key.as_str()) {
-            report.at(Some(entry.line), path, suggest::unknown("field", &entry.key, known));
+            let near = report.allowance.nearest(&entry.key, known);
+            report.at(Some(entry.line), path, suggest::unknown_near("field", &entry.key, near, known));
             // If only one field is known, the unknown one must stand for it.
             let only = known.first().copied().filter(|_| known.len() == 1);
-            misspelled.extend(
-                only.or_else(|| suggest::nearest(&entry.key, known.iter().copied())).map(str::to_owned),
-            );
+            misspelled.extend(only.or(near).map(str::to_owned));
         }
     }
     Some(Fields { path: path.to_owned(), entries, misspelled })
@@ -134,8 +134,18 @@ fn scalar<'n>(report: &mut Report, node: &'n Node, path: &str, expected: &str) -
     Some((text, *quoted))
 }
 
+/// A name, a selector or the like.
 pub(crate) fn text(report: &mut Report, node: &Node, path: &str, what: &str) -> Option<String> {
-    scalar(report, node, path, what).map(|(text, _)| text.to_owned())
+    /// Longer than any that is valid. A name is copied for each node and each repeat before it is checked.
+    const MAX_BYTES: usize = 128;
+    let (text, _) = scalar(report, node, path, what)?;
+    if text.len() > MAX_BYTES {
+        let message =
+            format!("`{}` has {} characters: too many for {what}", clip(text), text.chars().count());
+        report.at(Some(node.line), path, message);
+        return None;
+    }
+    Some(text.to_owned())
 }
 
 pub(crate) fn number(report: &mut Report, node: &Node, path: &str) -> Option<u64> {

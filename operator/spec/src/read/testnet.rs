@@ -1,12 +1,12 @@
 //! Reads a `Testnet`'s spec.
 
+use super::tables::Tables;
 use super::{
     Fields, choice, consensus, count, discovery, fields, links, list, number, pods, rate, switch, text,
     topology, unit,
 };
 use crate::attack::{Attack, Conduct};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
-use crate::files::Files;
 use crate::pods::PodFields;
 use crate::report::Report;
 use crate::testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet};
@@ -39,7 +39,12 @@ pub(crate) struct Draft {
 }
 
 /// `spec` is `None` if it is missing, which was reported.
-pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files: Option<&Files>) -> Draft {
+pub(crate) fn read(
+    report: &mut Report,
+    spec: Option<&Node>,
+    name: String,
+    tables: Option<&Tables<'_>>,
+) -> Draft {
     let mut draft = Draft {
         testnet: Testnet {
             name,
@@ -87,7 +92,7 @@ pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String, files
         let choices = IpFamily::ALL.map(|family| (family.as_str(), family));
         choice(report, node, &spec.path("ipFamily"), "family of addresses", &choices)
     });
-    testnet.links = spec.get("links").and_then(|node| links::read_base(report, node, files));
+    testnet.links = spec.get("links").and_then(|node| links::read_base(report, node, tables));
     testnet.load = spec.get("load").and_then(|node| read_load(report, node));
     testnet.seed = spec.get("seed").and_then(|node| number(report, node, &spec.path("seed")));
     testnet.retention = spec.get("retention").and_then(|node| {

@@ -4,61 +4,124 @@
 use std::collections::BTreeSet;
 
 use super::Layer;
+use super::bits::Bits;
 use crate::check::NodeTable;
+use crate::testnet::Role;
 use crate::units::Share;
 use crate::valid::NodeIndex;
 
 /// Swaps of two edges' ends, for each edge of a regular graph.
 const SWAPS: usize = 10;
 
+/// What it costs to join a node, and to make a random edge, in steps of the [allowance](crate::allowance).
+const STEPS_OF_A_NODE: usize = 8;
+const STEPS_OF_A_RANDOM_EDGE: usize = 100;
+
+/// Whether the layers connect all nodes.
+pub(crate) struct Reach {
+    /// The nodes without a path to the first one through nodes that relay, ascending.
+    pub unreached: Vec<NodeIndex>,
+    /// The place and the problem of each layer that is wrong.
+    pub problems: Vec<(usize, String)>,
+}
+
+impl Reach {
+    pub fn of(layers: &[Layer], table: &NodeTable, first: NodeIndex) -> Self {
+        let relays = |node| table.role(node) != Role::Light;
+        let reach = |detail| {
+            let (graph, problems) = Graph::of(layers, table, detail);
+            Self { unreached: graph.unreached(first, relays), problems }
+        };
+        let by_rings = reach(Detail::Rings);
+        // A ring connects what its whole layer does, unless light nodes break it.
+        let is_decided = by_rings.unreached.is_empty()
+            || !by_rings.problems.is_empty()
+            || (0..table.nodes().len()).all(relays);
+        if is_decided { by_rings } else { reach(Detail::Whole) }
+    }
+}
+
+/// How much of a random layer is made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// Only the ring that it keeps whatever its random numbers are, which is quick.
+    Rings,
+    Whole,
+}
+
 /// Undirected, without loops.
 #[derive(Debug)]
-pub(crate) struct Graph(Vec<BTreeSet<NodeIndex>>);
+pub(super) struct Graph(Vec<Bits>);
 
 impl Graph {
     /// With the place and the problem of each layer that is wrong.
-    pub fn of(layers: &[Layer], table: &NodeTable) -> (Self, Vec<(usize, String)>) {
+    pub fn of(layers: &[Layer], table: &NodeTable, detail: Detail) -> (Self, Vec<(usize, String)>) {
         let mut graph = Self::empty(table.nodes().len());
         let mut problems = Vec::new();
         for (place, layer) in layers.iter().enumerate() {
-            if let Err(problem) = graph.add(layer, table, &mut Random::new(table.seed, place)) {
+            if let Err(problem) = graph.add(layer, table, detail, &mut Random::new(table.seed, place)) {
                 problems.push((place, problem));
             }
         }
         (graph, problems)
     }
 
-    fn add(&mut self, layer: &Layer, table: &NodeTable, random: &mut Random) -> Result<(), String> {
+    fn add(
+        &mut self,
+        layer: &Layer,
+        table: &NodeTable,
+        detail: Detail,
+        random: &mut Random,
+    ) -> Result<(), String> {
+        let select = |selectors: &[String]| {
+            let nodes = select(table, selectors)?;
+            table.allowance.spend(STEPS_OF_A_NODE * nodes.len()).map(|()| nodes)
+        };
+        let afford_random = |nodes: &[NodeIndex], degree: usize| {
+            table.allowance.spend(STEPS_OF_A_RANDOM_EDGE * nodes.len() * degree / 2)
+        };
         match layer {
             Layer::Mesh { nodes } => {
-                let nodes = select(table, nodes)?;
-                self.join_all(&nodes, &nodes);
+                let nodes = select(nodes)?;
+                self.join_each(&nodes, &nodes);
             }
-            Layer::Ring { nodes } => {
-                let nodes = select(table, nodes)?;
-                self.lay(&Self::lattice(nodes.len(), [1]), &nodes);
-            }
+            Layer::Ring { nodes } => self.join_ring(&select(nodes)?),
             Layer::Star { nodes } => {
-                let nodes = select(table, nodes)?;
+                let nodes = select(nodes)?;
                 self.join_all(&nodes[..nodes.len().min(1)], &nodes);
             }
             Layer::Regular { nodes, degree } => {
-                let mut nodes = select(table, nodes)?;
+                let mut nodes = select(nodes)?;
+                let degree = *degree as usize;
+                check_regular(nodes.len(), degree)?;
                 for last in 1..nodes.len() {
                     nodes.swap(last, random.below(last + 1));
                 }
-                self.lay(&Self::regular(nodes.len(), *degree as usize, random)?, &nodes);
+                self.join_ring(&nodes);
+                if detail == Detail::Whole {
+                    afford_random(&nodes, degree)?;
+                    self.lay(&Self::regular(nodes.len(), degree, random), &nodes);
+                }
             }
             Layer::SmallWorld { nodes, degree, rewire } => {
-                let nodes = select(table, nodes)?;
-                self.lay(&Self::small_world(nodes.len(), *degree as usize, *rewire, random)?, &nodes);
+                let nodes = select(nodes)?;
+                let degree = *degree as usize;
+                check_small_world(nodes.len(), degree)?;
+                self.join_ring(&nodes);
+                if detail == Detail::Whole {
+                    afford_random(&nodes, degree)?;
+                    self.lay(&Self::small_world(nodes.len(), degree, *rewire, random), &nodes);
+                }
             }
             Layer::SuperPeers { nodes, hubs, uplinks } => {
-                self.attach(&select(table, nodes)?, &select(table, hubs)?, *uplinks as usize)?;
+                self.attach(table, &select(nodes)?, &select(hubs)?, *uplinks as usize)?;
             }
             Layer::Edges(edges) => {
                 for [one, other] in edges.iter().collect::<BTreeSet<_>>() {
-                    self.join_all(&table.find(one)?, &table.find(other)?);
+                    let ones = table.find(one)?;
+                    let others = table.find(other)?;
+                    table.allowance.spend(STEPS_OF_A_NODE * (ones.len() + others.len()))?;
+                    self.join_all(&ones, &others);
                 }
             }
         }
@@ -66,7 +129,7 @@ impl Graph {
     }
 
     fn empty(size: usize) -> Self {
-        Self(vec![BTreeSet::new(); size])
+        Self(vec![Bits::empty(size); size])
     }
 
     /// Each node of a ring with those at these distances.
@@ -79,13 +142,7 @@ impl Graph {
     }
 
     /// A lattice whose edges swap their ends, which keeps every degree. Its ring stays, and keeps it connected.
-    fn regular(size: usize, degree: usize, random: &mut Random) -> Result<Self, String> {
-        check_degree(size, degree)?;
-        if size * degree % 2 == 1 {
-            return Err(format!(
-                "{size} nodes cannot each have {degree} neighbours: one of the two numbers must be even"
-            ));
-        }
+    fn regular(size: usize, degree: usize, random: &mut Random) -> Self {
         let opposite = (degree % 2 == 1).then_some(size / 2);
         let mut graph = Self::lattice(size, (1..=degree / 2).chain(opposite));
         let mut chords = graph.chords();
@@ -100,15 +157,11 @@ impl Graph {
                 (chords[one], chords[other]) = ((a, c), (d, b));
             }
         }
-        Ok(graph)
+        graph
     }
 
     /// After Watts and Strogatz, but the ring stays, and keeps it connected.
-    fn small_world(size: usize, degree: usize, rewire: Share, random: &mut Random) -> Result<Self, String> {
-        check_degree(size, degree)?;
-        if degree % 2 == 1 || degree < 4 {
-            return Err(format!("the degree of a small world is even and at least 4, not {degree}"));
-        }
+    fn small_world(size: usize, degree: usize, rewire: Share, random: &mut Random) -> Self {
         let mut graph = Self::lattice(size, 1..=degree / 2);
         for (node, near) in graph.chords() {
             let is_rewired =
@@ -120,16 +173,24 @@ impl Graph {
                 graph.join(node, far);
             }
         }
-        Ok(graph)
+        graph
     }
 
     /// Leaves take the hubs in turn, so that each hub has about as many.
-    fn attach(&mut self, nodes: &[NodeIndex], hubs: &[NodeIndex], uplinks: usize) -> Result<(), String> {
+    fn attach(
+        &mut self,
+        table: &NodeTable,
+        nodes: &[NodeIndex],
+        hubs: &[NodeIndex],
+        uplinks: usize,
+    ) -> Result<(), String> {
         if !(1..=hubs.len()).contains(&uplinks) {
             return Err(format!("`uplinks` is {uplinks}: write 1 to {}, the number of hubs", hubs.len()));
         }
-        self.join_all(hubs, hubs);
-        for (place, leaf) in nodes.iter().filter(|node| !hubs.contains(node)).enumerate() {
+        table.allowance.spend(nodes.len() * uplinks)?;
+        self.join_each(hubs, hubs);
+        let are_hubs = Bits::of(self.0.len(), hubs);
+        for (place, leaf) in nodes.iter().filter(|node| !are_hubs.contains(**node)).enumerate() {
             (place..place + uplinks).for_each(|turn| self.join(*leaf, hubs[turn % hubs.len()]));
         }
         Ok(())
@@ -140,31 +201,47 @@ impl Graph {
         other.edges().for_each(|(a, b)| self.join(nodes[a], nodes[b]));
     }
 
+    fn join_ring(&mut self, nodes: &[NodeIndex]) {
+        for (node, next) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
+            self.join(*node, *next);
+        }
+    }
+
     fn join_all(&mut self, ones: &[NodeIndex], others: &[NodeIndex]) {
-        for a in ones {
-            for b in others {
-                self.join(*a, *b);
-            }
+        self.join_each(ones, others);
+        self.join_each(others, ones);
+    }
+
+    /// One direction only.
+    fn join_each(&mut self, ones: &[NodeIndex], others: &[NodeIndex]) {
+        let others = Bits::of(self.0.len(), others);
+        for one in ones {
+            self.0[*one].insert_all(&others);
+            self.0[*one].remove(*one);
         }
     }
 
     fn join(&mut self, a: NodeIndex, b: NodeIndex) {
-        if a != b && self.0[a].insert(b) {
+        if a != b {
+            self.0[a].insert(b);
             self.0[b].insert(a);
         }
     }
 
     fn part(&mut self, a: NodeIndex, b: NodeIndex) {
-        self.0[a].remove(&b);
-        self.0[b].remove(&a);
+        self.0[a].remove(b);
+        self.0[b].remove(a);
     }
 
     fn is_free(&self, a: NodeIndex, b: NodeIndex) -> bool {
-        a != b && !self.0[a].contains(&b)
+        a != b && !self.0[a].contains(b)
     }
 
     fn edges(&self) -> impl Iterator<Item = (NodeIndex, NodeIndex)> {
-        self.0.iter().enumerate().flat_map(|(a, others)| others.range(a..).map(move |b| (a, *b)))
+        let onward = |(a, others): (usize, &Bits)| {
+            others.nodes().into_iter().filter(move |b| *b > a).map(move |b| (a, b))
+        };
+        self.0.iter().enumerate().flat_map(onward)
     }
 
     /// The edges beside the ring.
@@ -172,19 +249,39 @@ impl Graph {
         self.edges().filter(|(a, b)| (2..self.0.len() - 1).contains(&(b - a))).collect()
     }
 
-    /// The nodes without a path to `first` through nodes that relay.
-    pub fn unreached(&self, first: NodeIndex, relays: impl Fn(NodeIndex) -> bool) -> BTreeSet<NodeIndex> {
-        let mut unreached: BTreeSet<NodeIndex> = (0..self.0.len()).filter(|node| *node != first).collect();
+    fn unreached(&self, first: NodeIndex, relays: impl Fn(NodeIndex) -> bool) -> Vec<NodeIndex> {
+        let mut reached = Bits::of(self.0.len(), &[first]);
         let mut next = vec![first];
         while let Some(node) = next.pop() {
-            next.extend(self.0[node].iter().filter(|other| unreached.remove(other) && relays(**other)));
+            for other in self.0[node].without(&reached) {
+                reached.insert(other);
+                next.extend(relays(other).then_some(other));
+            }
         }
-        unreached
+        (0..self.0.len()).filter(|node| !reached.contains(*node)).collect()
     }
 
     pub fn into_lists(self) -> Vec<Vec<NodeIndex>> {
-        self.0.into_iter().map(Vec::from_iter).collect()
+        self.0.iter().map(Bits::nodes).collect()
     }
+}
+
+fn check_regular(size: usize, degree: usize) -> Result<(), String> {
+    check_degree(size, degree)?;
+    if size * degree % 2 == 1 {
+        return Err(format!(
+            "{size} nodes cannot each have {degree} neighbours: one of the two numbers must be even"
+        ));
+    }
+    Ok(())
+}
+
+fn check_small_world(size: usize, degree: usize) -> Result<(), String> {
+    check_degree(size, degree)?;
+    if degree % 2 == 1 || degree < 4 {
+        return Err(format!("the degree of a small world is even and at least 4, not {degree}"));
+    }
+    Ok(())
 }
 
 fn check_degree(size: usize, degree: usize) -> Result<(), String> {
@@ -203,24 +300,38 @@ pub(crate) fn select(table: &NodeTable, selectors: &[String]) -> Result<Vec<Node
     if selectors.is_empty() {
         return Ok((0..table.nodes().len()).collect());
     }
-    let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
-    for selector in selectors {
-        nodes.extend(table.find(selector)?.into_iter().filter(|node| seen.insert(*node)));
+    let mut nodes = Vec::new();
+    let mut is_named = vec![false; table.nodes().len()];
+    let mut resolved = BTreeSet::new();
+    for selector in selectors.iter().filter(|selector| resolved.insert(*selector)) {
+        let found = table.find(selector)?.into_iter();
+        nodes.extend(found.filter(|node| !std::mem::replace(&mut is_named[*node], true)));
     }
     Ok(nodes)
 }
 
-struct Random(blake3::OutputReader);
+/// Buffered, since each read computes a whole block of the stream.
+struct Random {
+    stream: blake3::OutputReader,
+    numbers: [[u8; 8]; Self::BUFFERED],
+    used: usize,
+}
 
 impl Random {
+    const BUFFERED: usize = 64;
+
     fn new(seed: u64, layer: usize) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key("netsplit topology v1");
-        Self(hasher.update(&seed.to_le_bytes()).update(&(layer as u64).to_le_bytes()).finalize_xof())
+        let stream = hasher.update(&seed.to_le_bytes()).update(&(layer as u64).to_le_bytes()).finalize_xof();
+        Self { stream, numbers: [[0; 8]; Self::BUFFERED], used: Self::BUFFERED }
     }
 
     fn below(&mut self, limit: usize) -> usize {
-        let mut bytes = [0; 8];
-        self.0.fill(&mut bytes);
-        (u64::from_le_bytes(bytes) % limit as u64) as usize
+        if self.used == Self::BUFFERED {
+            self.stream.fill(self.numbers.as_flattened_mut());
+            self.used = 0;
+        }
+        self.used += 1;
+        (u64::from_le_bytes(self.numbers[self.used - 1]) % limit as u64) as usize
     }
 }

@@ -1,10 +1,12 @@
 //! Which nodes are neighbours.
 
+mod bits;
 mod graph;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::graph::{Graph, select};
+use self::graph::{Detail, Graph};
+pub(crate) use self::graph::{Reach, select};
 use crate::check::NodeTable;
 use crate::testnet::{Chain, Role, Testnet};
 use crate::units::Share;
@@ -115,5 +117,5 @@ impl Topology {
 /// With discovery no node has any.
 pub fn neighbours(testnet: &Testnet) -> Vec<Vec<NodeIndex>> {
     let layers = if testnet.discovery.is_some() { Vec::new() } else { testnet.topology().layers() };
-    Graph::of(&layers, &NodeTable::of(testnet)).0.into_lists()
+    Graph::of(&layers, &NodeTable::of(testnet), Detail::Whole).0.into_lists()
 }

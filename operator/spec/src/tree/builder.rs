@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Entry, MAX_DEPTH, MAX_NODES, Node, TextProblem, Value};
+use super::{Entry, MAX_DEPTH, MAX_EXPANDED_BYTES, MAX_NODES, Node, TextProblem, Value};
 use crate::units::clip;
 
 #[derive(Default)]
@@ -14,6 +14,7 @@ pub(super) struct Builder {
     stack: Vec<Frame>,
     anchors: BTreeMap<usize, Anchored>,
     nodes: usize,
+    bytes: usize,
 }
 
 struct Frame {
@@ -30,6 +31,7 @@ enum Open {
         key: Option<Key>,
         /// Fields from merge keys; the map's own fields override them.
         merged: Vec<Entry>,
+        merged_keys: BTreeSet<String>,
     },
 }
 
@@ -48,7 +50,14 @@ enum KeyRole {
 
 struct Anchored {
     node: Node,
+    size: Size,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Size {
     nodes: usize,
+    /// Of scalars and keys.
+    bytes: usize,
     depth: usize,
 }
 
@@ -60,8 +69,9 @@ impl Builder {
     }
 
     pub fn scalar(&mut self, value: Value, anchor: usize, line: u32) -> Result<(), TextProblem> {
-        self.count(1, line)?;
-        self.place(Node { line, value }, anchor);
+        let node = Node { line, value };
+        self.count(measure(&node), line)?;
+        self.place(node, anchor);
         Ok(())
     }
 
@@ -70,7 +80,13 @@ impl Builder {
     }
 
     pub fn open_map(&mut self, anchor: usize, line: u32) -> Result<(), TextProblem> {
-        let open = Open::Map { entries: Vec::new(), seen: BTreeSet::new(), key: None, merged: Vec::new() };
+        let open = Open::Map {
+            entries: Vec::new(),
+            seen: BTreeSet::new(),
+            key: None,
+            merged: Vec::new(),
+            merged_keys: BTreeSet::new(),
+        };
         self.open(open, anchor, line)
     }
 
@@ -89,14 +105,16 @@ impl Builder {
     }
 
     pub fn alias(&mut self, anchor: usize, line: u32) -> Result<(), TextProblem> {
+        // An anchor beyond the limits was not kept.
+        self.count(Size::default(), line)?;
         let Some(anchored) = self.anchors.get(&anchor) else {
             return Err(TextProblem::on(line, "an alias cannot stand for a value that contains it"));
         };
-        let (nodes, depth) = (anchored.nodes, anchored.depth);
-        if self.stack.len() + depth > MAX_DEPTH {
+        let size = anchored.size;
+        if self.stack.len() + size.depth > MAX_DEPTH {
             return Err(too_deep(line));
         }
-        self.count(nodes, line)?;
+        self.count(size, line)?;
         // The copy keeps the lines of the original, where a user corrects a problem.
         if let Some(anchored) = self.anchors.get(&anchor) {
             let node = anchored.node.clone();
@@ -105,8 +123,14 @@ impl Builder {
         Ok(())
     }
 
-    fn count(&mut self, nodes: usize, line: u32) -> Result<(), TextProblem> {
-        self.nodes += nodes;
+    fn count(&mut self, size: Size, line: u32) -> Result<(), TextProblem> {
+        self.nodes += size.nodes;
+        self.bytes += size.bytes;
+        if self.bytes > MAX_EXPANDED_BYTES {
+            let most = MAX_EXPANDED_BYTES >> 20;
+            let message = format!("more than {most} MiB of text in one file, including what aliases repeat");
+            return Err(TextProblem::on(line, message));
+        }
         if self.nodes > MAX_NODES {
             let message =
                 format!("more than {MAX_NODES} values in one file, including those that aliases repeat");
@@ -116,7 +140,7 @@ impl Builder {
     }
 
     fn open(&mut self, open: Open, anchor: usize, line: u32) -> Result<(), TextProblem> {
-        self.count(1, line)?;
+        self.count(Size { nodes: 1, ..Size::default() }, line)?;
         if self.stack.len() >= MAX_DEPTH {
             return Err(too_deep(line));
         }
@@ -126,21 +150,24 @@ impl Builder {
 
     fn place(&mut self, node: Node, anchor: usize) {
         if anchor > 0 {
-            let (nodes, depth) = measure(&node);
-            // The anchor's copy counts, too. The limit is checked at the next node.
-            self.nodes += nodes;
-            self.anchors.insert(anchor, Anchored { node: node.clone(), nodes, depth });
+            let size = measure(&node);
+            // The anchor's copy counts, too. Beyond a limit, the next node is refused.
+            if self.count(size, node.line).is_ok() {
+                self.anchors.insert(anchor, Anchored { node: node.clone(), size });
+            }
         }
         let Some(frame) = self.stack.last_mut() else {
             self.documents.push(node);
             return;
         };
-        let (entries, seen, key, merged) = match &mut frame.open {
+        let (entries, seen, key, merged, merged_keys) = match &mut frame.open {
             Open::List(items) => {
                 items.push(node);
                 return;
             }
-            Open::Map { entries, seen, key, merged } => (entries, seen, key, merged),
+            Open::Map { entries, seen, key, merged, merged_keys } => {
+                (entries, seen, key, merged, merged_keys)
+            }
         };
         let Some(Key { line, role }) = key.take() else {
             let line = node.line;
@@ -156,7 +183,7 @@ impl Builder {
             KeyRole::Merge => match fields_of(node) {
                 // Several `<<` in one map are common, but only a list has a defined order.
                 Some(fields) => {
-                    let given = fields.iter().find(|field| merged.iter().any(|other| other.key == field.key));
+                    let given = fields.iter().find(|field| merged_keys.contains(&field.key));
                     self.problems.extend(given.map(|field| {
                         let name = clip(&field.key);
                         let message = format!(
@@ -164,6 +191,7 @@ impl Builder {
                         );
                         TextProblem::on(line, message)
                     }));
+                    merged_keys.extend(fields.iter().map(|field| field.key.clone()));
                     merged.extend(fields);
                 }
                 None => self.problems.push(TextProblem::on(
@@ -208,12 +236,23 @@ fn too_deep(line: u32) -> TextProblem {
     TextProblem::on(line, format!("nested deeper than {MAX_DEPTH} levels"))
 }
 
-/// Nodes and depth; recursion is bounded by [`MAX_DEPTH`].
-fn measure(node: &Node) -> (usize, usize) {
+/// Recursion is bounded by [`MAX_DEPTH`].
+fn measure(node: &Node) -> Size {
+    let mut size = Size { nodes: 1, bytes: 0, depth: 0 };
     let children: Vec<&Node> = match &node.value {
-        Value::Null | Value::Scalar { .. } => return (1, 0),
+        Value::Null => return size,
+        Value::Scalar { text, .. } => return Size { bytes: text.len(), ..size },
         Value::List(items) => items.iter().collect(),
-        Value::Map(entries) => entries.iter().map(|entry| &entry.value).collect(),
+        Value::Map(entries) => {
+            size.bytes = entries.iter().map(|entry| entry.key.len()).sum();
+            entries.iter().map(|entry| &entry.value).collect()
+        }
     };
-    children.into_iter().map(measure).fold((1, 1), |(nodes, depth), (n, d)| (nodes + n, depth.max(d + 1)))
+    size.depth = 1;
+    for child in children.into_iter().map(measure) {
+        size.nodes += child.nodes;
+        size.bytes += child.bytes;
+        size.depth = size.depth.max(child.depth + 1);
+    }
+    size
 }

@@ -3,6 +3,7 @@
 
 use super::builder::Builder;
 use super::{Reading, TextProblem, Value};
+use crate::problem::Problems;
 use crate::units::clip;
 
 /// `None` if the text is YAML. JSON begins with `{` and a quote, possibly after comments.
@@ -138,6 +139,7 @@ impl<'t> Reader<'t> {
         let mut is_empty = true;
         loop {
             self.blanks();
+            self.mistakes.truncate(Problems::MOST_COUNTED);
             let here = self.here;
             match self.peek() {
                 Some(c) if c == close => {
@@ -261,7 +263,9 @@ impl<'t> Reader<'t> {
                 }
                 _ => return,
             };
-            self.mistakes.push(mistake(here, "JSON has no comments: remove it"));
+            if self.mistakes.len() < Problems::MOST_COUNTED {
+                self.mistakes.push(mistake(here, "JSON has no comments: remove it"));
+            }
             self.skip(self.rest[..end].chars().count());
         }
     }

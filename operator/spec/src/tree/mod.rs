@@ -11,6 +11,8 @@ pub(crate) const MAX_BYTES: usize = 1 << 20;
 const MAX_DEPTH: usize = 32;
 /// Most nodes in one file. Nodes that aliases repeat count, since nested aliases grow exponentially.
 const MAX_NODES: usize = 50_000;
+/// Most bytes of text in them: one long value that aliases repeat is few nodes.
+const MAX_EXPANDED_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Node {

@@ -11,7 +11,7 @@ pub use duration::{
     MAX_DURATION, Offset, format_duration, parse_duration, parse_milliseconds, parse_offset, serde_duration,
     serde_duration_option,
 };
-pub use rate::{format_bits, parse_bits, parse_rate, serde_bits_option};
+pub use rate::{format_bits, format_measured_bits, parse_bits, parse_rate, serde_bits_option};
 pub use share::{Share, parse_share};
 pub use size::{Size, parse_size};
 
@@ -55,7 +55,7 @@ fn read<T>(text: &str, form: &str, parse: impl Fn(&str) -> Result<T, Refusal>) -
 /// Shortens a value for a message.
 pub(crate) fn clip(text: &str) -> String {
     const SHOWN: usize = 60;
-    if text.chars().count() <= SHOWN {
+    if text.chars().nth(SHOWN).is_none() {
         return text.escape_debug().to_string();
     }
     let head: String = text.chars().take(SHOWN).collect();

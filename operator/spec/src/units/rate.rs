@@ -61,6 +61,12 @@ pub fn format_bits(bits: u64) -> String {
     format!("{}{name}", bits / unit)
 }
 
+/// Rounded, for a rate that was measured: `9.87mbit`.
+pub fn format_measured_bits(bits: u64) -> String {
+    let (name, unit) = BIT_UNITS.iter().find(|(_, unit)| bits >= *unit).unwrap_or(&("bit", 1));
+    format!("{:.2}{name}", bits as f64 / *unit as f64)
+}
+
 /// An optional rate of bits as its human text.
 pub mod serde_bits_option {
     use serde::{Deserialize, Deserializer, Serializer};

@@ -95,7 +95,8 @@ fn columns(head: &Line, lines: &[Line], report: &mut dyn FnMut(u32, String)) -> 
         } else if !seen.insert(name) {
             report(head.number, format!("column `{name}` is given twice"));
         }
-        columns.insert(n, name.to_owned());
+        // A valid name is kept as it is. Each value of the column gets a copy.
+        columns.insert(n, clip(name));
     }
     columns
 }

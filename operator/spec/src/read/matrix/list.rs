@@ -6,6 +6,7 @@ use super::sheet::{Line, Sheet, plain};
 use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_ways_back, is_absent, problems, read_value};
 use crate::check::region_name;
 use crate::links::MatrixRow;
+use crate::problem::Problems;
 use crate::read::links::FIELDS;
 use crate::suggest;
 use crate::units::clip;
@@ -48,6 +49,7 @@ pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<Ma
         cells.filter(|(_, column)| is_value(column)).map(|(cell, _)| cell.as_str())
     });
     let mark = sheet.decimal_mark(&values);
+    let named: Vec<usize> = (0..columns.len()).filter(|n| !columns[*n].is_empty()).collect();
     let mut rows = Vec::new();
     let mut seen: BTreeMap<(String, String), u32> = BTreeMap::new();
     for line in lines {
@@ -56,7 +58,9 @@ pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<Ma
             break;
         }
         let mut report = |problem| report(line.number, problem);
-        let Some(row) = read_row(&columns, line, (sheet.separator, mark), &mut report) else { continue };
+        let Some(row) = read_row(&columns, &named, line, (sheet.separator, mark), &mut report) else {
+            continue;
+        };
         if let Some(first) = seen.insert((row.from.clone(), row.to.clone()), line.number) {
             report(format!(
                 "the row from `{}` to `{}` is given twice (first on line {first})",
@@ -80,8 +84,10 @@ fn wrong_columns(head: &Line, columns: &[String]) -> Vec<String> {
         .iter()
         .zip(columns)
         .filter(|(_, column)| !column.is_empty() && !known.contains(&column.as_str()));
-    let mut problems: Vec<String> =
-        unknown.map(|(cell, _)| suggest::unknown("column", cell, &known)).collect();
+    let mut problems: Vec<String> = unknown
+        .take(Problems::MOST_COUNTED)
+        .map(|(cell, _)| suggest::unknown("column", cell, &known))
+        .collect();
     let twice = known.iter().filter(|name| count(name) > 1);
     problems.extend(twice.map(|name| format!("column `{name}` is given twice")));
     if problems.is_empty() {
@@ -100,9 +106,10 @@ fn wrong_columns(head: &Line, columns: &[String]) -> Vec<String> {
     problems
 }
 
-/// `None` if the row has a problem, which was reported.
+/// `None` if the row has a problem, which was reported. `named` are the places of the columns with a name.
 fn read_row(
     columns: &[String],
+    named: &[usize],
     line: &Line,
     (separator, mark): (u8, Option<char>),
     report: &mut dyn FnMut(String),
@@ -115,7 +122,9 @@ fn read_row(
     }
     let mut row = MatrixRow::default();
     let mut is_whole = true;
-    for (n, column) in columns.iter().enumerate() {
+    // Beyond the end of the line only named columns matter: there may be very many others.
+    for n in (0..filled).chain(named.iter().copied().filter(|n| *n >= filled)) {
+        let column = &columns[n];
         let cell = line.cell(n);
         let read = match column.as_str() {
             "from" => region_name(cell).map(|()| cell.clone_into(&mut row.from)),
@@ -132,7 +141,7 @@ fn read_row(
     if !is_whole {
         return None;
     }
-    let time = if columns.iter().any(|column| column == LATENCY) { LATENCY } else { ROUND_TRIP };
+    let time = if named.iter().any(|n| columns[*n] == LATENCY) { LATENCY } else { ROUND_TRIP };
     let problems = problems(time, &row.links);
     let is_right = problems.is_empty();
     problems.into_iter().for_each(report);

@@ -32,8 +32,8 @@ pub(crate) fn read(text: &str, report: &mut dyn FnMut(u32, String)) -> Vec<Matri
     for separator in sheet::SEPARATORS {
         let mut sheet = match Sheet::read(text, separator) {
             Ok(sheet) => sheet,
-            Err(error) => {
-                report(1, format!("cannot be read as a table: {error}"));
+            Err(problem) => {
+                report(1, problem);
                 return Vec::new();
             }
         };

@@ -2,10 +2,14 @@
 
 use csv::ReaderBuilder;
 
+use super::MAX_ROWS;
 use crate::units::number::with_dots;
 
 /// Spreadsheets write semicolons where the comma is the decimal mark, and tabs into text that is copied.
 pub(super) const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+
+/// Lines that are read. Half of them are room for titles and for lines without a value.
+const MAX_LINES: usize = 2 * MAX_ROWS;
 
 pub(super) struct Sheet {
     pub separator: u8,
@@ -27,7 +31,7 @@ impl Line {
 }
 
 impl Sheet {
-    pub fn read(text: &str, separator: u8) -> Result<Self, csv::Error> {
+    pub fn read(text: &str, separator: u8) -> Result<Self, String> {
         // `csv` reports wrong line numbers after empty lines, and does not count lines that end with CR.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let is_left_out = |line: &str| line.is_empty() || line.trim_start().starts_with('#');
@@ -37,13 +41,16 @@ impl Sheet {
         reader.has_headers(false).flexible(true).delimiter(separator);
         let mut lines = Vec::new();
         for record in reader.from_reader(rows.as_bytes()).records() {
-            let record = record?;
+            let record = record.map_err(|error| format!("cannot be read as a table: {error}"))?;
             // `csv` takes quotes after a space for a part of the value.
             let cells: Vec<String> =
                 record.iter().map(|cell| cell.trim().trim_matches('"').trim().to_owned()).collect();
             let is_comment = cells.first().is_some_and(|cell| cell.starts_with('#'));
             if !is_comment && cells.iter().any(|cell| !cell.is_empty()) {
                 let number = record.position().map_or(1, |position| position.line() as u32);
+                if lines.len() == MAX_LINES {
+                    return Err(format!("has more than {MAX_ROWS} rows"));
+                }
                 lines.push(Line { number, cells });
             }
         }

@@ -1,0 +1,151 @@
+//! The occurrences of an experiment's faults, and the nodes of each.
+
+use std::time::Duration;
+
+use super::experiment::{LATEST_START, MAX_FAULTS, TestnetContext};
+use super::{NodeSelector, fault};
+use crate::experiment::FaultKind;
+use crate::read::experiment::{Draft, FaultDraft};
+use crate::report::Report;
+use crate::units::format_duration;
+use crate::valid::{LiveFault, NodeIndex, Pick, ValidFault};
+
+/// From the heal of a fault to its next start: the heal must be observed.
+const HEAL_TIME: Duration = Duration::from_secs(1);
+/// The repeats of a fault with no more selectors than this are well within the allowance.
+const FEW_SELECTORS: usize = 16;
+
+/// One run of a fault. A repeated fault has several.
+pub(super) struct Occurrence {
+    /// Index in the spec.
+    pub fault: usize,
+    pub id: String,
+    pub at: Option<Duration>,
+}
+
+/// In the order of the spec. Expectations refer to a fault by its index in this list.
+pub(super) fn occurrences(report: &mut Report, draft: &Draft, ids: &[String]) -> Vec<Occurrence> {
+    let mut all = Vec::new();
+    // Too many are counted, not listed.
+    let mut unlisted = 0;
+    for (n, fault) in draft.faults.iter().enumerate() {
+        let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
+            all.push(Occurrence { fault: n, id: ids[n].clone(), at: fault.at });
+            continue;
+        };
+        let path = format!("spec.faults[{n}]");
+        if repeat == 0 || repeat as usize > MAX_FAULTS {
+            report.problem(&format!("{path}.repeat"), format!("must be between 1 and {MAX_FAULTS}"));
+            continue;
+        }
+        if let Some(lasts) = fault.lasts.filter(|lasts| every < lasts.saturating_add(HEAL_TIME)) {
+            let least = format_duration(lasts.saturating_add(HEAL_TIME));
+            let (every, lasts) = (format_duration(every), format_duration(lasts));
+            let message = format!(
+                "{every} is too short for a fault of {lasts}, whose heal must be observed before it repeats: write {least} or \
+                 more"
+            );
+            report.problem(&format!("{path}.every"), message);
+        }
+        let start = |time: u32| fault.at.map(|at| at.saturating_add(every.saturating_mul(time)));
+        if let Some(last) = start(repeat - 1).filter(|last| *last > LATEST_START) {
+            let (last, most) = (format_duration(last), format_duration(LATEST_START));
+            let message = format!("the last repeat would start at {last}: at most {most} is allowed");
+            report.problem(&format!("{path}.repeat"), message);
+        }
+        let occurrence =
+            |time: u32| Occurrence { fault: n, id: format!("{}/{}", ids[n], time + 1), at: start(time) };
+        let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
+        all.extend((0..listed).map(occurrence));
+        unlisted += (repeat - listed) as usize;
+    }
+    if all.len() > MAX_FAULTS {
+        let total = all.len() + unlisted;
+        let message =
+            format!("run {total} times in total, repeats included: at most {MAX_FAULTS} are allowed");
+        report.problem("spec.faults", message);
+    }
+    all
+}
+
+/// Collects the faults of one experiment with their nodes.
+pub(super) struct Resolver<'a> {
+    context: &'a TestnetContext<'a>,
+    experiment: &'a str,
+    pub faults: Vec<ValidFault>,
+    pub picks: Vec<Pick>,
+}
+
+/// The nodes of one occurrence.
+#[derive(Clone)]
+struct Resolved {
+    kind: FaultKind<NodeIndex>,
+    live: Option<LiveFault>,
+    /// Its next occurrence has to be resolved, too.
+    differs_next: bool,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(context: &'a TestnetContext<'a>, experiment: &'a str) -> Self {
+        Self { context, experiment, faults: Vec::new(), picks: Vec::new() }
+    }
+
+    /// Adds the occurrences of the fault at `path`, up to the first one with a problem.
+    pub fn add<'o>(
+        &mut self,
+        report: &mut Report,
+        path: &str,
+        fault: &FaultDraft,
+        id: &str,
+        occurrences: impl Iterator<Item = &'o Occurrence>,
+    ) {
+        let Some(written) = &fault.kind else { return };
+        let Some(mut resolved) = self.resolve(report, path, written, self.experiment, id) else { return };
+        let Some(lasts) = fault.lasts else { return };
+        for (turn, Occurrence { id, at, .. }) in occurrences.enumerate() {
+            if turn > 0 && resolved.differs_next {
+                let scope = format!("{}/{turn}", self.experiment);
+                let Some(next) = self.resolve(report, path, written, &scope, id) else { return };
+                resolved = next;
+            }
+            if let Some(at) = at.filter(|_| !self.context.is_check_only) {
+                let Resolved { kind, live, .. } = resolved.clone();
+                self.faults.push(ValidFault { id: id.clone(), at, lasts, ramp: fault.ramp, kind, live });
+            }
+        }
+    }
+
+    fn resolve(
+        &mut self,
+        report: &mut Report,
+        path: &str,
+        written: &FaultKind,
+        scope: &str,
+        id: &str,
+    ) -> Option<Resolved> {
+        let TestnetContext { table, chain, is_check_only, .. } = *self.context;
+        let mut selection = NodeSelector::new(table, scope).with(&table.standing);
+        let kind = fault::check(report, path, written, chain, &mut selection)?;
+        let picks = selection.picks.len();
+        let differs_next = match written {
+            FaultKind::Leave { .. } | FaultKind::Join { .. } if !is_check_only => picks > 0,
+            // Other picks can make a problem only of a later pick, or of a validator that would join.
+            FaultKind::Leave { leave: selectors } | FaultKind::Join { join: selectors } => {
+                let may_be_refused =
+                    matches!(written, FaultKind::Join { .. }) && selection.could_pick_validator;
+                picks > 1 || may_be_refused || (picks == 1 && selectors.len() > FEW_SELECTORS)
+            }
+            _ => false,
+        };
+        let live = selection.is_live.then(|| LiveFault {
+            scope: scope.to_owned(),
+            path: path.to_owned(),
+            kind: written.clone(),
+        });
+        if !is_check_only {
+            let pick = |(selector, nodes)| Pick { fault: id.to_owned(), selector, nodes };
+            self.picks.extend(selection.picks.into_iter().map(pick));
+        }
+        Some(Resolved { kind, live, differs_next })
+    }
+}

@@ -1,0 +1,63 @@
+//! The tables in the files that a text names. Each is read once, however many testnets name it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::files::{Files, NamedFile};
+use crate::problem::Problems;
+use crate::report::Report;
+use crate::table::Table;
+use crate::units::clip;
+
+/// What reading costs, in steps of the [allowance](crate::allowance).
+const STEPS_OF_A_BYTE: usize = 3;
+const STEPS_OF_A_ROW: usize = 150;
+
+pub(crate) struct Tables<'f> {
+    files: &'f Files,
+    /// `None` for one with a problem, which was reported.
+    read: RefCell<BTreeMap<String, Option<Rc<Table>>>>,
+}
+
+impl<'f> Tables<'f> {
+    pub fn of(files: &'f Files) -> Self {
+        Self { files, read: RefCell::default() }
+    }
+
+    /// The table of this name, if it was read without a problem.
+    pub fn get(&self, name: &str) -> Option<Rc<Table>> {
+        self.read.borrow().get(name).cloned().flatten()
+    }
+
+    /// Reads the table that the field at `path` names, and reports its problems.
+    pub fn read(&self, report: &mut Report, line: u32, path: &str, name: &str) {
+        if self.read.borrow().contains_key(name) {
+            return;
+        }
+        let table = match self.files.get(name) {
+            Some(NamedFile { path: file, text: Ok(text) }) => parse(report, path, file, text),
+            Some(NamedFile { text: Err(why), .. }) => Err(why.clone()),
+            None => Err("it was not loaded".to_owned()),
+        };
+        match table {
+            Ok(table) => drop(self.read.borrow_mut().insert(name.to_owned(), table.map(Rc::new))),
+            Err(why) if why == crate::allowance::EXCEEDED => report.at(Some(line), path, why),
+            Err(why) => report.at(Some(line), path, format!("cannot read `{}`: {why}", clip(name))),
+        }
+    }
+}
+
+/// `None` if the table has problems, which were reported.
+fn parse(report: &mut Report, path: &str, file: &str, text: &str) -> Result<Option<Table>, String> {
+    report.allowance.spend(STEPS_OF_A_BYTE * text.len())?;
+    let mut problems = 0;
+    let rows = super::matrix::read(text, &mut |line, problem| {
+        problems += 1;
+        if problems <= Problems::MOST_COUNTED {
+            report.problem_in_file(file, line, path, problem);
+        }
+    });
+    report.allowance.spend(STEPS_OF_A_ROW * (rows.len() + problems))?;
+    Ok((problems == 0).then(|| Table::of(rows)))
+}
