@@ -13,5 +13,5 @@ mod testnet;
 pub use faults::*;
 pub use links::{Base, LinkRow, base_links, faulted_links};
 pub use netsplit_spec::{NodeFault, NodeIndex, Offset, Ramp, seed_of};
-pub use preview::{Stretch, preview};
+pub use preview::{Ends, LinkDoes, LinkGroup, LinkRule, LinksInForce, OnNodes, Stretch, preview};
 pub use testnet::{PlannedNode, TestnetPlan, plan_testnet};

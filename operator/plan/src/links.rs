@@ -71,6 +71,20 @@ impl Base {
         settle(self.given(from, to))
     }
 
+    /// The same with the fields that faults give it.
+    pub(crate) fn changed(&self, from: NodeIndex, to: NodeIndex, given: Links) -> Links {
+        settle(over(self.given(from, to), given))
+    }
+
+    /// The nodes of one zone have the same links. Zones are numbered below [`Self::zones`].
+    pub fn zone(&self, node: NodeIndex) -> usize {
+        self.regions[node]
+    }
+
+    pub fn zones(&self) -> usize {
+        self.width
+    }
+
     fn given(&self, from: NodeIndex, to: NodeIndex) -> Links {
         self.table[self.regions[from] * self.width + self.regions[to]]
     }
@@ -102,12 +116,12 @@ pub fn faulted_links(base: &Base, faults: &[LinkFault]) -> Vec<LinkRow> {
     }
     changed
         .into_iter()
-        .map(|((from, to), given)| LinkRow { from, to, links: settle(over(base.given(from, to), given)) })
+        .map(|((from, to), given)| LinkRow { from, to, links: base.changed(from, to, given) })
         .collect()
 }
 
 /// Commutative, associative, and the same twice is the same once.
-fn worst(a: Links, b: Links) -> Links {
+pub(crate) fn worst(a: Links, b: Links) -> Links {
     Links {
         latency: a.latency.max(b.latency),
         jitter: a.jitter.max(b.jitter),

@@ -1,14 +1,21 @@
 //! What a run would do, as stretches of time in which no fault begins or ends.
+//!
+//! A run of 1,000 nodes has up to 200 stretches of a million links each, so a stretch keeps the rules of its
+//! faults, and links are worked out when they are asked for.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod links;
 
-use netsplit_spec::{NodeFault, NodeIndex, Offset, ValidExperiment};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use crate::faults::{LinkFault, PlannedFault};
-use crate::links::{Base, LinkRow, base_links, faulted_links};
+use netsplit_spec::{NodeFault, NodeIndex, Offset, ValidExperiment, ValidFault};
+
+pub use self::links::{Ends, LinkDoes, LinkGroup, LinkRule, LinksInForce};
+use crate::faults::Effect;
+use crate::links::Base;
 
 /// The faults of one stretch of time, and their effect.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Stretch {
     /// Milliseconds since the run's start, if the baseline takes no longer than configured and faults are
     /// applied at once.
@@ -16,76 +23,112 @@ pub struct Stretch {
     pub to_ms: u64,
     /// Ids of the faults that are in force, in the order of the spec.
     pub faults: Vec<String>,
-    /// Directed links that carry nothing.
-    pub cut: BTreeSet<(NodeIndex, NodeIndex)>,
-    /// The other links with latency, loss, a rate or the like, sorted by their ends.
-    pub links: Vec<LinkRow>,
+    pub links: LinksInForce,
     /// Held nodes; of several faults the strongest counts.
     pub nodes: Vec<(NodeIndex, NodeFault)>,
     /// Clocks that are off, by the sum of the faults' offsets.
     pub clocks: Vec<(NodeIndex, Offset)>,
-    /// What all other faults do to nodes, in words.
-    pub others: Vec<(NodeIndex, String)>,
+    /// What all other faults do to nodes.
+    pub others: Vec<OnNodes>,
+}
+
+/// What one fault does to each of its nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OnNodes {
+    /// Ascending.
+    pub nodes: Arc<[NodeIndex]>,
+    /// In words: `disk delay 200ms`.
+    pub does: String,
+}
+
+/// A fault on the run's clock, as all its stretches share it.
+struct Timed<'a> {
+    id: &'a str,
+    at_ms: u64,
+    heals_at_ms: u64,
+    acts_on: Subject,
+}
+
+enum Subject {
+    Links(Arc<LinkRule>),
+    Nodes { effect: Effect, other: Option<OnNodes> },
+}
+
+impl<'a> Timed<'a> {
+    fn of(fault: &'a ValidFault, nodes: usize) -> Self {
+        let acts_on = if let Some(rule) = LinkRule::of(fault, nodes) {
+            Subject::Links(Arc::new(rule))
+        } else {
+            let effect = Effect::of(&fault.kind, fault.ramp);
+            let other =
+                effect.kind().on_node().map(|does| OnNodes { nodes: effect.kind().nodes().into(), does });
+            Subject::Nodes { effect, other }
+        };
+        let at_ms = fault.at.as_millis() as u64;
+        Self {
+            id: &fault.id,
+            at_ms,
+            heals_at_ms: at_ms.saturating_add(fault.lasts.as_millis() as u64),
+            acts_on,
+        }
+    }
 }
 
 /// The stretches of a run in order, from its start to the end of its settling. The first is the baseline, if
 /// there is one.
 pub fn preview(experiment: &ValidExperiment, base: &Base) -> Vec<Stretch> {
-    let faults: Vec<PlannedFault> = experiment.faults.iter().map(PlannedFault::of).collect();
+    let nodes = experiment.nodes.len();
+    let faults: Vec<Timed<'_>> = experiment.faults.iter().map(|fault| Timed::of(fault, nodes)).collect();
     let baseline_ms = experiment.baseline.as_millis() as u64;
-    let healed_ms = faults.iter().map(PlannedFault::heals_at_ms).max().unwrap_or(baseline_ms);
+    let healed_ms = faults.iter().map(|fault| fault.heals_at_ms).max().unwrap_or(baseline_ms);
     let end_ms = healed_ms.saturating_add(experiment.settle.as_millis() as u64);
-    let mut times: BTreeSet<u64> =
-        faults.iter().flat_map(|fault| [fault.at_ms, fault.heals_at_ms()]).collect();
+    let mut times: BTreeSet<u64> = faults.iter().flat_map(|fault| [fault.at_ms, fault.heals_at_ms]).collect();
     times.extend([0, baseline_ms, end_ms]);
     let times: Vec<u64> = times.into_iter().collect();
-    times
-        .windows(2)
-        .map(|ends| {
-            let (from_ms, to_ms) = (ends[0], ends[1]);
-            let is_active = |fault: &&PlannedFault| fault.at_ms <= from_ms && fault.heals_at_ms() > from_ms;
-            let active: Vec<&PlannedFault> = faults.iter().filter(is_active).collect();
-            stretch(experiment.nodes.len(), base, &active, (from_ms, to_ms))
-        })
-        .collect()
+    let untouched = LinksInForce::without_faults(base.clone(), nodes);
+    let stretch = |&[from_ms, to_ms]: &[u64; 2]| {
+        let active = faults.iter().filter(|fault| fault.at_ms <= from_ms && fault.heals_at_ms > from_ms);
+        stretch(nodes, untouched.clone(), active, [from_ms, to_ms])
+    };
+    times.array_windows().map(stretch).collect()
 }
 
-fn stretch(nodes: usize, base: &Base, active: &[&PlannedFault], (from_ms, to_ms): (u64, u64)) -> Stretch {
-    let changes: Vec<LinkFault> = active.iter().filter_map(|fault| fault.effect.link().cloned()).collect();
-    let cutting = active.iter().filter_map(|fault| fault.effect.cut()).flat_map(|cut| &cut.link_sets);
-    let cut: BTreeSet<(NodeIndex, NodeIndex)> = cutting
-        .flat_map(|link_set| link_set.from.iter().flat_map(|from| link_set.to.iter().map(|to| (*from, *to))))
-        .filter(|(from, to)| from != to)
-        .collect();
-    // A fault's row is the whole state of its link.
-    let rows = base_links(base).into_iter().chain(faulted_links(base, &changes));
-    let mut links: BTreeMap<(NodeIndex, NodeIndex), LinkRow> =
-        rows.map(|row| ((row.from, row.to), row)).collect();
-    links.retain(|ends, _| !cut.contains(ends));
-    let held = |node: NodeIndex| {
-        let processes = active.iter().filter_map(|fault| fault.effect.process());
-        processes.filter(|process| process.nodes.contains(&node)).map(|process| process.what).max()
-    };
-    let skew = |node: NodeIndex| {
-        let clocks = active.iter().filter_map(|fault| fault.effect.clock());
-        let offsets = clocks.filter(|clock| clock.nodes.contains(&node));
-        Offset::millis(offsets.map(|clock| clock.offset.as_millis()).sum())
-    };
-    let others =
-        active.iter().map(|fault| fault.effect.kind()).filter_map(|kind| Some((kind, kind.on_node()?)));
+fn stretch<'a>(
+    nodes: usize,
+    mut links: LinksInForce,
+    active: impl Iterator<Item = &'a Timed<'a>>,
+    [from_ms, to_ms]: [u64; 2],
+) -> Stretch {
+    let mut faults = Vec::new();
+    let mut held: Vec<Option<NodeFault>> = vec![None; nodes];
+    let mut offsets_ms = vec![0; nodes];
+    let mut others = Vec::new();
+    for fault in active {
+        faults.push(fault.id.to_owned());
+        let (effect, other) = match &fault.acts_on {
+            Subject::Links(rule) => {
+                links.add(Arc::clone(rule));
+                continue;
+            }
+            Subject::Nodes { effect, other } => (effect, other),
+        };
+        others.extend(other.clone());
+        if let Some(process) = effect.process() {
+            process.nodes.iter().for_each(|node| held[*node] = held[*node].max(Some(process.what)));
+        }
+        if let Some(clock) = effect.clock() {
+            let offset_ms = clock.offset.as_millis();
+            clock.nodes.iter().for_each(|node| offsets_ms[*node] += offset_ms);
+        }
+    }
+    let skewed = offsets_ms.into_iter().enumerate().filter(|(_, ms)| *ms != 0);
     Stretch {
         from_ms,
         to_ms,
-        faults: active.iter().map(|fault| fault.id.clone()).collect(),
-        cut,
-        links: links.into_values().collect(),
-        nodes: (0..nodes).filter_map(|node| Some((node, held(node)?))).collect(),
-        clocks: (0..nodes)
-            .map(|node| (node, skew(node)))
-            .filter(|(_, offset)| *offset != Offset::default())
-            .collect(),
-        others: others
-            .flat_map(|(kind, does)| kind.nodes().iter().map(move |node| (*node, does.clone())))
-            .collect(),
+        faults,
+        links,
+        nodes: held.into_iter().enumerate().filter_map(|(node, what)| Some((node, what?))).collect(),
+        clocks: skewed.map(|(node, ms)| (node, Offset::millis(ms))).collect(),
+        others,
     }
 }

@@ -40,5 +40,7 @@ fn a_preview_shows_slow_disks_and_full_ones_as_down() {
     let stretches = preview(&valid, &Base::uniform(6, netsplit_spec::Links::default()));
     let stretch = stretches.iter().find(|stretch| stretch.from_ms == 5_000).unwrap();
     assert_eq!(stretch.nodes, [(1, NodeFault::FullDisk)]);
-    assert_eq!(stretch.others, [(0, "disk delay 200ms".to_owned()), (0, "disk delay 1s".to_owned())]);
+    let others: Vec<_> =
+        stretch.others.iter().map(|other| (other.nodes.to_vec(), other.does.as_str())).collect();
+    assert_eq!(others, [(vec![0], "disk delay 200ms"), (vec![0], "disk delay 1s")]);
 }

@@ -1,10 +1,14 @@
 //! What a run would do.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::world::experiment;
-use netsplit_plan::{Base, NodeFault, preview};
-use netsplit_spec::Links;
+use netsplit_plan::{
+    Base, LinkDoes, NodeFault, NodeIndex, PlannedFault, Stretch, base_links, faulted_links, preview,
+};
+use netsplit_spec::{Document, Links};
+use proptest::prelude::*;
 
 fn latency(ms: u64) -> Links {
     Links { latency: Some(Duration::from_millis(ms)), ..Links::default() }
@@ -33,15 +37,92 @@ fn each_stretch_has_every_link_and_node_of_its_time() {
     ];
     assert_eq!(faults, expected.map(|(from, to, ids)| (from, to, ids.to_owned())));
 
-    let first = &stretches[0];
-    assert_eq!((first.links.len(), first.cut.len(), first.nodes.len()), (30, 0, 0));
-    assert!(first.links.iter().all(|row| row.links == latency(20)));
+    let first = links_of(&stretches[0]);
+    assert_eq!((first.len(), stretches[0].nodes.len()), (30, 0));
+    assert!(first.values().all(|does| *does == LinkDoes::Shape(latency(20))));
     let both = &stretches[5];
     assert_eq!(both.nodes, [(1, NodeFault::Kill), (4, NodeFault::Pause)], "a killed node is not paused");
-    assert_eq!(both.cut.iter().copied().collect::<Vec<_>>(), [(0, 5), (5, 0)]);
-    assert_eq!(both.links.len(), 28, "a cut link has no other effect");
-    let slow: Vec<_> = both.links.iter().filter(|row| row.links != latency(20)).collect();
-    assert_eq!(slow.len(), 1);
-    assert_eq!((slow[0].from, slow[0].to, slow[0].links), (0, 1, latency(80)));
-    assert_eq!(stretches[7].links, first.links, "after the last heal all is as before the first fault");
+    let changed: Vec<_> = links_of(both).into_iter().filter(|(ends, does)| first[ends] != *does).collect();
+    let expected = [([0, 1], LinkDoes::Shape(latency(80))), ([0, 5], LinkDoes::Cut), ([5, 0], LinkDoes::Cut)];
+    assert_eq!(changed, expected, "a cut link has no other effect");
+    assert_eq!(links_of(&stretches[7]), first, "after the last heal all is as before the first fault");
+}
+
+type AllLinks = BTreeMap<[NodeIndex; 2], LinkDoes>;
+
+/// Of six nodes.
+fn links_of(stretch: &Stretch) -> AllLinks {
+    let leaving = |from| stretch.links.leaving(from).into_iter().map(move |(to, does)| ([from, to], does));
+    (0..6).flat_map(leaving).collect()
+}
+
+/// The links as a run asks its backend for them.
+fn links_of_a_run(base: &Base, faults: &[PlannedFault]) -> AllLinks {
+    let changes: Vec<_> = faults.iter().filter_map(|fault| fault.effect.link().cloned()).collect();
+    let rows = base_links(base).into_iter().chain(faulted_links(base, &changes));
+    let mut links: AllLinks = rows.map(|row| ([row.from, row.to], LinkDoes::Shape(row.links))).collect();
+    for set in faults.iter().filter_map(|fault| fault.effect.cut()).flat_map(|cut| &cut.link_sets) {
+        links.extend(pairs(&set.from, &set.to).into_iter().map(|ends| (ends, LinkDoes::Cut)));
+    }
+    links
+}
+
+fn pairs(from: &[NodeIndex], to: &[NodeIndex]) -> Vec<[NodeIndex; 2]> {
+    from.iter().flat_map(|a| to.iter().map(|b| [*a, *b])).filter(|[a, b]| a != b).collect()
+}
+
+fn any_fault_of_links() -> impl Strategy<Value = String> {
+    let nodes = || prop::sample::select(vec!["n-0, n-1", "n", "region:a", "n-1, n-2, n-5", "n-3, n-4"]);
+    let ends = || {
+        (nodes(), nodes(), any::<bool>())
+            .prop_map(|(from, to, one_way)| format!("from: [{from}], to: [{to}], oneWay: {one_way}"))
+    };
+    let change = prop::sample::select(vec!["latency: 5ms", "latency: 80ms", "loss: 2%", "rate: 1mbit"]);
+    let rest = prop::sample::select(vec!["bridge", "isolate", "0"]);
+    prop_oneof![
+        ends().prop_map(|ends| format!("cut: {{{ends}}}")),
+        (ends(), change).prop_map(|(ends, change)| format!("link: {{{ends}, {change}}}")),
+        rest.prop_map(|rest| format!("partition: [['random:2'], ['random:1']], rest: {rest}")),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn links_and_their_groups_are_those_of_a_run(
+        faults in prop::collection::vec(any_fault_of_links(), 1..4),
+        links in prop::sample::select(vec![
+            "",
+            "links: {latency: 5ms}",
+            "links: {matrix: [{from: a, to: b, latency: 5ms}, {from: b, to: a, latency: 9ms}]}",
+        ]),
+    ) {
+        let faults: Vec<String> = faults.iter().map(|fault| format!("{{at: 0s, for: 5s, {fault}}}")).collect();
+        let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+        let text = format!(
+            "{head} Testnet\nspec:\n  consensus: {{bft: {{blockTime: 1s}}}}\n  {links}\n  \
+             nodes: [{{name: n, role: validator, count: 6, regions: [a, b]}}]\n---\n\
+             {head} Experiment\nspec: {{testnet: t, faults: [{}]}}",
+            faults.join(", ")
+        );
+        let documents = netsplit_spec::parse(&text, "t.yaml").unwrap();
+        let [Document::Testnet(testnet), Document::Experiment(experiment)] = &documents[..] else { panic!() };
+        let valid = netsplit_spec::validate(experiment, testnet).unwrap();
+        let base = Base::of(testnet);
+        let stretch = &preview(&valid, &base)[0];
+        let of_a_run = links_of_a_run(&base, &valid.faults.iter().map(PlannedFault::of).collect::<Vec<_>>());
+        prop_assert_eq!(&links_of(stretch), &of_a_run);
+
+        let mut grouped = Vec::new();
+        for group in stretch.links.groups().unwrap() {
+            let mut own = pairs(&group.from, &group.to);
+            if group.both_ways && group.from != group.to {
+                own.extend(pairs(&group.to, &group.from));
+            }
+            prop_assert_eq!(own.len(), group.links);
+            grouped.extend(own.into_iter().map(|ends| (ends, group.does)));
+        }
+        grouped.sort_by_key(|(ends, _)| *ends);
+        let changed = of_a_run.into_iter().filter(|([from, to], does)| *does != LinkDoes::Shape(base.link(*from, *to)));
+        prop_assert_eq!(grouped, changed.collect::<Vec<_>>());
+    }
 }
