@@ -15,11 +15,12 @@ pub struct Cost {
 
 impl fmt::Display for Cost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "a final block cost all nodes together {} hashes of work and {:.3} s of CPU",
-            self.hashes, self.cpu_seconds
-        )
+        f.write_str("a final block cost all nodes together ")?;
+        // Only miners hash.
+        if self.hashes > 0 {
+            write!(f, "{} hashes of work and ", self.hashes)?;
+        }
+        write!(f, "{:.3} s of CPU", self.cpu_seconds)
     }
 }
 

@@ -263,16 +263,18 @@ impl RunOutcome {
         if let Some(load) = &self.load {
             let number = |path: &str| load.pointer(path).and_then(Value::as_f64).unwrap_or(0.0);
             let unchecked = if self.is_load_unchecked() { ", no signature is checked" } else { "" };
+            let latency = if number("/committed") > 0.0 {
+                let figures = ["p50", "p90", "p99", "max"]
+                    .map(|name| format!("{name} {:.0} ms", number(&format!("/latency/{name}Ms"))));
+                format!(", submit to final {}", figures.join(", "))
+            } else {
+                String::new()
+            };
             let line = format!(
-                "load since the start: {:.0} transfers final of {:.0} accepted ({:.0}/s), submit to final p50 {:.0} ms, p90 {:.0} ms, p99 \
-                 {:.0} ms, max {:.0} ms{unchecked}\n",
+                "load since the start: {:.0} transfers final of {:.0} accepted ({:.0}/s){latency}{unchecked}\n",
                 number("/committed"),
                 number("/accepted"),
                 number("/committedPerSecond"),
-                number("/latency/p50Ms"),
-                number("/latency/p90Ms"),
-                number("/latency/p99Ms"),
-                number("/latency/maxMs"),
             );
             out.push_str(&line);
             let bars = load.get("latencyHistogram").and_then(Value::as_array).into_iter().flatten();
@@ -419,6 +421,21 @@ pub mod sample {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_summary_leaves_out_what_does_not_apply() {
+        let summary = |hashes| {
+            let load = serde_json::json!({ "committed": 0, "accepted": 10 });
+            let cost = Cost { hashes, cpu_seconds: 0.02 };
+            RunOutcome { cost: Some(cost), load: Some(load), ..sample::passed() }.summary()
+        };
+        let voted = summary(0);
+        assert!(
+            voted.contains("together 0.020 s of CPU") && voted.contains("10 accepted (0/s)\n"),
+            "{voted}"
+        );
+        assert!(summary(900).contains("together 900 hashes of work and 0.020 s of CPU"));
+    }
 
     #[test]
     fn the_summary_has_the_latency_of_transfers() {

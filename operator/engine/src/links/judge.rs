@@ -8,7 +8,7 @@ use netsplit_plan::{
     LinkFault,
     expected::{self, Shares},
 };
-use netsplit_spec::{NodeIndex, format_bits};
+use netsplit_spec::{NodeIndex, format_bits, units::format_measured_bits};
 use serde::{Deserialize, Serialize};
 
 use super::{LinkBook, Pair, by_name, covers, pairs};
@@ -254,13 +254,32 @@ impl LinkBook {
         let range = latencies().reduce(f64::min).zip(latencies().reduce(f64::max));
         let range =
             range.map_or(String::new(), |(least, most)| format!("{least:.2} to {most:.2} ms one way, "));
+        let milliseconds = |us: i64| format!("{:.2}", us as f64 / 1_000.0);
+        let spread =
+            of.links.jitter.and_then(|_| span(links.iter().filter_map(|link| link.spread_us), milliseconds));
+        let spread = spread.map_or(String::new(), |spread| format!("a median deviation of {spread} ms, "));
+        let rate =
+            match (of.links.rate, span(links.iter().filter_map(|link| link.rate), format_measured_bits)) {
+                (_, Some(measured)) => format!("a rate of {measured}, "),
+                (Some(rate), None) if rate > FASTEST_MEASURED => {
+                    format!("a rate above {} is not measured, ", format_bits(FASTEST_MEASURED))
+                }
+                (_, None) => String::new(),
+            };
         format!(
-            "{} links measured: {range}{received} of {sent} probes arrived{}{}",
+            "{} links measured: {range}{spread}{rate}{received} of {sent} probes arrived{}{}",
             links.len(),
             some(links.iter().map(|link| link.duplicated).sum(), "duplicated"),
             some(links.iter().map(|link| link.reordered).sum(), "reordered"),
         )
     }
+}
+
+/// `LEAST to MOST`, or one value if they are written alike; `None` without a value.
+fn span<T: Ord>(values: impl Iterator<Item = T> + Clone, write: impl Fn(T) -> String) -> Option<String> {
+    let least = write(values.clone().min()?);
+    let most = write(values.max()?);
+    Some(if least == most { least } else { format!("{least} to {most}") })
 }
 
 /// Whether the share `count / of` contradicts the configured one: by Chernoff's bound, the probability that

@@ -57,6 +57,22 @@ fn evidence(links: Vec<LinkEvidence>) -> LinksEvidence {
 }
 
 #[test]
+fn the_evidence_of_a_rate_or_a_jitter_has_what_was_measured_of_it() {
+    let book = book(None);
+    let words = |links, rates: [Option<u64>; 2]| {
+        let link = |(to, rate)| LinkEvidence { rate, spread_us: Some(1_500), ..seen("a", to, 0, 100) };
+        let measured = evidence(["b", "c"].into_iter().zip(rates).map(link).collect());
+        book.words(&book.fault(&from_a_to(&["b", "c"]), links).unwrap(), &measured)
+    };
+    let rate = |rate| Links { rate: Some(rate), ..Links::default() };
+    let slow = words(rate(10_000_000), [Some(9_873_211), Some(10_020_000)]);
+    assert!(slow.contains("one way, a rate of 9.87mbit to 10.02mbit, 400 of 400"), "{slow}");
+    assert!(words(rate(1_000_000_000), [None; 2]).contains("a rate above 200mbit is not measured"));
+    let uneven = words(Links { jitter: Some(3 * MS), ..latency(20) }, [None; 2]);
+    assert!(uneven.contains("one way, a median deviation of 1.50 ms, 400 of 400"), "{uneven}");
+}
+
+#[test]
 fn a_request_has_the_base_the_faults_and_healing_links() {
     let book = book(None);
     let fault = book.fault(&from_a_to(&["b", "c"]), latency(80)).unwrap();
