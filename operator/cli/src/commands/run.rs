@@ -48,6 +48,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
         interrupt: Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?,
         story: Story::of(&asked.experiment),
         is_up: false,
+        testnet: None,
     };
     let running = match agree::for_run(target, args, &asked, &run.interrupt).await {
         Err(error) if error.is::<Interrupted>() => {
@@ -59,6 +60,12 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     if let Some(found) = running {
         run.prepare()?;
         say(&format!("running {} on {}, which is already up", asked.experiment.name, found.name()));
+        if args.report.is_some() {
+            match found.handle.current_spec().await {
+                Ok(testnet) => run.testnet = Some(testnet),
+                Err(error) => say(&format!("error: the report will lack the testnet's spec: {error:#}")),
+            }
+        }
         let ended = run.follow(&*found.handle).await;
         let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
         return run.conclude(ended, &nodes).await;
@@ -67,6 +74,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     // Reports a mistake in the file before anything starts.
     netsplit_spec::validate(&asked.experiment, &testnet).map_err(|problems| Usage(problems.to_string()))?;
     run.prepare()?;
+    run.testnet = Some(testnet.clone());
     let nodes = netsplit_spec::node_names(&testnet);
     say(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
     let mut launched = match target.launch(&testnet, !args.keep, &run.interrupt).await {
@@ -100,6 +108,8 @@ struct Run<'a> {
     story: Story,
     /// The testnet is up: a later error breaks off the run.
     is_up: bool,
+    /// What it runs on, once that is known; for the report.
+    testnet: Option<Testnet>,
 }
 
 /// How a run ended without an error.
@@ -213,7 +223,14 @@ impl Run<'_> {
         let written = if has_passed { Vec::new() } else { self.read_logs(nodes, state.as_ref()).await };
         outcome.logs = logs::summarize(&written, self.args.report.is_some());
         if let Some(dir) = &self.args.report {
-            match report::keep(dir, &outcome, &written) {
+            let program = self.target.command();
+            let about = report::About::of(
+                &program,
+                outcome.started_ms,
+                &self.asked.experiment,
+                self.testnet.as_ref(),
+            );
+            match about.and_then(|about| report::keep(dir, &outcome, &about, &written)) {
                 Ok(dir) => {
                     say(&format!("report: {}", dir.join("report.html").display()));
                     if !written.is_empty() {

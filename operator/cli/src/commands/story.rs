@@ -29,11 +29,14 @@ impl Story {
     }
 
     pub fn see(&mut self, event: &ExperimentEvent) {
-        if self.timeline.is_empty() {
-            self.started_ms = unix_ms().saturating_sub(event.at_ms);
-        }
         // A kind that only a newer supervisor knows becomes a note.
         let kind = serde_json::from_value(Value::from(event.kind.as_str())).unwrap_or(TimelineKind::Note);
+        // On a cluster, notes say what the run waits for before it begins.
+        if kind != TimelineKind::Note
+            && self.timeline.iter().all(|earlier| earlier.kind == TimelineKind::Note)
+        {
+            self.started_ms = unix_ms().saturating_sub(event.at_ms);
+        }
         self.timeline.push(TimelineEvent { at_ms: event.at_ms, kind, text: event.text.clone() });
     }
 
@@ -101,7 +104,7 @@ mod tests {
             panic!("{documents:?}")
         };
         let mut story = Story::of(experiment);
-        for (at_ms, kind) in [(4_000, "fault-applied"), (5_000, "something-new")] {
+        for (at_ms, kind) in [(0, "note"), (4_000, "fault-applied"), (5_000, "something-new")] {
             let event = ExperimentEvent {
                 at_ms,
                 kind: kind.to_owned(),
@@ -119,8 +122,11 @@ mod tests {
         };
         let outcome = story.end(Phase::Invalid, "the disk is full".to_owned(), Some(&state));
         let kinds: Vec<TimelineKind> = outcome.timeline.iter().map(|event| event.kind).collect();
-        assert_eq!(kinds, [TimelineKind::FaultApplied, TimelineKind::Note, TimelineKind::Verdict]);
-        assert!(outcome.verdict.lasted_ms >= 4_000 && outcome.timeline[2].at_ms >= 4_000);
+        assert_eq!(
+            kinds,
+            [TimelineKind::Note, TimelineKind::FaultApplied, TimelineKind::Note, TimelineKind::Verdict]
+        );
+        assert!(outcome.verdict.lasted_ms >= 4_000 && outcome.timeline[3].at_ms >= 4_000);
         assert_eq!((outcome.faults.len(), outcome.nodes[0].final_height), (1, 7));
         assert_eq!(outcome.verdict.reasons, ["the disk is full"]);
     }

@@ -14,6 +14,9 @@ const BOTTOM: f64 = 28.0;
 /// The most names below a chart.
 const NAMED: usize = 12;
 
+/// The width of a character in the name of a band, at most.
+const LETTER: f64 = 7.0;
+
 /// One line. A point without a value is a gap.
 pub struct Line {
     pub name: String,
@@ -52,21 +55,23 @@ impl Chart<'_> {
         html! {
             figure {
                 figcaption { (self.title) @if !self.unit.is_empty() { span.unit { " " (self.unit) } } }
-                svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(self.title) {
+                svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } width=(WIDTH) font-size="12" role="img" aria-label=(self.title) {
                     @for band in self.bands {
                         rect.band x=(x(band.from)) y=(TOP) width=((x(band.to) - x(band.from)).max(1.0))
-                            height=(HEIGHT - TOP - BOTTOM) {}
+                            height=(HEIGHT - TOP - BOTTOM) fill="#f3b23c40" { title { (band.name) } }
+                    }
+                    @for band in named(self.bands, x) {
                         text.bandname x=(x(band.from) + 4.0) y=(TOP - 6.0) { (band.name) }
                     }
                     @for tick in ticks(axis) {
-                        line.grid x1=(LEFT) x2=(WIDTH - RIGHT) y1=(y(tick)) y2=(y(tick)) {}
+                        line.grid x1=(LEFT) x2=(WIDTH - RIGHT) y1=(y(tick)) y2=(y(tick)) stroke="#d9dfe7" {}
                         text.tick x=(LEFT - 6.0) y=(y(tick) + 4.0) text-anchor="end" { (number(tick)) }
                     }
                     @for tick in ticks(round(lasts)).into_iter().filter(|tick| *tick <= lasts) {
                         text.tick x=(x(tick)) y=(HEIGHT - BOTTOM + 18.0) text-anchor="middle" { (number(tick)) " s" }
                     }
                     @for (place, line) in self.lines.iter().enumerate() {
-                        path.line d=(path(&line.points, x, y)) stroke=(colour(place, self.lines.len())) {
+                        path.line d=(path(&line.points, x, y)) fill="none" stroke=(colour(place, self.lines.len())) {
                             title { (line.name) }
                         }
                     }
@@ -74,13 +79,32 @@ impl Chart<'_> {
                 @if self.lines.len() > 1 && self.lines.len() <= NAMED {
                     p.legend {
                         @for (place, line) in self.lines.iter().enumerate() {
-                            span { i style={ "background:" (colour(place, self.lines.len())) } {} (line.name) }
+                            span {
+                                svg width="16" height="8" { rect width="12" height="3" y="2" fill=(colour(place, self.lines.len())) {} }
+                                (line.name)
+                            }
+                            " "
                         }
                     }
                 }
             }
         }
     }
+}
+
+/// The bands whose names have room: those of repeated or overlapping faults would cover each other.
+fn named(bands: &[Band], x: impl Fn(f64) -> f64) -> Vec<&Band> {
+    let mut named: Vec<&Band> = bands.iter().collect();
+    named.sort_by(|a, b| a.from.total_cmp(&b.from));
+    let mut free = 0.0;
+    named.retain(|band| {
+        let has_room = x(band.from) >= free;
+        if has_room {
+            free = x(band.from) + LETTER * (band.name.len() + 1) as f64;
+        }
+        has_room
+    });
+    named
 }
 
 fn path(points: &[(f64, Option<f64>)], x: impl Fn(f64) -> f64, y: impl Fn(f64) -> f64) -> String {
@@ -145,6 +169,12 @@ mod tests {
     fn a_gap_lifts_the_pen_and_a_lone_point_is_a_dot() {
         let points = [(0.0, Some(1.0)), (1.0, None), (2.0, Some(2.0)), (3.0, Some(3.0))];
         assert_eq!(path(&points, |x| x, |y| y), "M0.0 1.0h0M2.0 2.0h0L3.0 3.0");
+    }
+
+    #[test]
+    fn names_of_bands_do_not_cover_each_other() {
+        let bands = [50.0, 0.0, 10.0].map(|from| Band { name: "crash".to_owned(), from, to: 60.0 });
+        assert_eq!(named(&bands, |x| x).iter().map(|band| band.from).collect::<Vec<_>>(), [0.0, 50.0]);
     }
 
     #[test]

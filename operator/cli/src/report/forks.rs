@@ -3,6 +3,8 @@
 use maud::{Markup, html};
 use netsplit_engine::forks::{Fork, Mining};
 
+use super::html::{FINE, OFF};
+
 const WIDTH: usize = 828;
 const MARGIN: usize = 70;
 
@@ -20,13 +22,13 @@ pub fn render(mining: &Mining) -> Markup {
 fn tree(fork: &Fork) -> Markup {
     let step = ((WIDTH - 2 * MARGIN) / (fork.lost.len() + 1)).min(60);
     let x = |place: usize| MARGIN + step * place;
-    let branches = [("fine", "won", &fork.won, 30, 16), ("off", "lost", &fork.lost, 70, 94)];
+    let branches = [("fine", FINE, "won", &fork.won, 30, 16), ("off", OFF, "lost", &fork.lost, 70, 94)];
     html! {
         figure {
             figcaption { (fork) }
-            svg.graph viewBox=(format!("0 0 {WIDTH} 104")) role="img" aria-label=(fork) {
-                @for (class, word, blocks, y, label) in branches {
-                    path fill="none" class=(class) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
+            svg.graph viewBox=(format!("0 0 {WIDTH} 104")) width=(WIDTH) font-size="12" role="img" aria-label=(fork) {
+                @for (class, colour, word, blocks, y, label) in branches {
+                    path fill="none" class=(class) stroke=(colour) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
                     @for (block, place) in blocks.iter().zip(1..) {
                         circle cx=(x(place)) cy=(y) r=((step / 3).min(6)) { title { (block.miner) ", " (block.id) } }
                         @if step >= 24 { text.tick x=(x(place)) y=(label) text-anchor="middle" { (block.transfers) } }

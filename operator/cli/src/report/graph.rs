@@ -8,6 +8,8 @@ use netsplit_engine::{
     outcome::NodeOutcome,
 };
 
+use super::html::{FINE, OFF, SOFT, UNSURE};
+
 const RADIUS: f64 = 190.0;
 /// More names would overlap; each node still has its name as a tooltip.
 const MAX_LABELS: usize = 80;
@@ -30,18 +32,18 @@ pub fn render(graph: &Graph, nodes: &[NodeOutcome]) -> Markup {
             h2 { "Peers" }
             p class=(if graph.is_as_asked() { "fine" } else { "off" }) { (graph) }
             @for (kind, edges) in [("missing (dashed)", &graph.missing), ("not in the topology", &graph.extra)] {
-                @for edge in edges.listed.iter().take(MAX_NAMED) { small { (kind) ": " (named(edge)) } }
+                @for edge in edges.listed.iter().take(MAX_NAMED) { small { (kind) ": " (named(edge)) } " " }
             }
             figure {
-                svg.graph viewBox="-414 -290 828 580" role="img" aria-label=(graph) {
-                    path.note d=(path(&graph.formed)) stroke-width=(format!("{width:.2}")) {}
-                    path.off d=(path(&graph.missing)) stroke-dasharray="5 4" {}
-                    path.unsure d=(path(&graph.extra)) stroke-width="2" {}
+                svg.graph viewBox="-414 -290 828 580" width="828" font-size="12" role="img" aria-label=(graph) {
+                    path.note d=(path(&graph.formed)) fill="none" stroke=(SOFT) stroke-width=(format!("{width:.2}")) {}
+                    path.off d=(path(&graph.missing)) fill="none" stroke=(OFF) stroke-dasharray="5 4" {}
+                    path.unsure d=(path(&graph.extra)) fill="none" stroke=(UNSURE) stroke-width="2" {}
                     @for (index, node) in nodes.iter().enumerate() {
                         // Names on the left are turned over, so that none stands on its head.
                         @let (side, flip, anchor) = if turn(index) > 0.25 { (-1.0, 180.0, "end") } else { (1.0, 0.0, "start") };
                         g transform=(format!("rotate({:.1})", 360.0 * turn(index) + flip)) {
-                            circle cx=(side * RADIUS) r=((400 / nodes.len()).clamp(1, 6)) { title { (node.name) } }
+                            circle cx=(side * RADIUS) fill=(FINE) r=((400 / nodes.len()).clamp(1, 6)) { title { (node.name) } }
                             @if nodes.len() <= MAX_LABELS {
                                 text.tick x=(side * (RADIUS + 12.0)) y="4" text-anchor=(anchor) { (node.name) }
                             }

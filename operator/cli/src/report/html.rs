@@ -1,17 +1,27 @@
 //! The page: self-contained, no script, readable on a phone and in the dark.
+//!
+//! Jenkins forbids styles within a page, and with some logins does not serve the file beside it either. So the
+//! page has both, and its drawings have their colours and sizes as attributes, too.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use netsplit_engine::outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
 use netsplit_plan::experiment::Outcome;
 
 use super::{
+    About, STYLES,
+    about::{self, time_of_day},
     chart::{Band, Chart, Line},
     forks, graph, links,
 };
 
-const STYLE: &str = include_str!("style.css");
+pub const STYLE: &str = include_str!("style.css");
+/// Its light colours, for drawings on a page without styles.
+pub const FINE: &str = "#12804a";
+pub const OFF: &str = "#c22f2f";
+pub const UNSURE: &str = "#a36a00";
+pub const SOFT: &str = "#5d6b7d";
 
-pub fn render(outcome: &RunOutcome) -> String {
+pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let phase = outcome.verdict.phase.as_str();
     let page = html! {
         (DOCTYPE)
@@ -21,14 +31,20 @@ pub fn render(outcome: &RunOutcome) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (phase) ": " (outcome.experiment) }
                 style { (PreEscaped(STYLE)) }
+                link rel="stylesheet" href=(STYLES);
             }
             body {
                 header {
                     span class={ "verdict " (phase.to_lowercase()) } { (phase.to_uppercase()) }
                     h1 { (outcome.experiment) }
                     p.note {
-                        "on " (outcome.testnet) ", " (outcome.nodes.len()) " nodes, "
+                        "on " (outcome.testnet) ", "
+                        @if !outcome.nodes.is_empty() { (outcome.nodes.len()) " nodes, " }
                         (format!("{:.1}", outcome.verdict.lasted_ms as f64 / 1_000.0)) " s"
+                        @if let Some(time) = &about.started_at { ", started " time { (time) } }
+                        br;
+                        (about.version)
+                        @if let Some(seed) = &about.seed { ", seed " (seed) }
                     }
                     @for reason in &outcome.verdict.reasons { p.reason { (reason) } }
                 }
@@ -51,6 +67,7 @@ pub fn render(outcome: &RunOutcome) -> String {
                 (timeline(outcome))
                 (nodes(outcome))
                 (logs(outcome))
+                (repeat(about))
             }
         }
     };
@@ -108,8 +125,11 @@ fn faults(outcome: &RunOutcome) -> Markup {
                         td class=(if fault.proven { "fine" } else { "off" }) {
                             (if fault.proven { "proven" } else { "not proven" })
                         }
-                        td { b { (fault.id) } br; (fault.description) small {
+                        td { b { (fault.id) } br; (fault.description) br; small {
                             @if fault.nodes.is_empty() { (fault.links) " directed links" } @else if fault.nodes.len() == 1 { "1 node" } @else { (fault.nodes.len()) " nodes" }
+                            @if let Some(ms) = fault.applied_at_ms { ", from " (time_of_day(outcome.started_ms + ms)) }
+                            @if let Some(ms) = fault.healed_at_ms { " to " (time_of_day(outcome.started_ms + ms)) }
+                            @if fault.applied_at_ms.is_some() { " UTC" }
                         } }
                         td { (fault.evidence) }
                     }
@@ -134,6 +154,9 @@ fn charts(outcome: &RunOutcome) -> Markup {
     let rate = (1..points.len()).map(|place| (seconds(points[place].at_ms), rate(&points[..=place])));
     let transfers =
         if outcome.is_load_unchecked() { "Transfers final, none signed" } else { "Transfers final" };
+    if points.is_empty() {
+        return html! {};
+    }
     html! {
         section {
             h2 { "What happened" }
@@ -184,15 +207,39 @@ fn timeline(outcome: &RunOutcome) -> Markup {
         section {
             h2 { "Timeline" }
             table.timeline {
+                tr { th { "after" } th { "UTC" } th {} }
                 @for event in &outcome.timeline {
-                    tr { td { (format!("{:.2} s", seconds(event.at_ms))) } td { (event.text) } }
+                    tr {
+                        td { (format!("{:.2} s", seconds(event.at_ms))) }
+                        td { (time_of_day(outcome.started_ms + event.at_ms)) }
+                        td { (event.text) }
+                    }
                 }
             }
         }
     }
 }
 
+fn repeat(about: &About) -> Markup {
+    let path = |name| format!("{}/{name}", about::FOLDER);
+    html! {
+        section {
+            h2 { "To repeat it" }
+            p { "The command was " code { (about.command) } ". In the folder of this report, the same is:" }
+            pre.wide { (about.repeat) }
+            p { "That file, " a href=(path(about::SPEC)) { (path(about::SPEC)) } ", holds what ran:" }
+            pre.wide { (about.spec) }
+            @if let Some(table) = &about.table {
+                details { summary { (path(about::TABLE)) } pre.wide { (table) } }
+            }
+        }
+    }
+}
+
 fn nodes(outcome: &RunOutcome) -> Markup {
+    if outcome.nodes.is_empty() {
+        return html! {};
+    }
     html! {
         section {
             h2 { "Nodes at the end" }
@@ -229,6 +276,36 @@ mod tests {
     use netsplit_engine::outcome::sample;
 
     use super::*;
+
+    fn render(outcome: &RunOutcome) -> String {
+        super::render(outcome, &about::tests::about())
+    }
+
+    #[test]
+    fn the_page_says_when_and_what_ran() {
+        let page = render(&sample::passed());
+        let version = concat!("netsplit ", env!("CARGO_PKG_VERSION"));
+        for part in [
+            "2027-01-15T08:00:00.000Z",
+            version,
+            "seed 18446744073709551615",
+            "<td>5.00 s</td><td>08:00:05.000</td>",
+            "from 08:00:05.000 to 08:00:15.000 UTC",
+            "netsplit run repeat/spec.yaml",
+            "blockTime: 1s",
+        ] {
+            assert!(page.contains(part), "{part}: {page}");
+        }
+    }
+
+    #[test]
+    fn the_charts_need_no_styles() {
+        let page = render(&sample::passed());
+        assert!(page.contains("<link rel=\"stylesheet\" href=\"report.css\">") && !page.contains(" style="));
+        for tag in page.split('<').filter(|tag| tag.starts_with("rect ") || tag.starts_with("path ")) {
+            assert!(tag.contains(" fill="), "{tag}");
+        }
+    }
 
     #[test]
     fn the_page_is_self_contained_and_escaped() {
@@ -276,7 +353,7 @@ mod tests {
         outcome.series.points.iter_mut().for_each(|point| (point.committed, point.latency_ms) = (None, None));
         outcome.links.clear();
         let page = render(&outcome);
-        assert_eq!(page.matches("<svg").count(), 1);
+        assert_eq!(page.matches("<figure").count(), 1);
         assert!(!page.contains("<h2>Links</h2>"));
     }
 }

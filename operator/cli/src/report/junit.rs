@@ -1,52 +1,127 @@
 //! JUnit's XML for pipelines: one case for each expectation, and one for each fault's proof.
+//!
+//! GitLab shows the text of an element and not its `message`, reads nothing outside of cases, and keeps one
+//! of several cases with the same name. Jenkins drops a suite whose name and timestamp it has seen.
 
-use maud::html;
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
 use netsplit_engine::outcome::RunOutcome;
-use netsplit_plan::experiment::{Outcome, Reason};
+use netsplit_plan::experiment::{Outcome, Phase, Reason};
 
-pub fn render(outcome: &RunOutcome) -> String {
-    let verdict = &outcome.verdict;
-    let seconds = format!("{:.3}", verdict.lasted_ms as f64 / 1_000.0);
-    let failed = verdict.expectations.iter().filter(|result| result.outcome == Outcome::Failed).count();
-    let skipped = verdict.expectations.iter().filter(|result| result.outcome == Outcome::NotJudged).count();
-    let unproven = outcome.faults.iter().filter(|fault| !fault.proven).count();
-    let invalid = verdict.expectations.iter().filter(|result| result.outcome == Outcome::Invalid).count();
-    // Without this case, a run that ended early would be a green suite.
-    let is_without_case = verdict.phase.as_str() != "Passed" && failed + invalid + unproven == 0;
-    let tests = verdict.expectations.len() + outcome.faults.len() + usize::from(is_without_case);
-    let errors = invalid + unproven + usize::from(is_without_case);
+use super::About;
+
+/// The cases that get the lines of the logs, which are the same for all.
+const CASES_WITH_LOGS: usize = 10;
+
+struct Case<'a> {
+    name: String,
+    outcome: Outcome,
+    reason: Option<&'a Reason>,
+    /// What was seen.
+    detail: String,
+}
+
+pub fn render(outcome: &RunOutcome, about: &About) -> String {
+    let cases = cases(outcome);
+    let seconds = format!("{:.3}", outcome.verdict.lasted_ms as f64 / 1_000.0);
+    let count = |wanted| cases.iter().filter(|case| case.outcome == wanted).count();
+    let failures = count(Outcome::Failed);
+    let errors = count(Outcome::Invalid);
+    let logs = Some(log_lines(outcome)).filter(|lines| !lines.is_empty());
+    let mut logs_of_cases = std::iter::repeat_n(logs.as_deref(), CASES_WITH_LOGS).flatten();
+    let context = context(outcome, about);
+    // The format has neither fractions of a second nor a zone.
+    let timestamp = about.started_at.as_deref().and_then(|time| time.split('.').next());
+    let properties =
+        [("version", Some(&about.version)), ("seed", about.seed.as_ref()), ("command", Some(&about.command))];
     let body = html! {
-        testsuites tests=(tests) failures=(failed) errors=(errors) time=(seconds) {
-            testsuite name=(outcome.experiment) tests=(tests) failures=(failed) errors=(errors) skipped=(skipped)
-                time=(seconds) {
-                @for result in &verdict.expectations {
-                    testcase classname=(outcome.testnet) name=(result.text) {
-                        @match result.outcome {
-                            Outcome::Passed => {}
-                            Outcome::Failed => { failure message=(result.detail) type=[result.reason.as_ref()] {} }
-                            Outcome::Invalid => { error message=(result.detail) type=[result.reason.as_ref()] {} }
-                            Outcome::NotJudged => { skipped message=(result.detail) {} }
+        testsuites tests=(cases.len()) failures=(failures) errors=(errors) time=(seconds) {
+            testsuite name=(outcome.experiment) tests=(cases.len()) failures=(failures) errors=(errors)
+                skipped=(count(Outcome::NotJudged)) time=(seconds) timestamp=[timestamp] {
+                properties {
+                    @for (name, value) in properties {
+                        @if let Some(value) = value { property name=(name) value=(value) {} }
+                    }
+                }
+                @for case in &cases {
+                    testcase classname=(outcome.testnet) name=(case.name) {
+                        (result(case, &context))
+                        @if matches!(case.outcome, Outcome::Failed | Outcome::Invalid) {
+                            @if let Some(lines) = logs_of_cases.next() { system-err { (lines) } }
                         }
                     }
                 }
-                @for fault in &outcome.faults {
-                    testcase classname=(outcome.testnet) name={ "fault " (fault.id) " is real" } {
-                        @if !fault.proven { error message=(fault.evidence) type=(Reason::FaultNotProven) {} }
-                    }
-                }
-                @if is_without_case {
-                    testcase classname=(outcome.testnet) name="verdict" {
-                        error message=(format!("{}: {}", verdict.phase, verdict.reasons.join("; ")))
-                            type=[verdict.reason_codes.first()] {}
-                    }
-                }
-                @if outcome.logs.iter().any(|log| !log.lines.is_empty()) { system-err { (log_lines(outcome)) } }
+                @if let Some(lines) = &logs { system-err { (lines) } }
             }
         }
     };
     let text = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}\n", body.into_string());
     // XML cannot contain these, and a reason may quote a program's output.
-    text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), " ")
+    text.replace(
+        |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}'),
+        " ",
+    )
+}
+
+fn cases(outcome: &RunOutcome) -> Vec<Case<'_>> {
+    let verdict = &outcome.verdict;
+    let expectations = verdict.expectations.iter().map(|result| Case {
+        name: result.text.clone(),
+        outcome: result.outcome,
+        reason: result.reason.as_ref(),
+        detail: result.detail.clone(),
+    });
+    let proofs = outcome.faults.iter().map(|fault| Case {
+        name: format!("fault {} is real", fault.id),
+        outcome: if fault.proven { Outcome::Passed } else { Outcome::Invalid },
+        reason: (!fault.proven).then_some(&Reason::FaultNotProven),
+        detail: fault.evidence.clone(),
+    });
+    let mut cases: Vec<Case<'_>> = expectations.chain(proofs).collect();
+    // Without this case, a run that ended early would be a green suite.
+    let is_red = |case: &Case<'_>| matches!(case.outcome, Outcome::Failed | Outcome::Invalid);
+    if verdict.phase != Phase::Passed && !cases.iter().any(is_red) {
+        cases.push(Case {
+            name: "verdict".to_owned(),
+            outcome: Outcome::Invalid,
+            reason: verdict.reason_codes.first(),
+            detail: format!("{}: {}", verdict.phase, verdict.reasons.join("; ")),
+        });
+    }
+    let mut uses: BTreeMap<String, usize> = BTreeMap::new();
+    for case in &mut cases {
+        let turn = *uses.entry(case.name.clone()).and_modify(|count| *count += 1).or_insert(1);
+        if turn > 1 {
+            case.name = format!("{} ({turn})", case.name);
+        }
+    }
+    cases
+}
+
+fn result(case: &Case<'_>, context: &str) -> Markup {
+    let Case { detail, reason, .. } = case;
+    html! {
+        @match case.outcome {
+            Outcome::Passed => { system-out { (detail) } }
+            Outcome::Failed => { failure message=(detail) type=[reason] { (detail) "\n\n" (context) } }
+            Outcome::Invalid => { error message=(detail) type=[reason] { (detail) "\n\n" (context) } }
+            Outcome::NotJudged => { skipped message=(detail) { (detail) } }
+        }
+    }
+}
+
+/// What a reader of one case has to know about the run.
+fn context(outcome: &RunOutcome, about: &About) -> String {
+    let first_reason = outcome.verdict.reasons.first().map(|reason| format!(": {reason}"));
+    let lines = [
+        Some(format!("verdict: {}{}", outcome.verdict.phase, first_reason.unwrap_or_default())),
+        about.started_at.as_ref().map(|time| format!("started: {time}")),
+        about.seed.as_ref().map(|seed| format!("seed: {seed}")),
+        Some(format!("version: {}", about.version)),
+        Some(format!("to repeat it, in the report's folder: {}", about.repeat)),
+    ];
+    lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
 /// The relevant log lines of each node.
@@ -61,6 +136,29 @@ mod tests {
     use netsplit_engine::outcome::{NodeLog, sample};
 
     use super::*;
+
+    fn render(outcome: &RunOutcome) -> String {
+        super::render(outcome, &crate::report::about::tests::about())
+    }
+
+    #[test]
+    fn a_case_by_itself_says_why_it_failed_and_has_a_name_of_its_own() {
+        let mut outcome = sample::failed();
+        outcome.verdict.expectations[0].text = "recover within 10s".to_owned();
+        let lines = vec!["ERROR no votes".to_owned()];
+        outcome.logs = vec![NodeLog { node: "a".to_owned(), state: String::new(), file: None, lines }];
+        let text = render(&outcome);
+        let case = text.split("<testcase ").nth(2).and_then(|rest| rest.split("</testcase>").next()).unwrap();
+        for part in [
+            "name=\"recover within 10s (2)\"",
+            ">no new final block within 10 s\n\nverdict: Failed",
+            "seed: 18446744073709551615",
+            "<system-err>a: ERROR no votes",
+        ] {
+            assert!(case.contains(part), "{part}: {case}");
+        }
+        assert!(text.contains("timestamp=\"2027-01-15T08:00:00\""), "{text}");
+    }
 
     #[test]
     fn each_expectation_and_each_proof_is_a_case() {
@@ -100,7 +198,7 @@ mod tests {
     #[test]
     fn an_aborted_run_has_an_error() {
         let mut outcome = sample::passed();
-        outcome.verdict.phase = netsplit_plan::experiment::Phase::Aborted;
+        outcome.verdict.phase = Phase::Aborted;
         assert!(render(&outcome).contains("name=\"verdict\""));
     }
 }

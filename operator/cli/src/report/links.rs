@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use netsplit_engine::outcome::{LinkCounts, LinkOutcome, LinkSnapshot};
-use netsplit_spec::{Links, format_bits, format_duration};
+use netsplit_spec::{Links, format_duration, units::format_measured_bits};
 
 /// The most nodes of a matrix; more do not fit on a page.
 const LARGEST_MATRIX: usize = 12;
@@ -65,7 +65,7 @@ fn matrix(snapshot: &LinkSnapshot, nodes: &[&str]) -> Markup {
 
 fn cell(link: &LinkOutcome) -> Markup {
     if link.cut {
-        return html! { td.cut { "cut" small { (brief(link.asked)) } } };
+        return html! { td.cut { "cut" br; small { (brief(link.asked)) } } };
     }
     let class = match (&link.problem, &link.awaited) {
         (Some(_), _) => "off",
@@ -80,8 +80,8 @@ fn cell(link: &LinkOutcome) -> Markup {
             @for (share, what) in shares {
                 @if let Some(share) = share.filter(|share| *share > 0.0) { br; (format!("{share:.1} % {what}")) }
             }
-            @if let Some(rate) = link.rate { br; (format_bits(rate)) }
-            small { (brief(link.asked)) }
+            @if let Some(rate) = link.rate { br; (format_measured_bits(rate)) }
+            br; small { (brief(link.asked)) }
         }
     }
 }
@@ -111,7 +111,10 @@ fn worst(snapshot: &LinkSnapshot) -> Markup {
                 tr {
                     td { (link.from) " \u{2192} " (link.to) }
                     td { (link.asked) }
-                    td { (link.measured_ms.map_or_else(|| "?".to_owned(), |ms| format!("{ms:.2} ms"))) }
+                    td {
+                        (link.measured_ms.map_or_else(|| "?".to_owned(), |ms| format!("{ms:.2} ms")))
+                        @if let Some(rate) = link.rate { ", " (format_measured_bits(rate)) }
+                    }
                     td { (link.problem.as_deref().unwrap_or_default()) }
                 }
             }

@@ -1,6 +1,7 @@
-//! A run's report: one HTML file for people, JSON and JUnit for programs, and the nodes' logs of a run that
-//! did not pass.
+//! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
+//! the nodes' logs of a run that did not pass.
 
+mod about;
 mod chart;
 mod forks;
 mod graph;
@@ -17,13 +18,25 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow};
 use netsplit_engine::outcome::RunOutcome;
+use serde::Serialize;
 
+pub use self::about::About;
 use self::logs::Log;
 use crate::{disk, preflight, problem::Usage};
 
 const HTML: &str = "report.html";
+/// The page's styles once more: Jenkins allows none within a page.
+const STYLES: &str = "report.css";
 const JSON: &str = "report.json";
 const JUNIT: &str = "junit.xml";
+
+/// `report.json`.
+#[derive(Serialize)]
+struct Data<'a> {
+    about: &'a About,
+    #[serde(flatten)]
+    outcome: &'a RunOutcome,
+}
 
 /// Prepares the folder before the run, so that an error costs no run, and removes the report of an earlier
 /// one.
@@ -33,7 +46,8 @@ pub fn prepare(dir: &Path) -> Result<(), Usage> {
 }
 
 fn clear(dir: &Path) -> Result<()> {
-    let mut old: Vec<PathBuf> = [HTML, JSON, JUNIT].map(|name| dir.join(name)).to_vec();
+    let mut old: Vec<PathBuf> = [HTML, STYLES, JSON, JUNIT].map(|name| dir.join(name)).to_vec();
+    old.extend([about::SPEC, about::TABLE].map(|name| dir.join(about::FOLDER).join(name)));
     match fs::read_dir(dir.join(logs::FOLDER)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         entries => {
@@ -54,24 +68,31 @@ fn clear(dir: &Path) -> Result<()> {
 }
 
 /// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
-pub fn keep(dir: &Path, outcome: &RunOutcome, logs: &[Log]) -> Result<PathBuf> {
-    let Err(error) = write(dir, outcome, logs) else { return Ok(dir.to_owned()) };
+pub fn keep(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<PathBuf> {
+    let Err(error) = write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
     eprintln!("error: the report is not in {}: {error:#}", dir.display());
     let name = format!("netsplit-report-{}-{}", outcome.experiment, std::process::id());
     let other = std::env::temp_dir().join(name);
     // A new folder, so that no other user can have put a link there.
     let made = fs::DirBuilder::new().mode(0o700).create(&other);
     made.with_context(|| format!("cannot make {}", other.display()))?;
-    write(&other, outcome, logs)?;
+    write(&other, outcome, about, logs)?;
     Ok(other)
 }
 
-fn write(dir: &Path, outcome: &RunOutcome, logs: &[Log]) -> Result<()> {
-    let json = serde_json::to_string(outcome).context("cannot write the outcome as JSON")?;
-    let files = [(HTML, html::render(outcome)), (JSON, json), (JUNIT, junit::render(outcome))];
-    fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
-    for (name, text) in files {
-        let path = dir.join(name);
+fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
+    let json = serde_json::to_string(&Data { about, outcome }).context("cannot write the outcome as JSON")?;
+    let repeat = dir.join(about::FOLDER);
+    let files = [
+        (dir.join(HTML), html::render(outcome, about)),
+        (dir.join(STYLES), html::STYLE.to_owned()),
+        (dir.join(JSON), json),
+        (dir.join(JUNIT), junit::render(outcome, about)),
+        (repeat.join(about::SPEC), about.spec.clone()),
+    ];
+    let table = about.table.clone().map(|table| (repeat.join(about::TABLE), table));
+    fs::create_dir_all(&repeat).with_context(|| format!("cannot make {}", repeat.display()))?;
+    for (path, text) in files.into_iter().chain(table) {
         fs::write(&path, text).map_err(|error| anyhow!(disk::cannot_write(&path, &error)))?;
     }
     logs::write(dir, logs).map_err(anyhow::Error::msg)
@@ -81,7 +102,7 @@ fn write(dir: &Path, outcome: &RunOutcome, logs: &[Log]) -> Result<()> {
 mod tests {
     use netsplit_engine::outcome::sample;
 
-    use super::*;
+    use super::{about::tests::about, *};
 
     fn log() -> Vec<Log> {
         vec![Log { node: "a".to_owned(), state: "running".to_owned(), bytes: b"a line\n".to_vec() }]
@@ -92,18 +113,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let to = dir.path().join("a/b");
         prepare(&to).unwrap();
-        assert_eq!(keep(&to, &sample::passed(), &log()).unwrap(), to);
+        assert_eq!(keep(&to, &sample::passed(), &about(), &log()).unwrap(), to);
         let json = fs::read_to_string(to.join("report.json")).unwrap();
         let read: RunOutcome = serde_json::from_str(&json).unwrap();
         assert_eq!(read.series.points.len(), sample::passed().series.points.len());
         assert!(fs::read_to_string(to.join("report.html")).unwrap().starts_with("<!DOCTYPE html>"));
+        assert!(
+            json.contains("\"startedAt\":\"2027-01-15T08:00:00.000Z\",\"seed\":\"18446744073709551615\"")
+        );
+        assert_eq!(fs::read_to_string(to.join("report.css")).unwrap(), html::STYLE);
         assert!(fs::read_to_string(to.join("junit.xml")).unwrap().starts_with("<?xml"));
         assert_eq!(fs::read_to_string(to.join("node-logs/a.log")).unwrap(), "a line\n");
         fs::write(to.join("notes.txt"), "another file").unwrap();
         prepare(&to).unwrap();
         let mut left: Vec<_> = fs::read_dir(&to).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
-        assert_eq!(left, ["node-logs", "notes.txt"]);
+        assert_eq!(left, ["node-logs", "notes.txt", "repeat"]);
+        assert_eq!(fs::read_dir(to.join("repeat")).unwrap().count(), 0);
         assert_eq!(fs::read_dir(to.join("node-logs")).unwrap().count(), 0);
     }
 
@@ -117,7 +143,7 @@ mod tests {
             error.starts_with("no report could be written to /") && error.contains("file/out"),
             "{error}"
         );
-        let other = keep(&to, &sample::failed(), &log()).unwrap();
+        let other = keep(&to, &sample::failed(), &about(), &log()).unwrap();
         assert!(other.join("junit.xml").exists() && other.join("node-logs/a.log").exists());
         fs::remove_dir_all(other).unwrap();
     }

@@ -1,0 +1,210 @@
+//! What a report needs to stand alone: when the run was, by which program, of which spec, and how it is
+//! repeated.
+
+use std::fmt::Write as _;
+
+use anyhow::{Context as _, Result};
+use clap::CommandFactory as _;
+use k8s_openapi::jiff::Timestamp;
+use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::cli::Cli;
+
+/// The folder beside the report that holds the spec. In a folder of its own, no search for the testnet of
+/// another experiment finds it.
+pub const FOLDER: &str = "repeat";
+pub const SPEC: &str = "spec.yaml";
+pub const TABLE: &str = "links.csv";
+/// A longer matrix gets a file: a spec has no room for the 10,000 rows that a table may have.
+const MOST_ROWS: usize = 200;
+
+/// The key `about` of `report.json`. Keys are stable: add, never rename.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct About {
+    /// What `netsplit --version` prints.
+    pub version: String,
+    /// RFC 3339, in UTC; absent if the run never began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<String>,
+    /// As text, since a number of 64 bits loses digits in many readers of JSON. Absent if the run ended
+    /// before its testnet was known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<String>,
+    /// The command line of this run.
+    pub command: String,
+    /// The command that repeats the run in the report's folder.
+    pub repeat: String,
+    /// The testnet and the experiment as they were read, in YAML.
+    pub spec: String,
+    /// The table that `spec` names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
+}
+
+impl About {
+    /// `program` is how a command about the run's place begins.
+    pub fn of(
+        program: &str,
+        started_ms: u64,
+        experiment: &Experiment,
+        testnet: Option<&Testnet>,
+    ) -> Result<Self> {
+        let mut testnet = testnet.cloned();
+        let table = testnet.as_mut().and_then(take_long_matrix);
+        let mut spec = String::new();
+        if let Some(testnet) = &testnet {
+            spec = document("Testnet", testnet)? + "---\n";
+        }
+        spec += &document("Experiment", experiment)?;
+        let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
+        Ok(Self {
+            version: Cli::command().render_version().trim().to_owned(),
+            started_at: (started_ms > 0).then(|| instant(started_ms)),
+            seed: testnet.map(|testnet| testnet.seed().to_string()),
+            command: ["netsplit".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" "),
+            repeat: format!("{program} run {FOLDER}/{SPEC}"),
+            spec,
+            table,
+        })
+    }
+}
+
+fn timestamp(unix_ms: u64) -> Timestamp {
+    Timestamp::from_millisecond(unix_ms as i64).unwrap_or(Timestamp::MAX)
+}
+
+/// `2027-01-15T08:00:00.250Z`, as the logs of nodes write a time.
+pub fn instant(unix_ms: u64) -> String {
+    format!("{:.3}", timestamp(unix_ms))
+}
+
+/// Of the same: `08:00:00.250`.
+pub fn time_of_day(unix_ms: u64) -> String {
+    timestamp(unix_ms).strftime("%H:%M:%S%.3f").to_string()
+}
+
+fn document(kind: &str, fields: &impl Serialize) -> Result<String> {
+    let mut spec = serde_json::to_value(fields).context("cannot write the spec")?;
+    let name = spec.as_object_mut().and_then(|fields| fields.remove("name")).unwrap_or(Value::Null);
+    let document =
+        json!({ "apiVersion": API_VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec });
+    serde_saphyr::to_string(&document).context("cannot write the spec as YAML")
+}
+
+/// Replaces the rows by the name of [`TABLE`]; returns them as its text.
+fn take_long_matrix(testnet: &mut Testnet) -> Option<String> {
+    let matrix = testnet.links.as_mut()?.matrix.as_mut()?;
+    let table = match matrix {
+        Matrix::Rows(rows) if rows.len() > MOST_ROWS => csv(rows),
+        _ => return None,
+    };
+    *matrix = Matrix::File(TABLE.to_owned());
+    Some(table)
+}
+
+/// No name of a region and no value needs quotes.
+fn csv(rows: &[MatrixRow]) -> String {
+    let mut columns: Vec<&str> =
+        rows.iter().flat_map(|row| row.links.fields()).map(|(name, _)| name).collect();
+    columns.sort_unstable();
+    columns.dedup();
+    let mut text = format!("from,to,{}\n", columns.join(","));
+    for row in rows {
+        let value =
+            |column: &&str| row.links.fields().find(|(name, _)| name == column).map(|(_, value)| value);
+        let values: Vec<String> = columns.iter().map(|column| value(column).unwrap_or_default()).collect();
+        writeln!(text, "{},{},{}", row.from, row.to, values.join(",")).expect("writing to a String succeeds");
+    }
+    text
+}
+
+/// A word as a shell takes it.
+fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use std::{fs, path::Path};
+
+    use netsplit_engine::outcome::sample;
+    use netsplit_spec::Document;
+
+    use super::*;
+    use crate::documents;
+
+    /// Of the sample outcomes.
+    pub fn about() -> About {
+        let text = "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {name: quickstart}\n\
+                    spec: {seed: 18446744073709551615, consensus: {bft: {blockTime: 1s}}, \
+                    nodes: [{name: a, role: validator}]}\n---\n\
+                    apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: split-brain}\n\
+                    spec: {testnet: quickstart, expect: [{agreement: {}}]}\n";
+        let documents = documents::parse(text, "e.yaml").unwrap();
+        let [Document::Testnet(testnet), Document::Experiment(experiment)] = &documents[..] else { panic!() };
+        About::of("netsplit", sample::passed().started_ms, experiment, Some(testnet)).unwrap()
+    }
+
+    /// Writes a report for each experiment of the file, and reads its spec.
+    fn assert_repeats(file: &Path) {
+        let all = documents::read(file).unwrap();
+        for document in &all {
+            let Document::Experiment(experiment) = document else { continue };
+            let testnet = documents::testnet(all.clone(), "", Some(&experiment.testnet)).ok();
+            let about = About::of("netsplit", 1, experiment, testnet.as_ref()).unwrap();
+            let dir = tempfile::tempdir().unwrap();
+            crate::report::keep(dir.path(), &sample::passed(), &about, &[]).unwrap();
+            let read = documents::read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
+            let expected: Vec<_> =
+                testnet.map(Document::Testnet).into_iter().chain([document.clone()]).collect();
+            assert_eq!(read.unwrap(), expected, "{}", file.display());
+        }
+    }
+
+    #[test]
+    fn the_spec_of_a_report_is_read_as_the_one_that_ran() {
+        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let examples = fs::read_dir(here.join("../../examples")).unwrap().map(|entry| entry.unwrap().path());
+        let examples = examples.filter(|file| file.extension().is_some_and(|extension| extension == "yaml"));
+        examples.chain([here.join("tests/output/every-fault.yaml")]).for_each(|file| assert_repeats(&file));
+    }
+
+    #[test]
+    fn a_table_and_the_fields_of_pods_go_with_the_report() {
+        for count in [3, 20] {
+            let dir = tempfile::tempdir().unwrap();
+            let regions: Vec<String> = (0..count).map(|n| format!("r{n}")).collect();
+            let rows =
+                regions.iter().flat_map(|a| regions.iter().map(move |b| format!("{a},{b},1.5ms,2%\n")));
+            fs::write(
+                dir.path().join("own.csv"),
+                "from,to,latency,loss\n".to_owned() + &rows.collect::<String>(),
+            )
+            .unwrap();
+            let text = format!(
+                "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: 'no'}}\n\
+                 spec: {{consensus: {{bft: {{blockTime: 1s}}}}, links: {{matrix: own.csv}}, \
+                 labels: {{a: 'on', b: '1'}}, annotations: {{c: \"two\\n lines\"}}, \
+                 nodes: [{{name: a, role: validator, count: 20, regions: [{}]}}]}}\n---\n\
+                 apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: '1'}}\n\
+                 spec: {{testnet: 'no', expect: [{{agreement: {{}}}}]}}\n",
+                regions.join(", ")
+            );
+            fs::write(dir.path().join("own.yaml"), text).unwrap();
+            assert_repeats(&dir.path().join("own.yaml"));
+        }
+    }
+
+    #[test]
+    fn a_word_is_quoted_for_a_shell() {
+        assert_eq!(["a/b.yaml", "it's so", ""].map(quoted), ["a/b.yaml", r"'it'\''s so'", "''"]);
+    }
+}
