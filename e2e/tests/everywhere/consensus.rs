@@ -5,10 +5,13 @@ use serde_json::Value;
 
 use super::{Place, peers::passes};
 
-pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place) {
+/// `then` gets the testnet after the verdict.
+pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
     passes(lab, include_str!("../../../examples/mining.yaml"));
     assert!(lab.report("report.html").contains("transfers undone"));
+    assert!(lab.report("repeat/spec.yaml").contains("finalDepth: 50"));
+    then();
     lab.ok(&["down"]);
     place.nothing_left();
 }

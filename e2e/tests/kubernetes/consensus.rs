@@ -5,7 +5,7 @@ use crate::{command_line::Namespaced, everywhere::consensus};
 #[test]
 fn a_split_forks_a_mined_chain_and_one_side_loses() {
     let Some(place) = Namespaced::new("mining") else { return };
-    consensus::a_split_forks_a_mined_chain_and_one_side_loses(&place);
+    consensus::a_split_forks_a_mined_chain_and_one_side_loses(&place, || {});
 }
 
 #[test]

@@ -1,10 +1,19 @@
 //! Miners and elected validators.
 
-use crate::{everywhere::consensus, here::Here};
+use netsplit_e2e::observe_script;
+
+use crate::{
+    everywhere::{consensus, page},
+    here::Here,
+};
 
 #[test]
 fn a_split_forks_a_mined_chain_and_one_side_loses() {
-    consensus::a_split_forks_a_mined_chain_and_one_side_loses(&Here::new());
+    let here = Here::new();
+    consensus::a_split_forks_a_mined_chain_and_one_side_loses(&here, || {
+        let addresses = page::addresses(&here);
+        observe_script("branches.py", &["url", "token"].map(|key| addresses[key].as_str().unwrap()));
+    });
 }
 
 #[test]

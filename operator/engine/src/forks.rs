@@ -96,10 +96,9 @@ pub(crate) struct Tree {
 }
 
 /// A node's best branch above its final block, from the tip down.
-fn branch(view: &NodeView) -> impl Iterator<Item = (u64, Id)> {
+pub fn branch(view: &NodeView) -> impl Iterator<Item = &MinedBlock> {
     let find = |id: Id| view.consensus.unfinal.iter().find(|block| block.id == id);
     std::iter::successors(view.consensus.tip.and_then(find), move |block| find(block.parent))
-        .map(|block| (block.height, block.id))
 }
 
 /// Whether a losing branch, of which only the part beside the winning one counts, has left that one earlier.
@@ -111,7 +110,8 @@ fn is_deeper(lost: &[&MinedBlock], won: &[&MinedBlock]) -> bool {
 impl Tree {
     /// `finals` are the newest final blocks, the newest first.
     pub fn see(&mut self, honest: &[&NodeView], finals: &[ChainBlock]) -> Branches {
-        let branches: Vec<BTreeSet<_>> = honest.iter().map(|view| branch(view).collect()).collect();
+        let branches: Vec<BTreeSet<_>> =
+            honest.iter().map(|view| branch(view).map(|block| (block.height, block.id)).collect()).collect();
         let tip = branches.iter().filter_map(|branch| branch.last().copied()).max();
         let shared = branches
             .first()

@@ -73,9 +73,16 @@ fn of_nodes(layout: &[Place], last: &[Node], now: &[Node]) -> News {
 }
 
 fn of_chain(last: &Chain, now: &Chain) -> Option<(Tone, String)> {
-    let height = now.blocks.first().filter(|_| last.health != now.health)?.height;
+    if last.health == now.health {
+        return None;
+    }
+    let height = now.blocks.first().map_or(0, |newest| newest.height);
     match now.health {
         Health::Starting => None,
+        Health::Branched => Some((Tone::Fault, format!("the chain has {} branches", now.branches.len()))),
+        Health::Live if last.health == Health::Branched => {
+            Some((Tone::Good, format!("the chain has one branch again, and is final up to height {height}")))
+        }
         Health::Live => Some((Tone::Good, format!("the chain is live at height {height}"))),
         Health::Stalled => Some((Tone::Bad, format!("the chain has stalled at height {height}"))),
         Health::Forked => {

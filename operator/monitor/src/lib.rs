@@ -3,6 +3,7 @@
 //! * [`snapshot`]: the data that the live page and `netsplit top` draw.
 //! * [`metrics`]: links, faults, experiment and load for Prometheus.
 
+mod branches;
 mod events;
 pub mod http;
 pub mod metrics;

@@ -7,8 +7,9 @@ use netsplit_engine::{RunView, Session, faults, unix_ms};
 use netsplit_observe::{ChainBlock, ChainView, NodeView};
 use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan};
 
+use crate::branches;
 use crate::snapshot::{
-    Block, Chain, Experiment, Fault, Health, Links, Node, NodeState, Place, Quality, Span,
+    Block, Branch, Chain, Experiment, Fault, Health, Links, Node, NodeState, Place, Quality, Span,
 };
 
 const BLOCKS_SHOWN: usize = 12;
@@ -75,9 +76,12 @@ pub(crate) fn chain_view(session: &Session) -> ChainView {
 pub(crate) fn chain(session: &Session) -> Chain {
     let (ChainView { blocks, forks }, now_ms) = (chain_view(session), unix_ms());
     let patience_ms = (2 * session.plan.block_time + STALL_MARGIN).as_millis() as u64;
+    let views = views(session);
+    let branches = lasting_branches(session, &views);
     let health = match blocks.first() {
-        None => Health::Starting,
         Some(_) if forks > 0 => Health::Forked,
+        _ if !branches.is_empty() => Health::Branched,
+        None => Health::Starting,
         Some(newest) if now_ms > newest.final_at_ms + patience_ms => Health::Stalled,
         Some(_) => Health::Live,
     };
@@ -87,8 +91,20 @@ pub(crate) fn chain(session: &Session) -> Chain {
         transactions: block.transactions,
         final_at_ms: block.final_at_ms,
     };
-    let heights = views(session).iter().map(|view| view.final_height).collect();
-    Chain { now_ms, health, heights, blocks: blocks.into_iter().map(block).collect() }
+    let heights = views.iter().map(|view| view.final_height).collect();
+    Chain { now_ms, health, heights, blocks: blocks.into_iter().map(block).collect(), branches }
+}
+
+/// None for two blocks that were found at once, which happens without any fault.
+fn lasting_branches(session: &Session, views: &[NodeView]) -> Vec<Branch> {
+    let counts = |(node, view): &(usize, &NodeView)| view.following && session.plan.nodes[*node].is_honest();
+    let finals =
+        || session.observer().map(|observer| observer.chain(branches::FINALS).blocks).unwrap_or_default();
+    let found = branches::of(views.iter().enumerate().filter(counts), finals);
+    let is_long = |branch: &&Branch| branch.after.is_none_or(|after| branch.height > after + 1);
+    let is_cut = || active_faults(session).iter().any(|fault| fault.effect.cut().is_some());
+    let lasts = found.len() > 1 && (found.iter().filter(is_long).count() > 1 || is_cut());
+    if lasts { found } else { Vec::new() }
 }
 
 pub(crate) async fn nodes(session: &Session) -> Vec<Node> {

@@ -63,6 +63,21 @@ pub struct Chain {
     pub heights: Vec<u64>,
     /// Newest first.
     pub blocks: Vec<Block>,
+    /// While a mined chain is [`Health::Branched`] or forked; the highest first.
+    #[serde(default)]
+    pub branches: Vec<Branch>,
+}
+
+/// Mined blocks that only some of the honest nodes build on.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Branch {
+    /// Of its newest block.
+    pub height: u64,
+    /// The first digits of that block's id.
+    pub id: String,
+    /// The height of the last block that it shares with another branch; `None` if that is no longer known.
+    pub after: Option<u64>,
+    pub nodes: Vec<NodeIndex>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +87,8 @@ pub enum Health {
     #[default]
     Starting,
     Live,
+    /// Nodes of a mined chain build on different blocks, none of which is final yet.
+    Branched,
     /// No node has finalized a block for several block times.
     Stalled,
     /// Nodes have finalized different blocks at one height.

@@ -39,12 +39,14 @@ export function onNodeClick(toggle) {
 export function drawNodes({ layout, chain }, states, selected) {
   if (focused >= layout.length) focused = 0;
   dots.style.setProperty("--digits", String(chain.blocks[0]?.height ?? 0).length);
+  const branchOf = new Map(chain.branches.flatMap(({ nodes }, branch) => nodes.map((node) => [node, branch])));
   setList(dots, layout, ["button", "b", "span"], ({ name, role }, dot, node) => {
     const attributes = {
       class: "dot",
       tabindex: node === focused ? 0 : -1,
       "data-role": role,
       "data-state": states[node],
+      "data-branch": branchOf.get(node) ?? "",
       "aria-pressed": selected.has(node),
       // Without the height, which a screen reader would read out with every block. The table has it.
       "aria-label": `${name}, ${role}, ${states[node]}`,

@@ -20,6 +20,7 @@ function drawUpdate(changed) {
   testnet = { ...testnet, ...changed };
   const states = panels.statesOf(testnet);
   panels.drawChain(testnet, states);
+  panels.drawBranches(testnet);
   panels.drawFaults(testnet);
   panels.drawExperiment(testnet);
   panels.drawTable(testnet, states);

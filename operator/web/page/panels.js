@@ -2,7 +2,7 @@
 
 import { $, setAttribute, setList, setText } from "./dom.js";
 
-const HEALTH = { starting: "Starting", live: "Live", stalled: "Stalled", forked: "Forked", offline: "Not connected" };
+const HEALTH = { starting: "Starting", live: "Live", branched: "Branched", stalled: "Stalled", forked: "Forked", offline: "Not connected" };
 const TONES = {
   running: "good", behind: "fault", paused: "fault", down: "bad", silent: "bad",
   proven: "fault", violated: "bad",
@@ -12,6 +12,12 @@ const TONES = {
 const BEHIND_MS = 2000;
 /** The room on a timeline after the last fault. */
 const SETTLE_MS = 5000;
+
+const BRANCHES_SHOWN = 8;
+/** The fewest blocks that the axis of the branches has room for. */
+const BRANCH_AXIS = 24;
+/** Nodes that a line names; the others are counted. */
+const NAMED = 3;
 
 const setTone = (target, word) => setAttribute(target, "data-tone", TONES[word] ?? word);
 const seconds = (ms) => `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
@@ -29,12 +35,13 @@ export function drawHealth(health, detail) {
   setText(document.querySelector("title"), `${HEALTH[health]} · ${$("name").textContent || "netsplit"}`);
 }
 
-export function drawChain({ chain: { health, blocks, heights, nowMs }, nodes }, states) {
+export function drawChain({ chain: { health, blocks, branches, heights, nowMs }, nodes }, states) {
   const [newest, oldest] = [blocks[0], blocks.at(-1)];
   const lagging = states.filter((state) => state !== "running").length;
   drawHealth(health, {
     starting: "No block is final yet",
     live: lagging ? `${nodes.length - lagging} of ${nodes.length} nodes finalize blocks` : "Every node finalizes blocks",
+    branched: `The nodes build on ${branches.length} branches, of which one can win`,
     stalled: `No final block for ${seconds(nowMs - newest?.finalAtMs)}`,
     forked: "Nodes have finalized different blocks at one height",
   }[health]);
@@ -50,6 +57,22 @@ export function drawChain({ chain: { health, blocks, heights, nowMs }, nodes }, 
     setAttribute(item, "data-key", block.height);
     setAttribute(item, "title", `final at ${reached} of ${heights.length} nodes`);
     return [`#${block.height}`, `${block.id} · ${block.transactions} tx`];
+  });
+}
+
+/** The branches of a mined chain, on one axis of heights: each begins where it left another. */
+export function drawBranches({ chain: { branches }, layout }) {
+  $("branches").hidden = !branches.length;
+  const root = Math.min(...branches.map(({ after, height }) => after ?? height - 1));
+  const span = Math.max(BRANCH_AXIS, branches[0]?.height - root);
+  setList($("branches"), branches.slice(0, BRANCHES_SHOWN), ["li", "b", "i", "span"], ({ height, id, after, nodes }, item, place) => {
+    setAttribute(item, "data-branch", place);
+    item.style.setProperty("--from", ((after ?? root) - root) / span);
+    item.style.setProperty("--length", (height - (after ?? root)) / span);
+    item.style.setProperty("--blocks", height - (after ?? root));
+    const length = after === null ? "" : `${height - after} ${height - after === 1 ? "block" : "blocks"} after #${after} · `;
+    const more = nodes.length > NAMED ? ` and ${nodes.length - NAMED} more` : "";
+    return [`#${height} ${id}`, "", `${length}${nodes.slice(0, NAMED).map((node) => layout[node].name).join(", ")}${more}`];
   });
 }
 

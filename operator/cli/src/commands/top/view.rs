@@ -124,6 +124,7 @@ impl View {
             _ if self.problem.is_some() => (Tone::Bad, "NOT CONNECTED"),
             Health::Starting => (Tone::Plain, "STARTING"),
             Health::Live => (Tone::Good, "LIVE"),
+            Health::Branched => (Tone::Fault, "BRANCHED"),
             Health::Stalled => (Tone::Bad, "STALLED"),
             Health::Forked => (Tone::Bad, "FORKED"),
         }
