@@ -36,9 +36,10 @@ setup-cluster: ## install what the Kubernetes test cluster needs (Debian package
 	@scripts/setup.sh cluster
 	@e2e/cluster/cluster.sh programs >/dev/null
 
-setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium)
+setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium, Node.js)
 	@scripts/setup.sh observe
 	@e2e/observe/python.sh -c ''
+	@e2e/observe/node.sh --eval ''
 
 setup-bench: ## install what the baseline of the benchmarks needs (Debian packages)
 	@scripts/setup.sh bench
