@@ -148,8 +148,8 @@ the_loss_of_the_leaders_machine_is_invalid() {
 # The two validators that are left finalize nothing, which is not the chain's fault.
 the_loss_of_a_machine_is_invalid() {
     move_operator node-0
-    testnet 'links: {latency: 20ms}'
-    begin lost "$(rate 60s)" "$goes_on"
+    testnet
+    begin lost '{at: 2s, for: 60s, cut: {from: [near-0], to: [far-0]}}' "$goes_on"
     until_proven lost
     "$cluster" stop node-1
     ends lost Invalid MachineLost 'machine node-1 does not answer, and with it far-0, far-1'
