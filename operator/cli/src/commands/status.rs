@@ -12,7 +12,8 @@ use crate::{
 
 const UNKNOWN: &str = "?";
 /// Only nodes on a cluster are ever unknown.
-const WHY_UNKNOWN: &str = "?: not known. The API server asks each node on TCP port 26602, if you may use `pods/proxy`\n";
+const WHY_UNKNOWN: &str =
+    "?: not known. The API server asks each node on TCP port 26602, if you may use `pods/proxy`\n";
 
 pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
     if args.name.name().is_none() && !args.json {
