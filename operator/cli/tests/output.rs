@@ -235,7 +235,7 @@ fn bash_completes_commands_and_options_but_nothing_hidden() {
         assert!(script.contains("dry-run") && !script.contains("__outer"), "{shell}: {script}");
         fs::write(folder.path().join(shell), script).unwrap();
     }
-    let complete = r#"source bash; COMP_WORDS=(netsplit "$@"); COMP_CWORD=$#
+    let complete = r#"source ./bash; COMP_WORDS=(netsplit "$@"); COMP_CWORD=$#
         _netsplit netsplit "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}""#;
     for (typed, offered) in [("val", "validate"), ("run --dr", "--dry-run"), ("status --on k", "kubernetes")]
     {
