@@ -1,6 +1,6 @@
 //! A node's output, with the time at which its machine received each line.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, future::ready, stream,
 };
@@ -14,13 +14,14 @@ use crate::targets::{LogEntry, Logged, Updates};
 pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
     let object = cluster.testnets().get_opt(testnet).await;
     let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
+    // Pods are listed only as a last resort: that takes another right.
+    if let Some(spec) = object.and_then(|object| object.running().ok()) {
+        return Ok(Logged { nodes: netsplit_spec::node_names(&spec), spec: Some(spec) });
+    }
     let prefix = pod_name(testnet, "");
     let pods = cluster.pods_of(testnet).await?;
     let nodes = pods.iter().filter_map(|pod| pod.metadata.name.as_deref()?.strip_prefix(&prefix));
-    Ok(Logged {
-        nodes: nodes.map(str::to_owned).collect(),
-        spec: object.and_then(|object| object.running().ok()),
-    })
+    Ok(Logged { nodes: nodes.map(str::to_owned).collect(), spec: None })
 }
 
 /// Two requests: the answer to one that follows does not say where the past ends.
@@ -69,7 +70,12 @@ impl Log {
         let pod = self.pod.clone();
         let answer = async move {
             let answer = cluster.pods().log_stream(&pod, &params).await;
-            let answer = answer.map_err(|error| cluster.explain(error, "cannot read the log"))?;
+            let answer = answer.map_err(|error| match error {
+                kube::Error::Api(status) if status.code == 404 => {
+                    anyhow!("there is no pod {pod}, and so no log")
+                }
+                error => cluster.explain(error, "cannot read the log"),
+            })?;
             anyhow::Ok(
                 answer
                     .lines()
