@@ -36,7 +36,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet) {
             let amounts = all.flat_map(|one| [&one.limits, &one.requests]).flatten().map(BTreeMap::len);
             match report.allowance.spend(STEPS_OF_AN_AMOUNT * amounts.sum::<usize>()) {
                 Ok(()) => {
-                    within_limits(report, &path, &pods.resources_over(&testnet.pods).unwrap_or_default())
+                    within_limits(report, &path, &pods.resources_over(&testnet.pods).unwrap_or_default());
                 }
                 Err(problem) => report.problem(&path, problem),
             }
