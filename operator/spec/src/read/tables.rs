@@ -12,6 +12,7 @@ use crate::units::clip;
 
 /// What reading costs, in steps of the [allowance](crate::allowance).
 const STEPS_OF_A_BYTE: usize = 3;
+const STEPS_OF_A_CELL: usize = 15;
 const STEPS_OF_A_ROW: usize = 150;
 
 pub(crate) struct Tables<'f> {
@@ -50,7 +51,8 @@ impl<'f> Tables<'f> {
 
 /// `None` if the table has problems, which were reported.
 fn parse(report: &mut Report, path: &str, file: &str, text: &str) -> Result<Option<Table>, String> {
-    report.allowance.spend(STEPS_OF_A_BYTE * text.len())?;
+    let cells = text.bytes().filter(|byte| b",;\t\r\n".contains(byte)).count();
+    report.allowance.spend(STEPS_OF_A_BYTE * text.len() + STEPS_OF_A_CELL * cells)?;
     let mut problems = 0;
     let rows = super::matrix::read(text, &mut |line, problem| {
         problems += 1;
