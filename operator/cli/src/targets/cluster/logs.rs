@@ -29,7 +29,8 @@ pub fn read(cluster: &Cluster, testnet: &str, node: &str, lines: Option<usize>) 
     let log = Log { cluster: cluster.clone(), pod: pod_name(testnet, node) };
     // At least one, whose time says where to go on.
     let tail_lines = lines.map(|lines| i64::try_from(lines.max(1)).unwrap_or(i64::MAX));
-    let past = Past { lines: log.request(LogParams { tail_lines, ..LogParams::default() }), last: None, log };
+    let past =
+        Past { lines: log.request(&LogParams { tail_lines, ..LogParams::default() }), last: None, log };
     let parts = stream::try_unfold(Some(past), move |past| async move {
         let Some(mut past) = past else { return anyhow::Ok(None) };
         let Some(line) = past.lines.try_next().await? else {
@@ -59,13 +60,13 @@ impl Log {
     fn after(&self, last: Option<Timestamp>) -> Updates<LogEntry> {
         // The API server takes whole seconds.
         let since_time = last.and_then(|last| Timestamp::from_second(last.as_second()).ok());
-        let lines = self.request(LogParams { follow: true, since_time, ..LogParams::default() });
+        let lines = self.request(&LogParams { follow: true, since_time, ..LogParams::default() });
         lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).map_ok(LogEntry::from).boxed()
     }
 
     /// It is sent when its first line is asked for.
-    fn request(&self, params: LogParams) -> Updates<Stamped> {
-        let params = LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..params };
+    fn request(&self, params: &LogParams) -> Updates<Stamped> {
+        let params = LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..*params };
         let cluster = self.cluster.clone();
         let pod = self.pod.clone();
         let answer = async move {
