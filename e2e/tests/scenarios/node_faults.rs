@@ -129,6 +129,7 @@ fn a_node_that_exits_without_a_fault_fails_the_run() {
     let mut run = lab.start(&["run", &file, "--json"]);
     run.wait_for("fault-proven", LIMIT);
     lab.ok(&["restart", "validator-2", "--kill"]);
+    run.wait_for("a fault from outside this run began: restart validator-2", LIMIT);
     kill(lab.status("exit").node("validator-3").pid, Signal::SIGKILL);
     let (code, outcome) = run.verdict();
     let words = outcome.words();

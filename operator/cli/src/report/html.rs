@@ -229,6 +229,7 @@ fn repeat(about: &About) -> Markup {
             pre.wide { (about.repeat) }
             p { "That file, " a href=(path(about::SPEC)) { (path(about::SPEC)) } ", holds what ran:" }
             pre.wide { (about.spec) }
+            p.note { "Faults from outside the run, such as by hand, are not in it. The timeline names them." }
             @if let Some(table) = &about.table {
                 details { summary { (path(about::TABLE)) } pre.wide { (table) } }
             }

@@ -330,6 +330,7 @@ impl State {
         // A fault by hand continues whatever other links do.
         if !self.is_plain() {
             self.others.see(log, self.started_ms, &observed.other_faults);
+            self.others.see_restarts(log, &self.nodes, &observed.nodes);
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(watched_ms, observed));
         }
@@ -352,7 +353,11 @@ impl State {
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() {
+            let was_pending = self.phase == Phase::Pending;
             self.move_on(log);
+            if was_pending && self.phase != Phase::Pending && !self.is_plain() {
+                Others::note_earlier(log, self.started_ms, &observed.other_faults);
+            }
             self.note_affected();
         }
         if self.ending.is_some() {

@@ -231,12 +231,16 @@ impl NodeState {
         !self.up && self.ended == Some(Ended::AsAsked)
     }
 
+    /// Whether a user has asked for its restart since the last step.
+    pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
+        self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
+    }
+
     fn see(&mut self, log: &mut Log, seen: &NodeObserved, Hold { is_ended, stays_ended, .. }: Hold) {
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
-        let by_hand = self.restarts_by_hand.replace(seen.restarts_by_hand);
-        let is_asked_by_others =
-            seen.is_held_down || by_hand.is_some_and(|before| seen.restarts_by_hand > before);
+        let is_asked_by_others = seen.is_held_down || self.is_restarted_by_hand(seen);
+        self.restarts_by_hand = Some(seen.restarts_by_hand);
         let is_asked = is_ended || is_asked_by_others;
         if is_asked && self.ended.is_none() {
             self.ended = Some(Ended::Asked);

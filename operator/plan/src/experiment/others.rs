@@ -3,10 +3,18 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{log::Log, observed::OtherFault, span::Span, verdict::TimelineKind};
+use super::{
+    log::Log,
+    nodes::Nodes,
+    observed::{NodeObserved, OtherFault},
+    span::Span,
+    verdict::TimelineKind,
+};
 
 /// A further one extends the time of the last: the error is towards Invalid.
 const MAX_OTHERS: usize = 64;
+/// How long a restart by hand counts as being in force: the node has to start and to find its peers.
+const RESTART_MS: u64 = 2_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Others(Vec<Other>);
@@ -35,6 +43,31 @@ impl Others {
                 );
                 self.0.push(Other { description: fault.description.clone(), span });
             }
+        }
+    }
+
+    /// A restart by hand is such a fault, though it may be over between two steps. To be called before the nodes
+    /// take in the same observation.
+    pub fn see_restarts(&mut self, log: &mut Log, nodes: &Nodes, observed: &[NodeObserved]) {
+        for seen in observed.iter().filter(|seen| seen.restarts_by_hand > 0) {
+            if nodes.list.iter().any(|node| node.name == seen.name && node.is_restarted_by_hand(seen)) {
+                let restart = OtherFault {
+                    description: format!("restart {}", seen.name),
+                    applied_at_ms: log.now_ms,
+                    healed_at_ms: Some(log.now_ms + RESTART_MS),
+                };
+                self.see(log, 0, &[restart]);
+            }
+        }
+    }
+
+    /// Names those that are conditions of the run: its files do not, and a repeat would lack them.
+    pub fn note_earlier(log: &mut Log, started_ms: u64, faults: &[OtherFault]) {
+        for fault in
+            faults.iter().filter(|fault| fault.applied_at_ms < started_ms && fault.healed_at_ms.is_none())
+        {
+            let text = format!("a fault from before this run is in force: {}", fault.description);
+            log.note(TimelineKind::Note, text);
         }
     }
 

@@ -344,6 +344,18 @@ fn stalls() {
     };
     runs.add("a fault by hand ends before", &stall, by_hand(1_000..4_000));
     runs.add("and one does not", &stall, by_hand(1_000..6_000));
+    let earlier = edited(|_, observed| {
+        let fault = |description: &str, healed_at_ms| OtherFault {
+            description: description.to_owned(),
+            applied_at_ms: EPOCH - 2,
+            healed_at_ms,
+        };
+        observed.other_faults = vec![fault("pause", Some(EPOCH - 1)), fault("cut", None)];
+    });
+    runs.add("and one is older than the run", &stall, earlier);
+    let restarts = |at_ms| of_one(move |now, node| node.restarts_by_hand = (now >= at_ms).into());
+    runs.add("a node is restarted by hand between two steps", &stall, restarts(8_000));
+    runs.add("and one long before the fault", &stall, restarts(2_000));
     runs.are_as_kept("stalls");
 }
 
