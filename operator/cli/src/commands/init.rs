@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::{cli::InitArgs, examples};
+use crate::{cli::InitArgs, examples, output::quoted};
 
 pub fn run(args: &InitArgs) -> Result<()> {
     let experiment = examples::find("split-brain")?;
@@ -13,7 +13,7 @@ pub fn run(args: &InitArgs) -> Result<()> {
         return Err(examples::is_there(&there).into());
     }
     examples::write(&args.dir, &both)?;
-    println!("next: netsplit run {}", args.dir.join(experiment.file).display());
+    println!("next: netsplit run {}", quoted(&args.dir.join(experiment.file).to_string_lossy()));
     println!("more: netsplit examples");
     Ok(())
 }

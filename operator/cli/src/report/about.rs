@@ -10,7 +10,7 @@ use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cli::Cli;
+use crate::{cli::Cli, output::quoted};
 
 /// The folder beside the report that holds the spec. In a folder of its own, no search for the testnet of
 /// another experiment finds it.
@@ -121,16 +121,6 @@ fn csv(rows: &[MatrixRow]) -> String {
     text
 }
 
-/// A word as a shell takes it.
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 #[cfg(test)]
 pub mod tests {
     use std::{fs, path::Path};
@@ -201,10 +191,5 @@ pub mod tests {
             fs::write(dir.path().join("own.yaml"), text).unwrap();
             assert_repeats(&dir.path().join("own.yaml"));
         }
-    }
-
-    #[test]
-    fn a_word_is_quoted_for_a_shell() {
-        assert_eq!(["a/b.yaml", "it's so", ""].map(quoted), ["a/b.yaml", r"'it'\''s so'", "''"]);
     }
 }
