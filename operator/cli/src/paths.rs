@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use nix::unistd::{Uid, User, geteuid};
 
-use crate::problem::Usage;
+use crate::{output::quoted, problem::Usage};
 
 /// Longest path of a Unix socket, with its terminating zero (unix(7)).
 const SOCKET_PATH_MAX: usize = 108;
@@ -42,6 +42,43 @@ impl TestnetDir {
         let name =
             root.file_name().and_then(|name| name.to_str()).context("a testnet's directory has a name")?;
         Ok(Self { name: name.to_owned(), root: root.to_owned() })
+    }
+
+    /// Whether it holds files of something else, which netsplit must neither list nor delete. A testnet has its
+    /// lock or its spec in JSON; one that was being made or removed has only some of its other files.
+    pub fn is_unrelated(&self) -> bool {
+        let has_spec = std::fs::read(self.spec_file()).is_ok_and(|spec| spec.starts_with(b"{"));
+        if has_spec || self.lock_file().is_file() {
+            return false;
+        }
+        let own = [
+            self.control_socket(),
+            self.exec_socket(),
+            self.log_file(),
+            self.nodes(),
+            self.logs(),
+            self.ephemeral_file(),
+            self.addresses_file(),
+            self.observe_file(),
+            self.targets_file(),
+            self.prometheus(),
+            self.grafana(),
+            self.experiment_file(),
+        ];
+        // A full disk leaves the spec empty.
+        let is_empty_spec =
+            |path: &Path| path == self.spec_file() && path.metadata().is_ok_and(|spec| spec.len() == 0);
+        let is_other = |path: PathBuf| !own.contains(&path) && !is_empty_spec(&path);
+        std::fs::read_dir(&self.root)
+            .is_ok_and(|entries| entries.flatten().map(|entry| entry.path()).any(is_other))
+    }
+
+    /// What to do about an [unrelated](Self::is_unrelated) directory.
+    pub fn unrelated_text(&self) -> String {
+        format!(
+            "{} holds files that are no testnet's: move them, or set NETSPLIT_STATE_DIR to another directory",
+            self.root.display()
+        )
     }
 
     /// The gRPC control socket.
@@ -112,14 +149,18 @@ impl TestnetDir {
         self.grafana().join("grafana.ini")
     }
 
+    fn logs(&self) -> PathBuf {
+        self.root.join("logs")
+    }
+
     /// What one node has written to its standard output and error.
     pub fn node_log(&self, name: &str) -> PathBuf {
-        self.root.join("logs").join(format!("{name}.log"))
+        self.logs().join(format!("{name}.log"))
     }
 
     /// The rotated part of that log; missing until the log has grown too large.
     pub fn node_log_before(&self, name: &str) -> PathBuf {
-        self.root.join("logs").join(format!("{name}.log.1"))
+        self.logs().join(format!("{name}.log.1"))
     }
 
     /// State of the running experiment, written before it acts.
@@ -175,7 +216,7 @@ fn belongs_to(path: &Path, owner: u32) -> String {
     format!(
         "{0} belongs to {user}, not to you: delete it with the data of its testnets (`sudo rm -r {0}`), make it yours (`sudo chown -R {1} {0}`), or set \
          NETSPLIT_STATE_DIR to another directory",
-        path.display(),
+        quoted(&path.to_string_lossy()),
         geteuid()
     )
 }
@@ -225,6 +266,7 @@ pub fn all() -> Result<Vec<TestnetDir>> {
             found.push(TestnetDir::at(&entry.path())?);
         }
     }
+    found.retain(|dir| !dir.is_unrelated());
     found.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(found)
 }

@@ -52,7 +52,10 @@ fn clear(dir: &Path) -> Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         entries => {
             for entry in entries.with_context(|| format!("cannot list {}", logs::FOLDER))? {
-                old.push(entry.with_context(|| format!("cannot list {}", logs::FOLDER))?.path());
+                let file = entry.with_context(|| format!("cannot list {}", logs::FOLDER))?.path();
+                if file.extension().is_some_and(|extension| extension == "log") {
+                    old.push(file);
+                }
             }
         }
     }
@@ -125,7 +128,9 @@ mod tests {
         assert!(fs::read_to_string(to.join("junit.xml")).unwrap().starts_with("<?xml"));
         assert_eq!(fs::read_to_string(to.join("node-logs/a.log")).unwrap(), "a line\n");
         fs::write(to.join("notes.txt"), "another file").unwrap();
+        fs::write(to.join("node-logs/notes.txt"), "and one more").unwrap();
         prepare(&to).unwrap();
+        fs::remove_file(to.join("node-logs/notes.txt")).unwrap();
         let mut left: Vec<_> = fs::read_dir(&to).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, ["node-logs", "notes.txt", "repeat"]);

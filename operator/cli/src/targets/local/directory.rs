@@ -22,9 +22,14 @@ pub enum Contents {
     Taken,
     /// Files of another user; what to do about them.
     Foreign(String),
+    /// Files that are no testnet's.
+    Unrelated,
 }
 
 pub fn contents(dir: &TestnetDir) -> Result<Contents> {
+    if dir.is_unrelated() {
+        return Ok(Contents::Unrelated);
+    }
     if let Some(obstacle) = paths::obstacle(&dir.root)? {
         return Ok(Contents::Foreign(obstacle));
     }
@@ -52,6 +57,7 @@ fn first_free(name: &str, look: impl Fn(&str) -> Result<Contents>) -> Result<(St
             Contents::Taken => format!("testnet `{own}` is in use"),
             Contents::Kept => format!("testnet `{own}` is stopped, and its data is kept"),
             Contents::Foreign(_) => format!("the directory of testnet `{own}` is another user's"),
+            Contents::Unrelated => format!("the directory of testnet `{own}` holds other files"),
         };
         why.get_or_insert(reason);
     }
@@ -86,6 +92,18 @@ mod tests {
             ("net-4".to_owned(), kept)
         );
         assert!(first_free("net", |_| Ok(Contents::Taken)).is_err());
+    }
+
+    #[test]
+    fn a_directory_with_other_files_is_not_free() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = dir(root.path());
+        std::fs::create_dir_all(dir.nodes()).unwrap();
+        assert_eq!(contents(&dir).unwrap(), Contents::Free, "its removal was interrupted");
+        std::fs::write(dir.spec_file(), "kind: Testnet").unwrap();
+        assert_eq!(contents(&dir).unwrap(), Contents::Unrelated, "a user has written this file");
+        std::fs::write(dir.lock_file(), "").unwrap();
+        assert_eq!(contents(&dir).unwrap(), Contents::Free);
     }
 
     #[test]

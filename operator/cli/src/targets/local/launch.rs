@@ -104,6 +104,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
         let lock = lock::lock_directory(&paths::make_root()?).await?;
         match directory::contents(dir)? {
             Contents::Foreign(what) => return Err(Usage(what).into()),
+            Contents::Unrelated => return Err(Usage(dir.unrelated_text()).into()),
             Contents::Taken => {}
             contents => return Ok((lock, contents)),
         }
