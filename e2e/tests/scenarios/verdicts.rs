@@ -130,6 +130,9 @@ fn two_nodes_with_swapped_addresses_make_the_run_invalid() {
     let mut experiment = Experiment::halves("places").expect("progress: {within: 5s}");
     (experiment.fault, experiment.lasts) = ("cut: {from: [full-0], to: [validator-0]}".to_owned(), 8);
     let file = lab.write("experiment.yaml", &experiment.yaml());
+    fs::remove_file(lab.work().join("places.yaml")).unwrap();
+    let preview = lab.ok(&["run", &file, "--dry-run"]);
+    assert!(preview.contains("on places, 6 nodes"), "a dry run takes the testnet that runs: {preview}");
     let (code, outcome) = lab.experiment(&file);
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(

@@ -70,8 +70,8 @@ pub enum Command {
     Doctor(JsonArgs),
     /// Launch a testnet: in the foreground until Ctrl-C, or detached
     ///
-    /// A stopped testnet resumes with its chain. A running one gets the links and the load of the file; for
-    /// other differences netsplit prints the command that applies them.
+    /// A stopped testnet resumes with its chain. A running one gets the links and the load of the file. For
+    /// other differences netsplit restarts it with its data, or prints the command that applies them.
     #[command(
         after_help = "Examples:\n  netsplit up quickstart.yaml --detach\n  netsplit up --detach --observe"
     )]

@@ -151,10 +151,12 @@ pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
     let mut paths: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
     let is_document =
         |extension: &OsStr| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known));
-    paths.retain(|path| path.extension().is_some_and(is_document));
+    paths.retain(|path| path.extension().is_some_and(is_document) && path.is_file());
     let has_its_name = |path: &Path| path.file_stem().is_some_and(|stem| stem == name);
     paths.sort();
-    paths.sort_by_key(|path| !has_its_name(path));
+    let is_json =
+        |path: &Path| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+    paths.sort_by_key(|path| (!has_its_name(path), is_json(path)));
     let mut broken = None;
     for path in paths {
         let Ok(text) = text(&path) else { continue };

@@ -110,7 +110,11 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Validate(args) => commands::validate::run(&args)?,
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
-        Command::Run(args) if args.dry_run => commands::dry_run::run(&args)?,
+        Command::Run(args) if args.dry_run => {
+            // It needs no cluster, so it asks none.
+            let target = matches!(place.on, Place::Machine).then_some(&Local as &dyn Target);
+            runtime()?.block_on(commands::dry_run::run(target, &args))?;
+        }
         command => return runtime()?.block_on(dispatch_async(place, command)),
     }
     Ok(ExitCode::SUCCESS)

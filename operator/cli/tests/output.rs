@@ -228,6 +228,31 @@ fn validate() {
 }
 
 #[test]
+fn validate_takes_the_testnet_that_run_would_take() {
+    let folder = Folder::new();
+    folder.ok(["init", "large"]);
+    folder.ok(["init", "small"]);
+    let file = folder.path().join("small/quickstart.yaml");
+    let large = fs::read_to_string(&file).unwrap();
+    fs::write(&file, large.replace("count: 4", "count: 1")).unwrap();
+    fs::write(file.with_extension("json"), large).unwrap();
+    folder.ok(["validate", "small/quickstart.yaml", "large/split-brain.yaml"]);
+    let ended = folder.netsplit(["validate", "large/quickstart.yaml", "small/split-brain.yaml"]).output();
+    assert_eq!(ended.unwrap().status.code(), Some(2));
+}
+
+#[test]
+fn a_folder_among_the_testnets_that_is_none_is_left_alone() {
+    let folder = Folder::new();
+    let photo = folder.path().join("state/photos/a.jpg");
+    fs::create_dir_all(photo.parent().unwrap()).unwrap();
+    fs::write(&photo, "mine").unwrap();
+    assert_eq!(folder.ok(["list"]), "");
+    assert_eq!(folder.ok(["down", "--all"]), "nothing to take down\n");
+    assert!(photo.exists());
+}
+
+#[test]
 fn bash_completes_commands_and_options_but_nothing_hidden() {
     let folder = Folder::new();
     for shell in ["zsh", "fish", "bash"] {

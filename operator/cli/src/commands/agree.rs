@@ -32,30 +32,71 @@ pub async fn for_run(
     interrupt: &Interrupt,
 ) -> Result<Option<Found>> {
     let name = requested.experiment.testnet.as_str();
-    let found = interrupt.unless_asked(target.get(name)).await??;
-    let found = found.filter(|found| found.is_alive() && !found.belongs_to_run);
-    let Some(found) = found else { return Ok(None) };
-    if let Some(file) = &args.file {
-        let path = file.display().to_string();
-        let wanted = documents::testnet(documents::read(file)?, &path, Some(name))?;
-        return changed(target, found, &path, &wanted).await;
+    let Some(found) = interrupt.unless_asked(started_by_user(target, name)).await?? else { return Ok(None) };
+    if let Some(given) = given(args, requested)? {
+        return changed(target, found, &given.file, &given.testnet).await;
+    }
+    note_file_beside(args, &found).await?;
+    Ok(Some(found))
+}
+
+/// The running testnet that [`for_run`] would take as it is; nothing is changed.
+pub async fn for_dry_run(
+    target: &dyn Target,
+    args: &RunArgs,
+    requested: &RequestedExperiment,
+) -> Result<Option<Testnet>> {
+    // Without a directory for testnets none runs, and a dry run needs none.
+    let Ok(Some(found)) = started_by_user(target, &requested.experiment.testnet).await else {
+        return Ok(None);
+    };
+    if given(args, requested)?.is_some() {
+        return Ok(None);
+    }
+    eprintln!("testnet {} as it runs", found.name());
+    note_file_beside(args, &found).await?;
+    found.handle.current_spec().await.map(Some)
+}
+
+async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
+    Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
+}
+
+struct Given {
+    file: String,
+    testnet: Testnet,
+}
+
+/// The testnet in the file of `-f`, or else in the experiment's own.
+fn given(args: &RunArgs, requested: &RequestedExperiment) -> Result<Option<Given>> {
+    let name = Some(requested.experiment.testnet.as_str());
+    if let Some(path) = &args.file {
+        let file = path.display().to_string();
+        let testnet = documents::testnet(documents::read(path)?, &file, name)?;
+        return Ok(Some(Given { file, testnet }));
     }
     let documents = documents::parse_at(&requested.document, &args.experiment)?;
-    if let Ok(wanted) = documents::testnet(documents, &requested.file, Some(name)) {
-        return changed(target, found, &requested.file, &wanted).await;
-    }
-    if let Ok(Some((path, other))) = documents::beside(&args.experiment, name) {
-        // This file was not given, and there may be several: its differences are only printed.
-        let differences = changes::between(&found.handle.current_spec().await?, &other);
-        if !differences.is_empty() {
-            eprintln!(
-                "note: {0} differs from the running testnet: {1}; `netsplit up -f {0}` applies it",
-                path.display(),
-                changes::list(&differences)
-            );
+    let testnet = documents::testnet(documents, &requested.file, name).ok();
+    Ok(testnet.map(|testnet| Given { file: requested.file.clone(), testnet }))
+}
+
+/// That file was not given, and there may be several: its differences are only printed.
+async fn note_file_beside(args: &RunArgs, found: &Found) -> Result<()> {
+    match documents::beside(&args.experiment, found.name()) {
+        Ok(None) => {}
+        Ok(Some((path, other))) => {
+            let differences = changes::between(&found.handle.current_spec().await?, &other);
+            if !differences.is_empty() {
+                eprintln!(
+                    "note: {0} differs from the running testnet: {1}; `netsplit up -f {0}` applies it",
+                    path.display(),
+                    changes::list(&differences)
+                );
+            }
         }
+        Err(error) => eprintln!("note: the running testnet is used as it is; {error:#}"),
     }
-    Ok(Some(found))
+    Ok(())
 }
 
 /// The running testnet once the file is applied, which may have restarted it.

@@ -73,7 +73,8 @@ fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
     checked
 }
 
-/// The testnet is the first of its name among the `known` documents, else the one that `run` would find.
+/// The testnet is the one that `run` would find beside the file, else the first of its name among the `known`
+/// documents.
 fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,
@@ -86,12 +87,12 @@ fn against_its_testnet<'a>(
     };
     let is_it =
         |document: &&Document| matches!(document, Document::Testnet(testnet) if testnet.name == *name);
-    if let Some(Document::Testnet(testnet)) = known.find(is_it) {
-        return problems(testnet);
-    }
     let why = match documents::beside(path, name) {
         Ok(Some((_, testnet))) => return problems(&testnet),
-        Ok(None) => "it is in no file beside this one: name its file, too".to_owned(),
+        Ok(None) => match known.find(is_it) {
+            Some(Document::Testnet(testnet)) => return problems(testnet),
+            _ => "it is in no file beside this one: name its file, too".to_owned(),
+        },
         Err(error) => format!("{error:#}"),
     };
     vec![of_file(path, format!("Experiment/{} needs testnet `{name}`, but {why}", experiment.name))]

@@ -11,8 +11,8 @@ use netsplit_plan::{Base, Stretch, preview};
 use netsplit_spec::ValidExperiment;
 
 use self::names::Names;
-use super::run;
-use crate::{cli::RunArgs, output, problem::Usage};
+use super::{agree, run};
+use crate::{cli::RunArgs, output, problem::Usage, targets::Target};
 
 /// A run as it is planned.
 struct Preview<'a> {
@@ -22,9 +22,14 @@ struct Preview<'a> {
     names: Names<'a>,
 }
 
-pub fn run(args: &RunArgs) -> Result<()> {
+/// Without a target, only files say what the testnet is.
+pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
     let requested = run::read(args)?;
-    let testnet = run::find_testnet(args, &requested)?;
+    let running = match target {
+        Some(target) => agree::for_dry_run(target, args, &requested).await?,
+        None => None,
+    };
+    let testnet = running.map_or_else(|| run::find_testnet(args, &requested), Ok)?;
     let valid = netsplit_spec::validate(&requested.experiment, &testnet)
         .map_err(|problems| Usage(problems.to_string()))?;
     let base = Base::of(&testnet);

@@ -23,6 +23,12 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
         writeln!(out, "\nLinks without a fault")?;
         write_lines(out, &between_regions(preview))?;
     }
+    if valid.faults.iter().any(|fault| fault.live.is_some()) {
+        writeln!(
+            out,
+            "`leader:` and `stake:` pick their nodes when a fault begins: those below are an example"
+        )?;
+    }
     for stretch in &preview.stretches {
         let time = |ms| format_duration(Duration::from_millis(ms));
         let faults =
