@@ -271,7 +271,7 @@ impl RunOutcome {
                 String::new()
             };
             let line = format!(
-                "load since the start: {:.0} transfers final of {:.0} accepted ({:.0}/s){latency}{unchecked}\n",
+                "load since its own start: {:.0} transfers final of {:.0} accepted ({:.0}/s){latency}{unchecked}\n",
                 number("/committed"),
                 number("/accepted"),
                 number("/committedPerSecond"),

@@ -337,6 +337,7 @@ impl Session {
         observed.abort = match state.phase {
             Phase::Running => None,
             Phase::Failed => Some(format!("the testnet failed or changed: {}", state.problem)),
+            phase if state.problem.is_empty() => Some(format!("the testnet is {}", phase.as_str())),
             phase => Some(format!("the testnet is {}: {}", phase.as_str(), state.problem)),
         };
         observed
