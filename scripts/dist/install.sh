@@ -24,7 +24,8 @@ completions fish fish/vendor_completions.d/netsplit.fish
 completions zsh zsh/site-functions/_netsplit
 
 install -D -m 0644 -t "$docs" "$here"/../../{LICENSE,*.md}
-(cd "$here/../.." && find docs -type f -print0) | while IFS= read -rd '' page; do
+# With what the pages link to.
+(cd "$here/../.." && find docs examples charts contracts/examples -type f -print0) | while IFS= read -rd '' page; do
     install -D -m 0644 "$here/../../$page" "$docs/$page"
 done
 "$here/notices.py" >"$docs/THIRD-PARTY-NOTICES"
