@@ -28,7 +28,11 @@ pub fn nodes_join_leave_and_are_scaled_while_the_others_run_on(place: &impl Plac
 
     let processes = || ["validator-0", "full-0", "phone-0"].map(|node| place.process("churn", node));
     let (before, height) = (processes(), lab.above("churn", 110, place.limit()).top());
+    let mut followed = lab.start(&["logs", "full", "-n", "1", "-f"]);
+    followed.wait_for("full-0 | ", place.limit());
     lab.ok(&["scale", "full=3", "late=0"]);
+    followed.wait_for("full-2 | ", place.limit());
+    drop(followed);
     let status = lab.status("churn");
     assert!(status.node("full-2").final_height >= height && status.nodes.len() == 8, "{status:?}");
     has_logged(lab, "full-2", "snapshot restored");

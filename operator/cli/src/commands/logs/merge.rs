@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BinaryHeap, pin::pin, time::Duration};
 
 use anyhow::Result;
-use futures::{StreamExt as _, future::join_all, stream::select_all};
+use futures::{Stream, StreamExt as _, future::join_all, stream::select_all};
 use jiff::Timestamp;
 use tokio::time::{Instant, interval};
 
@@ -17,10 +17,18 @@ const MAX_HELD: usize = 10_000;
 
 /// Takes what is merged. Logs are named by their index.
 pub trait Sink {
+    /// The log of this node has the next index.
+    fn add(&mut self, node: String);
     fn line(&mut self, log: usize, line: &str) -> Result<()>;
     /// The log has ended with this error.
     fn failure(&mut self, log: usize, error: anyhow::Error) -> Result<()>;
     fn flush(&mut self) -> Result<()>;
+}
+
+/// The log of a node that has joined.
+pub struct Added {
+    pub node: String,
+    pub log: Updates<LogEntry>,
 }
 
 /// Ordered by its fields, from the first.
@@ -79,9 +87,17 @@ impl Merge {
     }
 
     /// What is added, until `end` or the end of all logs. A line that is later than [`HOLD`] is out of order.
-    pub async fn follow(self, sink: &mut impl Sink, end: impl Future) -> Result<()> {
+    pub async fn follow(
+        self,
+        sink: &mut impl Sink,
+        added: impl Stream<Item = Added>,
+        end: impl Future,
+    ) -> Result<()> {
+        let numbered = |(index, log): (usize, Updates<LogEntry>)| log.map(move |entry| (index, entry));
+        let mut count = self.logs.len();
         let open = self.logs.into_iter().enumerate().filter_map(|(index, log)| Some((index, log?)));
-        let mut entries = select_all(open.map(|(index, log)| log.map(move |entry| (index, entry))));
+        let mut entries = select_all(open.map(numbered));
+        let mut added = pin!(added.fuse());
         let mut end = pin!(end);
         let mut ticks = interval(RELEASE_EVERY);
         let mut held = Vec::new();
@@ -101,6 +117,11 @@ impl Merge {
                     }
                     None => break,
                 },
+                Some(Added { node, log }) = added.next() => {
+                    sink.add(node);
+                    entries.push(numbered((count, log)));
+                    count += 1;
+                }
                 _ = ticks.tick() => release(&mut held, HOLD, sink)?,
                 _ = &mut end => break,
             }
@@ -132,6 +153,8 @@ mod tests {
     use super::*;
 
     impl Sink for Vec<String> {
+        fn add(&mut self, _: String) {}
+
         fn line(&mut self, _: usize, line: &str) -> Result<()> {
             self.push(line.to_owned());
             Ok(())
@@ -169,7 +192,7 @@ mod tests {
         merge.past(&mut printed).await.unwrap();
         assert_eq!(printed, ["log 2: gone", "0", "1", "2"]);
         printed.clear();
-        merge.follow(&mut printed, sleep(HOLD * 5 / 2)).await.unwrap();
+        merge.follow(&mut printed, stream::empty(), sleep(HOLD * 5 / 2)).await.unwrap();
         assert_eq!(printed, ["3", "4", "0"], "no line waits for ever, and the end loses none");
     }
 }
