@@ -134,6 +134,20 @@ fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
     lab.assert_nothing_left();
 }
 
+/// As behind `| head -1`.
+#[test]
+fn a_run_outlives_the_reader_of_its_output() {
+    let lab = Lab::new();
+    let experiment = Experiment { lasts: 1, ..Experiment::halves("unread") };
+    let file = lab.write("unread.yaml", &experiment.with(&Testnet::new("unread")));
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let ended = lab.netsplit(&["run", &file, "--report", "report"]).stdout(writer).output().unwrap();
+    assert_eq!(ended.status.code(), Some(exit::PASSED), "{ended:?}");
+    assert_eq!(report(&lab)["faults"][0]["proven"], true);
+    lab.assert_nothing_left();
+}
+
 /// The chain was never tested, so the run is not Failed.
 #[test]
 fn nodes_that_exit_at_once_make_the_run_invalid_and_their_logs_are_reported() {

@@ -33,6 +33,12 @@ macro_rules! eprintln {
 const CLOSED: i32 = 141;
 
 static IS_INCOMPLETE: AtomicBool = AtomicBool::new(false);
+static OUTLIVES_READER: AtomicBool = AtomicBool::new(false);
+
+/// From now on a closed output is an error like a full one: the command has work that must not be lost.
+pub fn outlive_reader() {
+    OUTLIVES_READER.store(true, Ordering::Relaxed);
+}
 
 /// Whether [`print`] has lost text, as to a full disk. The command went on, since it may have a testnet to
 /// take down, but it has not succeeded.
@@ -157,7 +163,8 @@ impl Write for Verbatim {
 ///
 /// Not by SIGPIPE: it is sent for a closed socket, too, and a lost supervisor has to be reported.
 fn end_if_closed<T>(written: io::Result<T>) -> io::Result<T> {
-    if written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+    let is_closed = written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe);
+    if is_closed && !OUTLIVES_READER.load(Ordering::Relaxed) {
         std::process::exit(CLOSED);
     }
     written

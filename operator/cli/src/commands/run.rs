@@ -40,6 +40,7 @@ pub(super) fn read(args: &RunArgs) -> Result<RequestedExperiment> {
 
 pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     let asked = read(args)?;
+    output::outlive_reader();
     let mut run = Run {
         target,
         args,
@@ -334,7 +335,7 @@ async fn print_events(
     }
 }
 
-/// A full disk behind standard output must not cost the verdict, so the caller gets the error.
+/// A full or closed standard output must not cost the verdict, so the caller gets the error.
 fn print(line: &str) -> std::io::Result<()> {
     output::try_print(&format!("{line}\n"))
 }
