@@ -20,6 +20,8 @@ RIGHT = [
     ("quickstart", "latency: 20ms", "latency: 0"),
     ("quickstart", "latency: 20ms", "matrix: regions.csv"),
     ("quickstart", "topology: mesh", "faults: off"),
+    ("quickstart", "role: full", "role: full\n      region: 1"),
+    ("quickstart", "topology: mesh", "retention:"),
     ("split-brain", "agreement: {}", "agreement"),
 ]
 WRONG = [
@@ -30,6 +32,7 @@ WRONG = [
     ("quickstart", "count: 4", "count: four"),
     ("quickstart", "kind: Testnet", "kind: Experiment"),
     ("split-brain", "agreement: {}", "agreements"),
+    ("split-brain", "partition:", "kill: [full]\n      partition:"),
 ]
 
 

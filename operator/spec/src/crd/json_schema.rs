@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::schema::{TEXT, TEXT_OR_ZERO};
 use crate::API_VERSION;
-use crate::read::{document::SERVED, topology::KINDS};
+use crate::read::{document::SERVED, experiment::FAULT_KINDS, topology::KINDS};
 
 /// The schema of one Testnet or Experiment, by draft 7, which most editors know.
 pub fn json_schema() -> Value {
@@ -20,6 +20,9 @@ pub fn json_schema() -> Value {
     testnet["properties"]["links"]["properties"]["matrix"]["type"] = json!(["array", "string", "null"]);
     let description = testnet["properties"]["topology"]["description"].take();
     testnet["properties"]["topology"] = topology(&description);
+    let one_kind = FAULT_KINDS.map(|kind| json!({ "required": [kind] }));
+    experiment["properties"]["faults"]["items"]["oneOf"] = json!(one_kind);
+    experiment["anyOf"] = json!([{ "required": ["faults"] }, { "required": ["expect"] }]);
     let expectation = &mut experiment["properties"]["expect"]["items"];
     expectation["type"] = json!(["object", "string"]);
     expectation["pattern"] = json!("^(agreement|validity|progress)$");
@@ -101,9 +104,13 @@ fn translate(schema: &mut Value) {
             types.push(json!("integer"));
         }
         if rule == Some(TEXT_OR_ZERO) {
-            schema.insert("minimum".to_owned(), json!(0));
-            schema.insert("maximum".to_owned(), json!(0));
+            // As a type, so that editors ask for text, and not for a smaller number.
+            schema.insert("if".to_owned(), json!({ "const": 0 }));
+            schema.insert("else".to_owned(), json!({ "type": ["string", "null"] }));
         }
+    } else if types == ["string"] && !schema.contains_key("enum") && !has_unit(schema) {
+        // The reader takes `region: 1` as text.
+        types.push(json!("integer"));
     }
     if types == ["object"] && !schema.contains_key("x-kubernetes-preserve-unknown-fields") {
         schema.entry("additionalProperties").or_insert(json!(false));
@@ -114,18 +121,33 @@ fn translate(schema: &mut Value) {
         schema.insert("enum".to_owned(), json!([true, false, "on", "off", "yes", "no", null]));
     }
     if !types.is_empty() {
-        types.extend(schema.contains_key("nullable").then(|| json!("null")));
         schema.insert("type".to_owned(), types.into());
     }
+    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
     schema.retain(|key, _| !key.starts_with("x-kubernetes-") && key != "nullable" && key != "format");
     for (key, value) in schema {
         match (key.as_str(), value) {
             ("pattern", Value::String(pattern)) => *pattern = portable(pattern),
-            ("properties", Value::Object(fields)) => fields.values_mut().for_each(translate),
+            ("properties", Value::Object(fields)) => {
+                for (name, field) in fields {
+                    translate(field);
+                    // The reader takes `field:` without a value as absent.
+                    if let Some(Value::Array(types)) = field.get_mut("type")
+                        && !required.contains(&json!(name))
+                    {
+                        types.push(json!("null"));
+                    }
+                }
+            }
             ("items", items) => translate(items),
             _ => {}
         }
     }
+}
+
+/// Only the patterns of values with units ignore case.
+fn has_unit(schema: &Map<String, Value>) -> bool {
+    schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| pattern.starts_with("(?i)"))
 }
 
 /// A pattern of [`super::schema`] for JavaScript, which knows neither `(?i)` nor `\x{..}`, and whose `\s` has

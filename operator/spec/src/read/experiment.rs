@@ -15,6 +15,10 @@ use crate::units::{self, Share, clip};
 pub(crate) const FIELDS: &[&str] =
     &["testnet", "faults", "expect", "baseline", "settle", "abort", "allowExits", "ttlSecondsAfterFinished"];
 
+/// A fault has one of these fields.
+pub(crate) const FAULT_KINDS: [&str; 10] =
+    ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk"];
+
 /// The fields that could be read. `None` was reported, unless the field is optional and absent.
 #[derive(Default)]
 pub(crate) struct Draft {
@@ -260,8 +264,7 @@ fn read_fault(report: &mut Report, node: &Node, path: &str) -> FaultDraft {
                 .problem(&fault.path(given), format!("needs `{wanted}`, too: write for example `{example}`"));
         }
     }
-    let kinds = ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk"];
-    let kinds = kinds.map(|kind| fault.get(kind).map(|node| (kind, node)));
+    let kinds = FAULT_KINDS.map(|kind| fault.get(kind).map(|node| (kind, node)));
     let given: Vec<(&str, &Node)> = kinds.into_iter().flatten().collect();
     if fault.get("rest").is_some() && fault.get("partition").is_none() && !given.is_empty() {
         report.problem(&fault.path("rest"), "only a `partition` has a `rest`: remove it");
