@@ -75,7 +75,12 @@ spec:
 #[test]
 fn a_split_misses_each_expectation_of_speed() {
     let lab = Lab::new();
-    let (code, outcome) = lab.decided(&lab.write("misses.yaml", MISSES));
+    let file = lab.write("misses.yaml", MISSES);
+    // One miss fails the run. Each is looked at here, so none may be blamed on the host.
+    let (code, outcome) = Lab::decided_by(|| {
+        let (code, outcome) = lab.experiment(&file);
+        (if outcome.blames_host() { exit::INVALID } else { code }, outcome)
+    });
     let outcomes: Vec<&str> = outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
     assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
 }
