@@ -56,7 +56,8 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
         context.tell(&reference, EventType::Normal, "Resumed", note).await;
     }
     // A fault without expectations says nothing about the chain, and also holds in new pods.
-    let witness = (!valid.expect.is_empty()).then(|| Witness::new(backend, status.state.as_deref()));
+    let witness = (!valid.expect.is_empty())
+        .then(|| Witness::new(backend, valid.nodes.clone(), status.state.as_deref()));
     let (events, mut progress) = mpsc::channel(PENDING_EVENTS);
     let running = run(session, valid, left, journal.writer(witness), events);
     let follow = async {

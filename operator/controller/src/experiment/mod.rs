@@ -27,7 +27,10 @@ use netsplit_plan::experiment::Reason;
 use netsplit_spec::crd::{Experiment, ExperimentStatus, Testnet, set_condition, set_progress_of_verdict};
 
 pub use self::over::is_over;
-use self::{over::write_unless_over, validate::Refused};
+use self::{
+    over::write_unless_over,
+    validate::{Ready, Refused},
+};
 use super::{
     context::{Context, Written, condition, known_status, watching},
     fleet::{Followed, Guarded},
@@ -88,6 +91,10 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
         return Ok(Action::requeue(LOOK_AFTER));
     }
     let not_running = match validate::validate(&object, &shared.experiments, &context.fleet) {
+        Ok(ready) if would_be_spoiled(context, &ready).await? => NotRunning::waits(format!(
+            "waits for the change of testnet {}, whose pods are replaced one at a time",
+            ready.testnet.1
+        )),
         Ok(ready) => {
             drive::start(context, ready);
             return Ok(Action::await_change());
@@ -105,6 +112,17 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     let action = if not_running.accepted { Action::requeue(LOOK_AGAIN) } else { Action::await_change() };
     write_not_running(context, &object, not_running).await?;
     Ok(action)
+}
+
+/// Whether a run with expectations would begin on pods that the operator is about to replace.
+async fn would_be_spoiled(context: &Context, ready: &Ready) -> Result<bool, Error> {
+    if ready.status.started_at.is_some() || ready.valid.expect.is_empty() {
+        return Ok(false);
+    }
+    let Some(followed) = context.fleet.testnet(&ready.testnet) else { return Ok(true) };
+    let is_changing = followed.facts.borrow().is_changing();
+    let is_replaced = !Arc::ptr_eq(&followed.session, &ready.session);
+    Ok(is_changing || is_replaced || !is_newest(context, &ready.testnet.0, &followed).await?)
 }
 
 /// Whether the session follows the newest generation of the testnet's object. If both objects were applied

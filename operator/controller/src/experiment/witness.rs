@@ -24,6 +24,7 @@ pub struct Kept {
 
 pub struct Witness {
     backend: Arc<KubernetesBackend>,
+    nodes: Vec<String>,
     changes: watch::Receiver<Pods>,
     began: Kept,
     /// Once set, it stays.
@@ -32,11 +33,11 @@ pub struct Witness {
 
 impl Witness {
     /// `state`: from the object's status, if another operator began the run.
-    pub fn new(backend: Arc<KubernetesBackend>, state: Option<&str>) -> Self {
+    pub fn new(backend: Arc<KubernetesBackend>, nodes: Vec<String>, state: Option<&str>) -> Self {
         let changes = backend.changes();
         // An earlier release stored no pods: the current ones count.
         let began = state.and_then(|state| serde_json::from_str(state).ok()).unwrap_or_default();
-        let mut this = Self { backend, changes, began, replaced: None };
+        let mut this = Self { backend, nodes, changes, began, replaced: None };
         this.changes.mark_changed();
         this
     }
@@ -44,7 +45,15 @@ impl Witness {
     /// Notes the pods once the run has left [`Phase::Pending`]. Returns what is to be stored.
     pub fn see(&mut self, phase: Phase) -> &Kept {
         if phase != Phase::Pending && self.began.pods.is_none() {
-            self.began.pods = self.backend.pods();
+            // A pod that is on its way out already is noted as none, which no later pod equals.
+            let noted = |mut pods: ByNode| {
+                for node in &self.nodes {
+                    pods.entry(node.clone()).or_default();
+                }
+                pods
+            };
+            self.began.pods = self.backend.pods().map(noted);
+            self.changes.mark_changed();
         }
         &self.began
     }

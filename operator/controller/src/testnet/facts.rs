@@ -56,6 +56,12 @@ impl Facts {
         }
     }
 
+    /// Its objects are about to be applied, or its pods are being replaced.
+    pub fn is_changing(&self) -> bool {
+        let is_untried = self.applied.is_none() && self.unapplied.is_none();
+        !self.paused && (is_untried || self.rolling)
+    }
+
     /// Takes over the object's generation, refusal, status, pause and mark; returns whether any of it is new.
     pub fn update(&mut self, valid: &Valid) -> bool {
         let refused_before = std::mem::replace(&mut self.refused, valid.refused.clone());

@@ -312,7 +312,11 @@ impl Handle for Applied {
                     && condition.status == crd::ConditionStatus::True
                     && condition.observed_generation == object.metadata.generation
             };
-            if object.status.iter().flat_map(|status| &status.conditions).any(is_ready) {
+            let is_rolling = |condition: &crd::Condition| {
+                condition.type_ == "Reconciling" && condition.status == crd::ConditionStatus::True
+            };
+            let conditions = || object.status.iter().flat_map(|status| &status.conditions);
+            if conditions().any(is_ready) && !conditions().any(is_rolling) {
                 return Ok(());
             }
             tokio::time::sleep(LOOK_EVERY.0).await;
