@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_e2e::{Cluster, until};
+use netsplit_e2e::{Cluster, Lab, until};
 
 use crate::installed::{Installed, PATIENCE, testnet};
 
@@ -48,10 +48,15 @@ fn a_running_testnet_can_be_scaled_up_and_down() {
     here.wait_for("testnet/quickstart", "jsonpath={.status.ready}=7");
     here.the_chain_lives("more");
 
+    let lab = Lab::on(here.cluster, &here.namespace.name);
+    let mut followed = lab.start(&["logs", "validator-0", "-n", "1", "-f"]);
+    followed.wait_for("\n", PATIENCE);
     here.cluster.ok(scale(1));
+    // It waits for the new pods.
+    here.the_chain_lives("fewer");
     until_rolled(&here, "quickstart", &[1, 4]);
     here.wait_for("testnet/quickstart", "jsonpath={.status.ready}=5");
-    here.the_chain_lives("fewer");
+    followed.wait_for("node starts", PATIENCE);
 
     // The genesis names the validators.
     let path = "--patch=[{\"op\":\"replace\",\"path\":\"/spec/nodes/0/count\",\"value\":5}]";

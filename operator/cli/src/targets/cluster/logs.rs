@@ -1,5 +1,7 @@
 //! A node's output, with the time at which its machine received each line.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, anyhow};
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, future::ready, stream,
@@ -10,6 +12,8 @@ use netsplit_backend::kubernetes::NODE_CONTAINER;
 
 use super::api::{Cluster, pod_name};
 use crate::targets::{LogEntry, Logged, Updates};
+
+const REOPEN_AFTER: Duration = Duration::from_secs(1);
 
 pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
     let object = cluster.testnets().get_opt(testnet).await;
@@ -26,7 +30,7 @@ pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
 
 /// Two requests: the answer to one that follows does not say where the past ends.
 pub fn read(cluster: &Cluster, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
-    let log = Log { cluster: cluster.clone(), pod: pod_name(testnet, node) };
+    let log = Log { cluster: cluster.clone(), testnet: testnet.to_owned(), node: node.to_owned() };
     // At least one, whose time says where to go on.
     let tail_lines = lines.map(|lines| i64::try_from(lines.max(1)).unwrap_or(i64::MAX));
     let past =
@@ -52,23 +56,45 @@ struct Past {
 
 struct Log {
     cluster: Cluster,
-    pod: String,
+    testnet: String,
+    node: String,
 }
 
 impl Log {
-    /// The lines after the one of that time, as they are written.
-    fn after(&self, last: Option<Timestamp>) -> Updates<LogEntry> {
+    /// The lines after the one of that time, as they are written: also by later containers and pods, for as long
+    /// as the testnet has the node.
+    fn after(self, last: Option<Timestamp>) -> Updates<LogEntry> {
+        let lines = Past { lines: self.follow(last), last, log: self };
+        let lines = stream::try_unfold(lines, |mut past| async move {
+            loop {
+                // An error is that of a pod that is gone, or has not started yet.
+                if let Some(Ok(line)) = past.lines.next().await {
+                    past.last = Some(line.at);
+                    return Ok(Some((line.into(), past)));
+                }
+                tokio::time::sleep(REOPEN_AFTER).await;
+                if !logged(&past.log.cluster, &past.log.testnet).await?.nodes.contains(&past.log.node) {
+                    return Ok(None);
+                }
+                past.lines = past.log.follow(past.last);
+            }
+        });
+        lines.boxed()
+    }
+
+    /// Until the container ends.
+    fn follow(&self, last: Option<Timestamp>) -> Updates<Stamped> {
         // The API server takes whole seconds.
         let since_time = last.and_then(|last| Timestamp::from_second(last.as_second()).ok());
         let lines = self.request(&LogParams { follow: true, since_time, ..LogParams::default() });
-        lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).map_ok(LogEntry::from).boxed()
+        lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).boxed()
     }
 
     /// It is sent when its first line is asked for.
     fn request(&self, params: &LogParams) -> Updates<Stamped> {
         let params = LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..*params };
         let cluster = self.cluster.clone();
-        let pod = self.pod.clone();
+        let pod = pod_name(&self.testnet, &self.node);
         let answer = async move {
             let answer = cluster.pods().log_stream(&pod, &params).await;
             let answer = answer.map_err(|error| match error {
