@@ -251,8 +251,10 @@ impl Run<'_> {
         } else {
             format!("\n{}", outcome.summary())
         };
-        if let Err(error) = print(&text) {
-            say(&format!("error: cannot write to standard output: {error}\n{text}"));
+        match print(&text) {
+            Ok(()) => {}
+            Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => say(&text),
+            Err(error) => say(&format!("error: cannot write to standard output: {error}\n{text}")),
         }
         Ok(outcome.verdict.exit_code())
     }

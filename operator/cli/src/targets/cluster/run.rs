@@ -25,6 +25,8 @@ use crate::{
 const PENDING_EVENTS: usize = 64;
 /// How often the reason is checked while no operator has reconciled the object.
 const ASK_EVERY: Duration = Duration::from_millis(500);
+/// After so long without a change of the object, the operator is looked for.
+const SILENT_FOR: Duration = Duration::from_secs(10);
 
 /// Makes the object; returns its UID and its events. A finished one of the same name is deleted first.
 pub async fn begin(
@@ -89,6 +91,7 @@ async fn follow(
     let mut first_reconcile = FirstReconcile::begin();
     let mut looked_at = false;
     let mut away = false;
+    let mut is_reported = false;
     loop {
         let next = tokio::select! {
             next = seen.next() => next,
@@ -100,7 +103,15 @@ async fn follow(
                 }
                 continue;
             }
+            () = sleep(SILENT_FOR), if !is_reported => {
+                if let Err(error) = operator::ensure(cluster).await {
+                    eprintln!("experiment {name} stands still: {error:#}");
+                    is_reported = true;
+                }
+                continue;
+            }
         };
+        is_reported = false;
         let object = match next.context("the watch of the experiment ended")? {
             Ok(Some(object)) if object.metadata.uid.as_deref() == Some(uid) => object,
             Ok(_) => bail!("experiment `{name}` was deleted before its verdict"),
