@@ -25,7 +25,8 @@ completions zsh zsh/site-functions/_netsplit
 
 install -D -m 0644 -t "$docs" "$here"/../../{LICENSE,*.md}
 # With what the pages link to.
-(cd "$here/../.." && find docs examples charts contracts/examples -type f -print0) | while IFS= read -rd '' page; do
+linked=(docs examples charts contracts/examples contracts/src/abi.rs proto/proto operator/spec/wan scripts/dashboards.py)
+(cd "$here/../.." && find "${linked[@]}" -type f -print0) | while IFS= read -rd '' page; do
     install -D -m 0644 "$here/../../$page" "$docs/$page"
 done
 "$here/notices.py" >"$docs/THIRD-PARTY-NOTICES"
