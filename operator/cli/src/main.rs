@@ -107,7 +107,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         // These need no target.
         Command::Init(args) => commands::init::run(&args)?,
         Command::Examples(args) => commands::examples::run(&args)?,
-        Command::Validate(args) => commands::validate::run(&args)?,
+        Command::Validate(args) => commands::validate::run(&args, place.on)?,
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
         Command::Run(args) if args.dry_run => {

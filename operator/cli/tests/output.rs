@@ -221,6 +221,7 @@ fn validate() {
         "netsplit validate mistakes.yaml",
         "netsplit validate wrong-nodes.yaml several.yaml missing.yaml crashes.yaml",
         "netsplit validate crashes.yaml no-yaml.yaml --json",
+        "netsplit --on kubernetes validate quickstart.yaml cometbft.yaml",
     ] {
         session.run(line);
     }

@@ -7,7 +7,11 @@ use netsplit_spec::{Document, Experiment, Problem, Testnet};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::{cli::ValidateArgs, documents, problem::Usage};
+use crate::{
+    cli::{Place, ValidateArgs},
+    documents,
+    problem::Usage,
+};
 
 /// What was found in one file. The keys are those of `--json`: add, never rename.
 #[derive(Serialize)]
@@ -18,11 +22,11 @@ struct Checked {
     problems: Vec<Problem>,
 }
 
-pub fn run(args: &ValidateArgs) -> Result<()> {
+pub fn run(args: &ValidateArgs, place: Place) -> Result<()> {
     let read: Vec<_> = args.files.iter().map(|path| read(path)).collect();
     let given: Vec<&Document> = read.iter().flatten().flatten().collect();
     let checked: Vec<Checked> =
-        args.files.iter().zip(&read).map(|(path, read)| check(path, read, &given)).collect();
+        args.files.iter().zip(&read).map(|(path, read)| check(path, read, &given, place)).collect();
     let wrong = checked.iter().filter(|file| !file.problems.is_empty()).count();
     if args.json {
         println!("{:#}", json!({ "valid": wrong == 0, "files": checked }));
@@ -50,7 +54,7 @@ fn read(path: &Path) -> Read {
     documents::check_at(&text, path).map_err(|problems| problems.iter().cloned().collect())
 }
 
-fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
+fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked {
     let mut checked = Checked { file: documents::name(path), documents: Vec::new(), problems: Vec::new() };
     let own = match read {
         Ok(own) => own,
@@ -58,7 +62,15 @@ fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
     };
     for document in own {
         match document {
-            Document::Testnet(testnet) => checked.documents.push(format!("Testnet/{}", testnet.name)),
+            Document::Testnet(testnet) => {
+                let name = format!("Testnet/{}", testnet.name);
+                let refusal =
+                    matches!(place, Place::Kubernetes).then(|| refusal_of_a_cluster(testnet)).flatten();
+                checked
+                    .problems
+                    .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
+                checked.documents.push(name);
+            }
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
                 // Reading has checked it against a testnet of its own file, within the file's limits.
@@ -71,6 +83,19 @@ fn check(path: &Path, read: &Read, given: &[&Document]) -> Checked {
         }
     }
     checked
+}
+
+/// What any cluster refuses of a testnet that one machine takes.
+fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
+    if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
+        return Some(
+            "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
+        );
+    }
+    if let Err(error) = netsplit_spec::crd::Testnet::of(testnet) {
+        return Some(format!("it cannot be an object of Kubernetes: {error}"));
+    }
+    netsplit_chains::of(testnet.chain).not_in_pods().map(str::to_owned)
 }
 
 /// The testnet is the one that `run` would find beside the file, else the first of its name among the `known`
