@@ -51,7 +51,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
 /// The faults by hand of a testnet, also those that are over.
 pub async fn made_by_hand(api: &Api<crd::Experiment>, testnet: &str) -> kube::Result<Vec<crd::Experiment>> {
     let mut all = api.list(&ListParams::default().labels(&format!("{MADE_BY}=hand"))).await?.items;
-    all.retain(|object| object.spec.testnet == testnet);
+    all.retain(|object| object.spec.testnet() == testnet);
     Ok(all)
 }
 

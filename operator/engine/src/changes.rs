@@ -89,7 +89,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
     let of_pods = if first == "nodes" { third } else { first };
     match (first, second, third) {
         // One machine has no pods.
-        _ if PodFields::NAMES.contains(&of_pods) => Takes::Nothing,
+        _ if PodFields::names().contains(&of_pods) => Takes::Nothing,
         // `faults` and `storage` have no effect on running nodes here.
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
         ("topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily", ..)

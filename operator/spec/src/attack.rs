@@ -1,10 +1,11 @@
 //! Nodes that attack their own testnet.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::form::{Written, between, text, words};
+
 /// docs/attacks.md describes each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Attack {
     Equivocate,
@@ -54,14 +55,18 @@ impl Attack {
 }
 
 /// The fields of a group that make its nodes attackers; none for honest ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Conduct {
+    /// Its nodes attack the testnet, and nothing is expected of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = words("attack", &Attack::ALL, Attack::as_str))]
     pub byzantine: Option<Attack>,
-    /// The further nodes that each poses as.
+    /// For `sybil` and `eclipse`: the further nodes that each poses as; 10 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(1, 100))]
     pub identities: Option<u32>,
-    /// A node's name.
+    /// For `eclipse`: the name of one honest node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = text("a node's name", 50).with("minLength", 1))]
     pub victim: Option<String>,
 }

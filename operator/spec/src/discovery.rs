@@ -1,34 +1,52 @@
 //! Nodes that find their peers themselves, in place of a topology.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::check::NodeTable;
+use crate::form::{Form, HasForm, Written, between, list, words};
+use crate::read::topology::some_nodes;
 use crate::testnet::Testnet;
 use crate::topology::select;
 use crate::valid::NodeIndex;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Discovery {
-    /// Selectors; the first node without any.
+    /// The nodes or groups that every node knows at its start; by default the first node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = some_nodes(), or = Vec::new())]
     pub seeds: Vec<String>,
+    /// How nodes are found; by default `list`, `gossip` and `udp`.
+    #[field(form = list("methods", 4, DiscoveryMethod::form).with("minItems", 1), or = Self::default().by)]
     pub by: Vec<DiscoveryMethod>,
-    /// Sessions that each node opens.
+    /// Sessions that each node opens; by default 8.
+    #[field(form = between(2, 32), or = Self::default().outbound)]
     pub outbound: u32,
-    /// The leading bits that the addresses of a netgroup share; the whole address without it.
+    /// A node dials one of the addresses that share so many leading bits; by default the whole address counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(1, 128))]
     pub netgroup_prefix: Option<u32>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DiscoveryMethod {
     List,
     Dns,
     Gossip,
     Udp,
+}
+
+impl HasForm for DiscoveryMethod {
+    fn form() -> Form<Self> {
+        let word = |method| match method {
+            Self::List => "list",
+            Self::Dns => "dns",
+            Self::Gossip => "gossip",
+            Self::Udp => "udp",
+        };
+        words("method", &[Self::List, Self::Dns, Self::Gossip, Self::Udp], word)
+    }
 }
 
 impl Default for Discovery {

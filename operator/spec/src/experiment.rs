@@ -3,47 +3,66 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
+use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_TTL_SECONDS};
+use crate::crd::rules;
+use crate::expectation::Expectation;
+use crate::form::{HasForm as _, Written, between, label, list, selectors, some_name};
 use crate::links::LinkChange;
 use crate::problem::Origin;
+use crate::read;
 use crate::units::{self, Offset, Share};
 
 /// Faults at set times, and what is expected of the chain. Without `expect` it is a plain fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(schema = rules::experiment())]
 pub struct Experiment {
+    #[field(skip)]
     pub name: String,
-    /// The testnet's name.
+    /// The name of the Testnet, in the same namespace.
+    #[field(need = "testnet: quickstart", form = some_name("a testnet's name"), or = String::new())]
     pub testnet: String,
+    /// What is broken, and when; at most 100 faults.
     #[serde(default)]
+    #[field(form = list("faults", MAX_FAULTS, || Fault::form().or(read::stand_in)), or = Vec::new())]
     pub faults: Vec<Fault>,
+    /// What must be observed, else the run fails; at most 100 expectations.
     #[serde(default)]
+    #[field(form = list("expectations", MAX_EXPECTATIONS, Expectation::form), or = Vec::new())]
     pub expect: Vec<Expectation>,
-    /// How long the chain is observed before the first fault; see [`Experiment::baseline`].
+    /// How long the chain is observed before the first fault, up to 1h; 5s by default, or until
+    /// the first fault if it starts sooner.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Duration>,
-    /// How long it is observed after the last heal, at least.
+    /// How long the chain is observed after the last heal, at least; up to 1h, 2s by default.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub settle: Option<Duration>,
-    /// Limits that end the run early.
+    /// Limits that end the run early, as Aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
-    /// An honest node may exit without a fault.
+    /// Whether an honest node may exit without a fault; by default that fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
     pub allow_exits: bool,
-    /// On Kubernetes: how long its object is kept after the run. When absent, it is not deleted.
+    /// Seconds from the end of the run until the object is deleted; never by default. Can be changed at any
+    /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(0, MAX_TTL_SECONDS))]
     pub ttl_seconds_after_finished: Option<u32>,
     /// Where it was read, for the lines of later problems. Not part of its value.
     #[serde(skip)]
+    #[field(skip)]
     pub origin: Origin,
 }
 
 /// Beyond these limits the faults are healed, and the run is Aborted. A fork ends every run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(check = read::experiment::abort_has_limit, schema = json!({ "minProperties": 1 }))]
 pub struct Abort {
-    /// The longest time in which no node finalizes a block.
+    /// The longest time in which no node finalizes a block, such as 60s; 1s to 1h.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub silent: Option<Duration>,
 }
@@ -77,39 +96,48 @@ impl Experiment {
 }
 
 /// One fault: what, when and for how long.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(schema = rules::fault())]
 pub struct Fault {
     /// The name that `after` refers to; by default `fault-N`, N being its index from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = label())]
     pub name: Option<String>,
-    /// From the start of the run to the start of the fault. The baseline is the first part of the run.
+    /// When it starts, up to 24h from the start of the run. The baseline is the first part of the run.
     #[serde(with = "units::serde_duration")]
+    #[field(need = "at: 5s", or = Duration::ZERO)]
     pub at: Duration,
+    /// How long it lasts, 1s to 24h.
     #[serde(rename = "for", with = "units::serde_duration")]
+    #[field(name = "for", need = "for: 15s", or = Duration::ZERO)]
     pub lasts: Duration,
-    /// From one start to the next; needs `repeat`.
+    /// Time from one start to the next, at least 1s longer than `for`; needs `repeat`.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub every: Option<Duration>,
-    /// The number of its occurrences, which are called `name/1`, `name/2`, ...
+    /// The number of its occurrences, 1 to 100; they are called `name/1`, `name/2`, ...
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(1, 100))]
     pub repeat: Option<u32>,
-    /// Only for a `link`: its latency and loss change step by step.
+    /// Only for a `link`: its latency and loss change from these values to its own, in equal steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
     #[serde(flatten)]
+    #[field(flatten = read::fault::Action, with = read::fault::kind, or = FaultKind::Kill { kill: Vec::new() })]
     pub kind: FaultKind,
 }
 
 /// The latency and loss of a `link` change from these values to its own, in equal steps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Ramp {
+    /// Duration of the change, from 1s; at least 2s less than `for`.
     #[serde(with = "units::serde_duration")]
+    #[field(need = "over: 10s")]
     pub over: Duration,
-    /// `None` means zero.
+    /// The latency at the start; 0 by default.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub latency: Option<Duration>,
-    /// `None` means zero.
+    /// The loss at the start, such as 1%; 0 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
 }
@@ -245,13 +273,18 @@ impl NodeFault {
 }
 
 /// Links from one set of nodes to another, both ways unless `one_way`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Cut<N = String> {
+    /// Nodes or groups.
+    #[field(need = "from: [validator-0]", form = selectors())]
     pub from: Vec<N>,
+    /// Nodes or groups.
+    #[field(need = "to: [validator-1]", form = selectors())]
     pub to: Vec<N>,
-    /// Only packets from `from` to `to` are dropped.
+    /// Drops only packets from `from` to `to`; false by default.
     #[serde(default)]
+    #[field(or = false)]
     pub one_way: bool,
 }
 
@@ -263,103 +296,4 @@ pub enum Rest {
     /// `bridge`: the nodes reach every side, and may relay messages between sides. `isolate`: each node is a
     /// side of its own. Else a group or node: they join its side.
     Word(String),
-}
-
-/// What must be observed, else the run fails.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Expectation {
-    /// From `within` after the fault's start until its heal, no node finalizes a block.
-    #[serde(rename_all = "camelCase")]
-    Stall {
-        #[serde(with = "units::serde_duration")]
-        within: Duration,
-        /// The fault's name; by default the last to start.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        after: Option<String>,
-    },
-    /// At most `within` after the fault's heal, every node finalizes a block higher than all before the heal.
-    #[serde(rename_all = "camelCase")]
-    Recover {
-        #[serde(with = "units::serde_duration")]
-        within: Duration,
-        /// The fault's name; by default the last to heal.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        after: Option<String>,
-    },
-    /// The chain's highest final height rises at least once in every `within`.
-    Progress {
-        #[serde(default = "Expectation::default_progress", with = "units::serde_duration")]
-        within: Duration,
-    },
-    /// At most `within` after the fault's heal, the best branches of all nodes have one block that is higher than all before the heal.
-    Converge {
-        #[serde(with = "units::serde_duration")]
-        within: Duration,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        after: Option<String>,
-    },
-    /// Limits for the mined blocks that lose.
-    Forks(ForkLimits),
-    /// No two nodes finalize different blocks at one height.
-    Agreement {},
-    /// No two nodes compute different states from one block.
-    Validity {},
-    /// From the baseline's end to the run's: limits for the latency of the load's finalized transfers.
-    Latency(LatencyLimits),
-    /// From the baseline's end to the run's: how many of the load's transfers are finalized a second.
-    #[serde(rename_all = "camelCase")]
-    Throughput {
-        at_least: u32,
-    },
-    /// None of these nodes is without an honest outbound peer for longer than `within`.
-    HonestPeer {
-        of: Vec<String>,
-        #[serde(with = "units::serde_duration")]
-        within: Duration,
-    },
-    /// Spies guess the origin of at most this share of the load's transfers.
-    #[serde(rename_all = "camelCase")]
-    Anonymity {
-        guessed_at_most: Share,
-    },
-    Download(crate::Download),
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ForkLimits {
-    /// Blocks of one branch.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deepest: Option<u32>,
-    /// Of all mined blocks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stale: Option<Share>,
-}
-
-/// The longest time from the submission of a transfer to its finality, by percentile.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LatencyLimits {
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub p50: Option<Duration>,
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub p90: Option<Duration>,
-    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
-    pub p99: Option<Duration>,
-}
-
-impl LatencyLimits {
-    /// The configured limits: name, share of the transfers, limit.
-    pub fn given(&self) -> impl Iterator<Item = (&'static str, f64, Duration)> {
-        [("p50", 0.5, self.p50), ("p90", 0.9, self.p90), ("p99", 0.99, self.p99)]
-            .into_iter()
-            .filter_map(|(name, share, limit)| Some((name, share, limit?)))
-    }
-}
-
-impl Expectation {
-    pub const DEFAULT_PROGRESS: Duration = Duration::from_secs(5);
-
-    fn default_progress() -> Duration {
-        Self::DEFAULT_PROGRESS
-    }
 }

@@ -11,8 +11,10 @@ mod check;
 mod consensus;
 pub mod crd;
 mod discovery;
+mod expectation;
 mod experiment;
 mod files;
+mod form;
 mod links;
 mod parse;
 mod pods;
@@ -34,9 +36,8 @@ pub use attack::{Attack, Conduct};
 pub use check::{MAX_VALIDATORS, Standing, select};
 pub use consensus::{Consensus, Timeouts};
 pub use discovery::{Discovery, DiscoveryMethod};
-pub use experiment::{
-    Abort, Cut, Expectation, Experiment, Fault, FaultKind, ForkLimits, LatencyLimits, NodeFault, Ramp, Rest,
-};
+pub use expectation::{Expectation, ForkLimits, LatencyLimits};
+pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, Rest};
 pub use files::{Files, MAX_NAMED_BYTES, NamedFile, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;

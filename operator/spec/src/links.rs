@@ -4,30 +4,32 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::form::{Written, bits, selectors, some_name};
 use crate::units::{self, Share};
 use crate::wan;
 
 /// The quality of a link. Where a field is absent, the link keeps the testnet's configured value; without
 /// one, packets are left alone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Links {
-    /// One way.
+    /// One way, such as 20ms.
     #[serde(with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub latency: Option<Duration>,
-    /// Largest deviation from `latency`.
+    /// Largest deviation from the latency.
     #[serde(with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Duration>,
-    /// Packets that are lost.
+    /// Packets that are lost, such as 2%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
-    /// Bits a second.
+    /// Bits per second, such as 10mbit.
     #[serde(with = "units::serde_bits_option", skip_serializing_if = "Option::is_none")]
+    #[field(form = bits("a rate such as `10mbit`"))]
     pub rate: Option<u64>,
     /// Packets that arrive twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplicate: Option<Share>,
-    /// Packets that skip the latency.
+    /// Packets that skip the latency, and so overtake others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reorder: Option<Share>,
     /// Packets in which a bit is flipped.
@@ -66,17 +68,19 @@ impl std::fmt::Display for Links {
 }
 
 /// The quality of every link of a testnet without a fault.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct BaseLinks {
-    /// The name of a [pack](crate::wan), which has the latency between each two regions.
+    /// A pack of measured wide-area links, such as aws-cometbft-e2e. Every group needs a region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = some_name("a pack's name"))]
     pub regions: Option<String>,
-    /// In place of a pack: a user's own figures.
+    /// In place of a pack: your own figures, a row for each direction between two regions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matrix: Option<Matrix>,
     /// For every link, unless its row has another value.
     #[serde(flatten)]
+    #[field(flatten)]
     pub links: Links,
 }
 
@@ -101,24 +105,35 @@ pub enum Matrix {
 }
 
 /// Links from the nodes of one region to those of another one, or within a region.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct MatrixRow {
+    /// The region that sends.
+    #[field(need = "from: eu-west-1", form = some_name("a region's name"))]
     pub from: String,
+    /// The region that receives.
+    #[field(need = "to: eu-west-1", form = some_name("a region's name"))]
     pub to: String,
     #[serde(flatten)]
+    #[field(flatten)]
     pub links: Links,
 }
 
 /// A change of every link from one set of nodes to another, both ways unless `one_way`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkChange<N = String> {
+    /// Nodes or groups.
+    #[field(need = "from: [validator-0]", form = selectors())]
     pub from: Vec<N>,
+    /// Nodes or groups.
+    #[field(need = "to: [validator-1]", form = selectors())]
     pub to: Vec<N>,
-    /// Only packets from `from` to `to` are changed.
+    /// Changes only packets from `from` to `to`; false by default.
     #[serde(default)]
+    #[field(or = false)]
     pub one_way: bool,
     #[serde(flatten)]
+    #[field(flatten)]
     pub links: Links,
 }

@@ -111,7 +111,7 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
     for (report, draft) in drafts {
         let (kind, name) = match draft {
             Draft::Testnet(draft) => ("testnet", draft.testnet.name.clone()),
-            Draft::Experiment(draft) => ("experiment", draft.name.clone()),
+            Draft::Experiment(draft) => ("experiment", draft.experiment.name.clone()),
         };
         if name.is_empty() {
             continue;
@@ -201,7 +201,8 @@ fn finish(
                     })
                 });
                 check_experiment::check(&mut report, &draft, context.as_ref());
-                documents.extend(draft.finish(report.origin()).map(Document::Experiment));
+                documents
+                    .push(Document::Experiment(Experiment { origin: report.origin(), ..draft.experiment }));
             }
         }
         problems.append(&mut report.take_problems());

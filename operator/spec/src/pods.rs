@@ -9,31 +9,54 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
+use crate::form::{Written, names_of};
+use crate::read::pods::{class, object, objects, texts};
+
 /// Pod settings of all nodes or of one group, with the names and types of Kubernetes' own fields.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFields {
-    /// Resources of each node's container.
+    /// What each node's container requests (`requests`), and the most that it gets (`limits`). By default it
+    /// requests 25m of cpu and 64Mi of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = object())]
     pub resources: Option<ResourceRequirements>,
+    /// Labels of the machines that pods may run on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = texts())]
     pub node_selector: Option<BTreeMap<String, String>>,
+    /// Taints of machines on which pods may run nevertheless.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = objects())]
     pub tolerations: Option<Vec<Toleration>>,
+    /// Which machines and pods the pods must or should be near to, or away from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = object())]
     pub affinity: Option<Affinity>,
+    /// How pods are spread over machines or zones. A constraint without a `labelSelector` counts the
+    /// testnet's pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = objects())]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
+    /// Class that decides which pods are scheduled first, and which are evicted for others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = class())]
     pub priority_class_name: Option<String>,
-    /// Class of the volumes that `storage` configures.
+    /// Class of the volumes that `storage` configures; by default that of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = class())]
     pub storage_class_name: Option<String>,
+    /// Labels of the pods, besides netsplit's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = texts())]
     pub labels: Option<BTreeMap<String, String>>,
+    /// Annotations of the pods, besides netsplit's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = texts())]
     pub annotations: Option<BTreeMap<String, String>>,
+    /// Secrets to pull images with, each as `{name: NAME}`, besides those of the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = objects())]
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
 }
 
@@ -42,18 +65,9 @@ impl Eq for PodFields {}
 
 impl PodFields {
     /// The fields' names in YAML.
-    pub const NAMES: [&str; 10] = [
-        "resources",
-        "nodeSelector",
-        "tolerations",
-        "affinity",
-        "topologySpreadConstraints",
-        "priorityClassName",
-        "storageClassName",
-        "labels",
-        "annotations",
-        "imagePullSecrets",
-    ];
+    pub fn names() -> Vec<&'static str> {
+        names_of::<Self>()
+    }
 
     /// Lays a group's settings over those of all nodes: maps are merged key by key, any other value replaces
     /// that of `all`.

@@ -1,6 +1,6 @@
 //! Collects the problems of one document, with their lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::allowance::Allowance;
 use crate::problem::{Origin, Problem, line_of};
@@ -11,6 +11,8 @@ pub(crate) struct Report {
     origin: Origin,
     /// The line of each path, while the document is read; afterwards `origin` has them.
     lines: BTreeMap<String, u32>,
+    /// The paths whose values could not be read.
+    unread: BTreeSet<String>,
     document: String,
     /// Their paths are relative to the document until [`Self::take_problems`] makes them relative to the
     /// file.
@@ -38,7 +40,14 @@ impl Report {
     }
 
     fn of(origin: Origin, allowance: Allowance) -> Self {
-        Self { origin, lines: BTreeMap::new(), document: String::new(), problems: Vec::new(), allowance }
+        Self {
+            origin,
+            lines: BTreeMap::new(),
+            unread: BTreeSet::new(),
+            document: String::new(),
+            problems: Vec::new(),
+            allowance,
+        }
     }
 
     /// Names the document in the problems that follow.
@@ -48,6 +57,16 @@ impl Report {
 
     pub fn record_line(&mut self, path: &str, line: u32) {
         self.lines.entry(path.to_owned()).or_insert(line);
+    }
+
+    pub fn not_read(&mut self, path: &str) {
+        self.unread.insert(path.to_owned());
+    }
+
+    /// False if the value at this path is a stand-in, since it or a value around it could not be read.
+    pub fn was_read(&self, path: &str) -> bool {
+        let mut around = path.match_indices(['.', '[']).map(|(end, _)| &path[..end]).chain([path]);
+        !around.any(|path| self.unread.contains(path))
     }
 
     /// Returns the recorded lines. Later problems find theirs in it.

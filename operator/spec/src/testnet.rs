@@ -1,66 +1,91 @@
 //! The configuration of a test network.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::attack::Conduct;
 use crate::consensus::Consensus;
+use crate::crd::rules;
 use crate::discovery::Discovery;
+use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, switch, text, words};
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
+use crate::read::testnet as read;
 use crate::topology::Topology;
 use crate::units::Share;
 
 /// A test network as its user wrote it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(schema = rules::testnet())]
 pub struct Testnet {
     /// A DNS label of at most 40 characters: it becomes part of host, namespace and object names.
+    #[field(skip)]
     pub name: String,
-    /// Seeds all randomness, keys included. Derived from the name when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub seed: Option<u64>,
+    /// The chain whose nodes run; netsplit by default. `{cometbft: {}}` runs on one machine only.
     #[serde(default)]
+    #[field(or = Chain::default())]
     pub chain: Chain,
+    /// How the nodes agree on blocks.
+    #[field(need = "consensus: {bft: {blockTime: 500ms}}", or = Consensus::default())]
     pub consensus: Consensus,
+    /// Groups of nodes with the same configuration. The pod settings of a group are laid over those of `spec`:
+    /// maps are merged key by key, any other value replaces that of `spec`.
+    #[field(need = "nodes: [{name: validator, role: validator, count: 4}]", form = read::groups(), or = Vec::new())]
     pub nodes: Vec<NodeGroup>,
-    /// See [`Self::topology`].
+    /// Which nodes are neighbours: `mesh` (the default up to 16 nodes), `ring`, `star`, a layer such as
+    /// `{regular: {degree: 4}}`, or a list of layers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology: Option<Topology>,
+    /// Nodes find their peers themselves, in place of a topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
-    /// Transfers pass along a stem of single peers before they are announced.
+    /// Transfers pass along a stem of single peers before they are announced, which hides their origin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(form = switch(), or = false)]
     pub dandelion: bool,
-    /// Family of the nodes' addresses. By default IPv4 on one machine, and that of a pod's first address on
-    /// Kubernetes.
+    /// Family of the nodes' addresses; by default that of a pod's first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = words("family of addresses", &IpFamily::ALL, IpFamily::as_str))]
     pub ip_family: Option<IpFamily>,
     /// The quality of every link without a fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = BaseLinks::by_regions())]
     pub links: Option<BaseLinks>,
+    /// Signed transfers sent while the testnet runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
+    /// Seeds all randomness, keys included. Derived from the name when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
+    /// How much history a node keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// A node that is more blocks behind fetches a snapshot.
+    /// A node that is more blocks behind fetches a snapshot; by default as many as nodes keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = at_least(20))]
     pub snapshot_lag: Option<u64>,
+    /// Each node's limits for shared files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::FileLimits>,
-    /// Whether the links between its nodes can be broken.
+    /// `off` leaves out the link agents beside the nodes. Then pods are admitted where Pod Security is
+    /// restricted, but an Experiment cannot have faults.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
+    #[field(form = switch(), or = true)]
     pub faults: bool,
-    /// On Kubernetes: the size of the volume that keeps each node's data, such as `1Gi`; without it the data
-    /// goes with the pod. On one machine it has no effect.
+    /// Keeps each node's data on a volume of this size, such as 1Gi. Without it, the data is deleted with the
+    /// pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = text("a size such as `1Gi`", 20).with("pattern", "^[1-9][0-9]*(Mi|Gi|Ti)$"))]
     pub storage: Option<String>,
     /// Pod settings of all nodes; see [`Self::pods_of`].
     #[serde(flatten)]
+    #[field(flatten)]
     pub pods: Box<PodFields>,
     /// Where it was read, for the lines of later problems. Not part of its value.
     #[serde(skip)]
+    #[field(skip)]
     pub origin: Origin,
 }
 
@@ -143,26 +168,38 @@ impl Chain {
 }
 
 /// `count` nodes with the same configuration, called `name-0`, `name-1`, ...
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(schema = rules::group())]
 pub struct NodeGroup {
+    /// Its nodes are called name-0, name-1, ...
+    #[field(need = "name: validator", form = label(), or = String::new())]
     pub name: String,
+    /// `validator` signs votes; `full` follows and relays; `light` verifies headers; `miner` mines.
+    #[field(need = "role: validator", form = words("role", &Role::ALL, Role::as_str), or = Role::Validator)]
     pub role: Role,
+    /// The number of nodes; 1 by default.
     #[serde(default = "one")]
+    #[field(form = between(0, 200), or = 1)]
     pub count: u32,
     /// The regions of its nodes; see [`Self::region`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(flatten = read::Regions, with = read::regions, or = Vec::new())]
     pub regions: Vec<String>,
     #[serde(flatten)]
+    #[field(flatten)]
     pub conduct: Conduct,
-    /// Of each of its validators, at the genesis.
+    /// With `dpos`: the stake of each of its validators at the genesis; 1000000 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = at_least(1))]
     pub stake: Option<u32>,
-    /// Of each of its miners. Those without one share the rest.
+    /// The share of each of its miners, such as 30%. Miners without one share the rest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = share("a share such as `30%`"))]
     pub hash_rate: Option<Share>,
     /// Pod settings of this group; see [`Testnet::pods_of`].
     #[serde(flatten)]
+    #[field(flatten)]
     pub pods: PodFields,
 }
 
@@ -180,7 +217,7 @@ fn one() -> u32 {
     1
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// Signs votes.
@@ -206,7 +243,7 @@ impl Role {
 }
 
 /// The family of a testnet's addresses, named as in Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IpFamily {
     #[serde(rename = "IPv4")]
     V4,
@@ -226,27 +263,38 @@ impl IpFamily {
 }
 
 /// Signed transfers sent while the testnet runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[field(check = read::rate_or_mix, schema = json!({ "anyOf": [{ "required": ["transfersPerSecond"] }, { "required": ["mix"] }] }))]
 pub struct Load {
-    /// Over all nodes together.
+    /// Over all nodes together, such as 100/s, which is the default with a mix.
+    #[field(form = rate(), or = Self::RATE_OF_A_MIX)]
     pub transfers_per_second: u32,
-    /// How many accounts send them.
+    /// How many accounts send them; 1000 by default.
     #[serde(default = "Load::default_accounts")]
+    #[field(form = between(1, 100_000), or = Self::DEFAULT_ACCOUNTS)]
     pub accounts: u32,
-    /// Only transfers without it.
+    /// The weight of each kind of transaction; only transfers without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = Mix::form().whole())]
     pub mix: Option<Mix>,
-    /// Open offers in the market of the trades.
+    /// Open offers in the market of the trades; 10 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(1, 100_000))]
     pub offers: Option<u32>,
 }
 
 /// The weight of each kind of transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Mix {
+    /// Of coins.
+    #[field(or = 0)]
     pub transfers: u32,
+    /// Of a contract that counts.
+    #[field(or = 0)]
     pub calls: u32,
+    /// Partial fills of offers.
+    #[field(or = 0)]
     pub trades: u32,
 }
 
@@ -269,8 +317,10 @@ impl Load {
 }
 
 /// How much history a node keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Retention {
+    /// How many blocks.
+    #[field(need = "blocks: 10000", form = at_least(100))]
     pub blocks: u64,
 }

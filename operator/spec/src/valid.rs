@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::{Abort, FaultKind, LatencyLimits, Ramp};
+use crate::expectation::LatencyLimits;
+use crate::experiment::{Abort, FaultKind, Ramp};
 use crate::units;
 
 /// A node's place in the testnet: groups in the order of the spec, ordinals in order within each.

@@ -91,7 +91,9 @@ fn an_experiment_with_faults_is_refused_by_a_testnet_without_them() {
     .unwrap();
     let experiment = experiment.read().unwrap();
     netsplit_spec::validate(&experiment, &net.read().unwrap()).unwrap();
-    net.spec.faults = Some(false);
+    let mut spec = serde_json::to_value(&net.spec).unwrap();
+    spec["faults"] = false.into();
+    net.spec = serde_json::from_value(spec).unwrap();
     let refused = netsplit_spec::validate(&experiment, &net.read().unwrap()).unwrap_err();
     assert!(refused.to_string().contains("faults: off"), "{refused}");
 }

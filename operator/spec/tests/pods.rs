@@ -181,7 +181,7 @@ fn an_experiment_can_have_a_time_to_live() {
     };
     assert_eq!(read.ttl_seconds_after_finished, Some(600));
     let object = crd::Experiment::of(&read).unwrap();
-    assert_eq!(object.spec.ttl_seconds_after_finished, Some(600));
+    assert_eq!(object.spec.ttl_seconds_after_finished(), Some(600));
     assert_eq!(object.read().unwrap(), read);
     for (seconds, part) in
         [("-1", "0 or more"), ("10m", "a whole number"), ("2147483648", "the maximum is 2147483647")]

@@ -31,7 +31,7 @@ pub async fn look_after(context: &Context, experiment: &Experiment) -> kube::Res
 
 /// How long it stays; `None`: until a user deletes it.
 fn time_left(experiment: &Experiment, now_ms: u64) -> Option<Duration> {
-    let seconds = u64::try_from(experiment.spec.ttl_seconds_after_finished?).ok()?;
+    let seconds = experiment.spec.ttl_seconds_after_finished()?;
     let finished: Timestamp = experiment.status.as_ref()?.finished_at.as_ref()?.parse().ok()?;
     let finished_ms = u64::try_from(finished.as_millisecond()).ok()?;
     Some(Duration::from_millis((finished_ms + seconds * 1_000).saturating_sub(now_ms)))

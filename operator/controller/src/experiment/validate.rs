@@ -106,10 +106,10 @@ fn unfinished(of: &Experiment, experiments: &Store<Guarded<Experiment>>) -> Opti
         object.0.as_ref().is_ok_and(|other| {
             let status = other.status.clone().unwrap_or_default();
             other.namespace() == of.namespace()
-                && other.spec.testnet == of.spec.testnet
+                && other.spec.testnet() == of.spec.testnet()
                 && other.uid() != of.uid()
                 && other.metadata.deletion_timestamp.is_none()
-                && !other.spec.expect.is_empty()
+                && other.spec.has_expectations()
                 && status.started_at.is_some()
                 && status.finished_at.is_none()
         })

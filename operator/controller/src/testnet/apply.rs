@@ -146,7 +146,7 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
     let mut left = Vec::new();
     for object in experiments {
         let Ok(experiment) = &object.0 else { continue };
-        if experiment.spec.testnet != *name || experiment.metadata.deletion_timestamp.is_some() {
+        if experiment.spec.testnet() != *name || experiment.metadata.deletion_timestamp.is_some() {
             continue;
         }
         let status = experiment.status.as_ref().filter(|status| status.finished_at.is_none());

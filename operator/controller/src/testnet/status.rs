@@ -14,7 +14,7 @@ use netsplit_engine::{
 };
 use netsplit_observe::NodeView;
 use netsplit_spec::crd::{
-    Condition, LinkStatus, LinksSpec, LinksStatus, Testnet, TestnetStatus, set_condition, set_progress,
+    Condition, LinkStatus, LinksStatus, Testnet, TestnetStatus, set_condition, set_progress,
 };
 use tokio::{
     sync::watch,
@@ -170,12 +170,10 @@ fn link_status(link: SeenLink) -> LinkStatus {
     let SeenLink { from, to, configured, measured, cut, .. } = link;
     // Measurements from before the cut no longer hold.
     let measured = measured.filter(|_| !cut);
-    let asked =
-        LinksSpec::of(&configured).inspect_err(|error| tracing::error!(%error, "cannot write a link"));
     LinkStatus {
         from,
         to,
-        asked: asked.unwrap_or_default(),
+        asked: configured,
         cut,
         latency_us: measured.as_ref().and_then(|seen| seen.latency_us),
         sent: measured.as_ref().map_or(0, |seen| seen.sent as i64),

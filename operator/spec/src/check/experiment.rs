@@ -23,7 +23,7 @@ pub(crate) const MAX_SELECTORS: usize = 1_000;
 pub(crate) const LASTS: (Duration, Duration) = (Duration::from_secs(1), Experiment::LONGEST_FAULT);
 pub(super) const LATEST_START: Duration = Duration::from_hours(24);
 /// The limit of the same field of a Job.
-const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
+pub(crate) const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
 /// From the end of a ramp to the heal: the full change must be proven.
 const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
@@ -50,8 +50,8 @@ pub(crate) fn check(
     context: Option<&TestnetContext<'_>>,
 ) -> Option<ValidExperiment> {
     let before = report.problems.len();
-    if !draft.name.is_empty() {
-        label(report, "metadata.name", &draft.name);
+    if !draft.experiment.name.is_empty() {
+        label(report, "metadata.name", &draft.experiment.name);
     }
     if draft.whole && draft.faults.is_empty() && draft.expect.is_empty() {
         report.problem("spec", "has neither `faults` nor `expect`: there is nothing to do");
@@ -62,7 +62,7 @@ pub(crate) fn check(
     let ids = fault_ids(report, draft);
     times(report, draft);
     let occurrences = repeats::occurrences(report, draft, &ids);
-    let mut resolver = context.map(|context| Resolver::new(context, &draft.name));
+    let mut resolver = context.map(|context| Resolver::new(context, &draft.experiment.name));
     let mut whole = true;
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
@@ -89,12 +89,12 @@ pub(crate) fn check(
     if context.is_check_only || report.problems.len() > before || !whole || faults.len() < occurrences.len() {
         return None;
     }
-    let experiment = draft.finish(crate::Origin::default())?;
+    let experiment = &draft.experiment;
     Some(ValidExperiment {
         baseline: experiment.baseline(),
         settle: experiment.settle(),
-        name: experiment.name,
-        testnet: experiment.testnet,
+        name: experiment.name.clone(),
+        testnet: experiment.testnet.clone(),
         nodes: context.table.nodes().to_vec(),
         block_time: context.block_time,
         faults,
@@ -157,17 +157,19 @@ fn fault_ids(report: &mut Report, draft: &Draft) -> Vec<String> {
 }
 
 fn times(report: &mut Report, draft: &Draft) {
-    bounded(report, "spec.baseline", draft.baseline, (Duration::ZERO, LONGEST_WATCH));
-    bounded(report, "spec.settle", draft.settle, (Duration::ZERO, LONGEST_WATCH));
-    if let Some(abort) = draft.abort {
+    bounded(report, "spec.baseline", draft.experiment.baseline, (Duration::ZERO, LONGEST_WATCH));
+    bounded(report, "spec.settle", draft.experiment.settle, (Duration::ZERO, LONGEST_WATCH));
+    if let Some(abort) = draft.experiment.abort {
         bounded(report, "spec.abort.silent", abort.silent, (Duration::from_secs(1), LONGEST_WATCH));
     }
-    if let Some(seconds) = draft.ttl_seconds_after_finished.filter(|seconds| *seconds > MAX_TTL_SECONDS) {
+    if let Some(seconds) =
+        draft.experiment.ttl_seconds_after_finished.filter(|seconds| *seconds > MAX_TTL_SECONDS)
+    {
         let message = format!("{seconds} is too large: the maximum is {MAX_TTL_SECONDS}");
         report.problem("spec.ttlSecondsAfterFinished", message);
     }
     let first = draft.faults.iter().filter_map(|fault| fault.at).min();
-    if let (Some(baseline), Some(first)) = (draft.baseline, first)
+    if let (Some(baseline), Some(first)) = (draft.experiment.baseline, first)
         && baseline > first
     {
         let (baseline, first) = (format_duration(baseline), format_duration(first));
@@ -268,7 +270,7 @@ fn expectation_of(
             Some(vec![ValidExpectation::Throughput { at_least }])
         }
         "honestPeer" => {
-            let mut selection = NodeSelector::new(context?.table, &experiment.name);
+            let mut selection = NodeSelector::new(context?.table, &experiment.experiment.name);
             let of = fault::selected(report, &format!("{path}.of"), draft.of.as_ref()?, &mut selection)?;
             Some(vec![ValidExpectation::HonestPeer { of, within: draft.within? }])
         }
@@ -406,6 +408,7 @@ fn faults_of(
 
 impl TestnetContext<'_> {
     pub fn check(&self, report: &mut Report, experiment: &Experiment) -> Option<ValidExperiment> {
-        check(report, &Draft::from(experiment), Some(self))
+        let draft = Draft::of(report, experiment.clone());
+        check(report, &draft, Some(self))
     }
 }

@@ -3,9 +3,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::schema::{TEXT, TEXT_OR_ZERO};
 use crate::API_VERSION;
-use crate::read::{document::SERVED, experiment::FAULT_KINDS, topology::KINDS};
+use crate::form::{TEXT, TEXT_OR_ZERO};
+use crate::read::{document::SERVED, fault::FAULT_KINDS, topology::KINDS};
 
 /// The schema of one Testnet or Experiment, by draft 7, which most editors know.
 pub fn json_schema() -> Value {
@@ -150,7 +150,7 @@ fn has_unit(schema: &Map<String, Value>) -> bool {
     schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| pattern.starts_with("(?i)"))
 }
 
-/// A pattern of [`super::schema`] for JavaScript, which knows neither `(?i)` nor `\x{..}`, and whose `\s` has
+/// A pattern of [`crate::form`] for JavaScript, which knows neither `(?i)` nor `\x{..}`, and whose `\s` has
 /// the no-break spaces.
 fn portable(pattern: &str) -> String {
     let Some(pattern) = pattern.strip_prefix("(?i)") else { return pattern.to_owned() };

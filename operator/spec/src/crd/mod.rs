@@ -8,47 +8,39 @@
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod experiment;
 mod json_schema;
-mod pods;
+pub(crate) mod rules;
 mod schema;
 mod status;
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod testnet;
 mod testnet_status;
 
-pub use experiment::{
-    AbortSpec, CutSpec, ExpectSpec, ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus,
-    FaultSpec, FaultStatus, LatencySpec, LinkSpec, RampSpec, ThroughputSpec, WithinSpec,
-};
+pub use experiment::{ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus, FaultStatus};
 pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube_core::CustomResourceExt as _;
-pub use pods::PodFieldsSpec;
-pub use schema::TextOrNumber;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
 pub use status::{
     Condition, ConditionStatus, Progress, set_condition, set_progress, set_progress_of_verdict,
 };
-pub use testnet::{
-    BaseLinksSpec, BftSpec, ConsensusSpec, LinksSpec, LoadSpec, MatrixRowSpec, NodeGroupSpec, RetentionSpec,
-    Testnet, TestnetSpec, TimeoutsSpec,
-};
+pub use testnet::{Testnet, TestnetSpec};
 pub use testnet_status::{AcceptedSpec, LinkStatus, LinksStatus, TestnetStatus};
 
 /// The API group of both kinds.
 pub const GROUP: &str = "netsplit.dev";
 
-/// Converts a document without its name to the type of the schema, which has the same fields.
-fn spec_of<T: DeserializeOwned>(document: &impl Serialize) -> serde_json::Result<T> {
+/// A document without its name.
+fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Value> {
     let mut value = serde_json::to_value(document)?;
     if let Some(fields) = value.as_object_mut() {
         fields.remove("name");
     }
-    serde_json::from_value(value)
+    Ok(value)
 }
 
 /// Both definitions, with their file names in the chart.
 pub fn definitions() -> [(&'static str, CustomResourceDefinition); 2] {
-    let testnet = schema::with_rules(Testnet::crd(), testnet::RULES);
-    let experiment = schema::with_rules(Experiment::crd(), experiment::RULES);
+    let testnet = schema::with_rules(Testnet::crd(), rules::TESTNET);
+    let experiment = schema::with_rules(Experiment::crd(), rules::EXPERIMENT);
     [("testnets.yaml", testnet), ("experiments.yaml", experiment)]
 }

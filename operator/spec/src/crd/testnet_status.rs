@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::status::Condition;
-use super::testnet::LinksSpec;
+use crate::Links;
 
 /// The observed state of a testnet.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -79,7 +79,8 @@ pub struct LinkStatus {
     /// The node that receives.
     pub to: String,
     /// The configured quality, with the changes of active faults.
-    pub asked: LinksSpec,
+    #[schemars(schema_with = "links")]
+    pub asked: Links,
     /// Whether a fault cuts it, so that it carries no packets.
     #[serde(default)]
     pub cut: bool,
@@ -93,4 +94,8 @@ pub struct LinkStatus {
     /// How the measurement differs from `asked`, or why there is none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+}
+
+fn links(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    super::schema::of::<Links>("")
 }

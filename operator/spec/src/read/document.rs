@@ -15,7 +15,7 @@ pub(crate) enum Kind {
 
 pub(crate) enum Draft {
     Testnet(Box<testnet::Draft>),
-    Experiment(experiment::Draft),
+    Experiment(Box<experiment::Draft>),
 }
 
 /// A document, and its path in the file.
@@ -143,7 +143,7 @@ pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) 
             }
             Kind::Experiment => {
                 report.set_document("Experiment", &name);
-                Draft::Experiment(experiment::read(&mut report, spec, name.clone()))
+                Draft::Experiment(Box::new(experiment::read(&mut report, spec, name.clone())))
             }
         }
     });

@@ -1,24 +1,24 @@
 //! Turns the tree into types and collects every problem. A part that cannot be read is reported and left out
-//! (`None`), and reading continues.
+//! (`None`), and reading continues. Most readers are [derived](crate::form); these are their parts, and those
+//! of values that can be written in several ways.
 
 mod consensus;
-mod discovery;
 pub(crate) mod document;
+pub(crate) mod expectation;
 pub(crate) mod experiment;
+pub(crate) mod fault;
 mod links;
 pub(crate) mod matrix;
-mod pods;
-mod sharing;
+pub(crate) mod pods;
 pub(crate) mod tables;
 pub(crate) mod testnet;
 pub(crate) mod topology;
 
-use std::time::Duration;
-
+use crate::form::{HasForm, Section};
 use crate::report::Report;
 use crate::suggest;
 use crate::tree::{Entry, Node, Value};
-use crate::units::{self, clip};
+use crate::units::clip;
 
 /// The fields of a map.
 pub(crate) struct Fields<'n> {
@@ -47,6 +47,20 @@ impl<'n> Fields<'n> {
         }
         found
     }
+}
+
+/// A section of which nothing was read. Each of its fields must be optional, or have an `or`.
+pub(crate) fn stand_in<T: Section>() -> T {
+    let nothing = Fields { path: String::new(), entries: &[], misspelled: Vec::new() };
+    T::read(&mut Report::reading(""), &nothing).expect("each field has a stand-in")
+}
+
+/// A document's `spec`, with stand-ins for what cannot be read. `None` was reported as missing.
+fn spec<T: Section + HasForm + 'static>(report: &mut Report, node: Option<&Node>) -> T {
+    node.and_then(|node| T::form().read(report, node, "spec")).unwrap_or_else(|| {
+        report.not_read("spec");
+        stand_in()
+    })
 }
 
 pub(crate) fn join(path: &str, field: &str) -> String {
@@ -200,10 +214,6 @@ fn truth(text: &str) -> Option<bool> {
     }
 }
 
-pub(crate) fn duration(report: &mut Report, node: &Node, path: &str) -> Option<Duration> {
-    unit(report, node, path, "a duration such as `20s`", units::parse_duration)
-}
-
 /// A value with a unit, read by `parse`.
 pub(crate) fn unit<T>(
     report: &mut Report,
@@ -215,19 +225,6 @@ pub(crate) fn unit<T>(
     let (text, _) = scalar(report, node, path, expected)?;
     match parse(text) {
         Ok(value) => Some(value),
-        Err(message) => {
-            report.at(Some(node.line), path, message);
-            None
-        }
-    }
-}
-
-pub(crate) fn rate(report: &mut Report, node: &Node, path: &str) -> Option<u32> {
-    let (text, _) = scalar(report, node, path, "a rate such as `500/s`")?;
-    match units::parse_rate(text)
-        .and_then(|rate| u32::try_from(rate).map_err(|_| format!("`{rate}` is too large")))
-    {
-        Ok(rate) => Some(rate),
         Err(message) => {
             report.at(Some(node.line), path, message);
             None

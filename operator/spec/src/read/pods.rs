@@ -1,6 +1,7 @@
 //! Reads pod settings through the types of the Kubernetes API. Fields that such a type does not have are
 //! reported, not ignored.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use serde::de::{
@@ -8,9 +9,10 @@ use serde::de::{
     Visitor,
 };
 use serde::forward_to_deserialize_any;
+use serde_json::json;
 
-use super::{Fields, boolean, fields, join, list, scalar, truth, wrong_shape};
-use crate::pods::PodFields;
+use super::{boolean, fields, join, list, scalar, truth, wrong_shape};
+use crate::form::Form;
 use crate::report::Report;
 use crate::tree::{Entry, Node, Value};
 use crate::units::clip;
@@ -18,31 +20,32 @@ use crate::units::clip;
 /// Longest list: each item costs memory in every pod.
 const MAX_ITEMS: usize = 100;
 
-/// Returns what could be read, and reports the rest.
-pub(crate) fn read(report: &mut Report, of: &Fields<'_>) -> PodFields {
-    PodFields {
-        resources: field(report, of, "resources"),
-        node_selector: field(report, of, "nodeSelector"),
-        tolerations: field(report, of, "tolerations"),
-        affinity: field(report, of, "affinity"),
-        topology_spread_constraints: field(report, of, "topologySpreadConstraints"),
-        priority_class_name: field(report, of, "priorityClassName"),
-        storage_class_name: field(report, of, "storageClassName"),
-        labels: field(report, of, "labels"),
-        annotations: field(report, of, "annotations"),
-        image_pull_secrets: field(report, of, "imagePullSecrets"),
-    }
+/// An object without a schema, which would make up most of the definition.
+pub(crate) fn object<T: DeserializeOwned + 'static>() -> Form<T> {
+    Form::new(typed, || json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true }))
 }
 
-fn field<T: DeserializeOwned>(report: &mut Report, of: &Fields<'_>, name: &str) -> Option<T> {
-    let (node, path) = (of.get(name)?, of.path(name));
+pub(crate) fn objects<T: DeserializeOwned + 'static>() -> Form<Vec<T>> {
+    Form::new(typed, || json!({ "type": "array", "maxItems": MAX_ITEMS, "items": object::<T>().schema() }))
+}
+
+pub(crate) fn texts() -> Form<BTreeMap<String, String>> {
+    Form::new(typed, || json!({ "type": "object", "additionalProperties": { "type": "string" } }))
+}
+
+/// The name of a class of priority or storage.
+pub(crate) fn class() -> Form<String> {
+    Form::new(typed, || json!({ "type": "string", "maxLength": 253 }))
+}
+
+fn typed<T: DeserializeOwned>(report: &mut Report, node: &Node, path: &str) -> Option<T> {
     let before = report.problems.len();
-    match T::deserialize(Typed { report: &mut *report, node, path: path.clone() }) {
+    match T::deserialize(Typed { report: &mut *report, node, path: path.to_owned() }) {
         // A value with a problem is dropped, so that the rules do not report the same problem again.
         Ok(value) => (report.problems.len() == before).then_some(value),
         Err(Refusal::Reported) => None,
         Err(Refusal::Unreported(message)) => {
-            report.at(Some(node.line), &path, message);
+            report.at(Some(node.line), path, message);
             None
         }
     }

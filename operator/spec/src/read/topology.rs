@@ -1,7 +1,9 @@
 //! Reads a testnet's `topology`: a word, one layer, or a list of layers.
 
-use super::experiment::selectors;
+use serde_json::json;
+
 use super::{Fields, choice, count, fields, list, unit};
+use crate::form::{Form, HasForm, selectors};
 use crate::report::Report;
 use crate::topology::{Layer, Topology};
 use crate::tree::{Node, Value};
@@ -24,7 +26,15 @@ pub(crate) const KINDS: [(&str, &[&str], &str); 8] = [
     ("edges", &[], "[[validator-0, validator-1]]"),
 ];
 
-pub(super) fn read(report: &mut Report, node: &Node) -> Option<Topology> {
+impl HasForm for Topology {
+    fn form() -> Form<Self> {
+        let schema =
+            || json!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^(mesh|full|ring|star)$" });
+        Form::new(|report, node, _| read(report, node), schema)
+    }
+}
+
+fn read(report: &mut Report, node: &Node) -> Option<Topology> {
     let layers = match &node.value {
         Value::Map(_) => vec![(PATH.to_owned(), node)],
         Value::List(_) => list(report, node, PATH, "layers", MAX_LAYERS)?,
@@ -67,7 +77,7 @@ fn layer(report: &mut Report, node: &Node, path: &str) -> Option<Layer> {
     let options = fields(report, node, &outer.path(kind), known)?;
     let nodes = options
         .get("nodes")
-        .map_or(Some(Vec::new()), |node| some_nodes(report, node, &options.path("nodes")));
+        .map_or(Some(Vec::new()), |node| some_nodes().read(report, node, &options.path("nodes")));
     Some(match kind {
         "ring" => Layer::Ring { nodes: nodes? },
         "star" => Layer::Star { nodes: nodes? },
@@ -84,7 +94,7 @@ fn layer(report: &mut Report, node: &Node, path: &str) -> Option<Layer> {
                 options.get("uplinks").map_or(Some(1), |node| count(report, node, &options.path("uplinks")));
             let hubs = options.need(report, "hubs", "hubs: [validator]")?;
             Layer::SuperPeers {
-                hubs: some_nodes(report, hubs, &options.path("hubs"))?,
+                hubs: some_nodes().read(report, hubs, &options.path("hubs"))?,
                 uplinks: uplinks?,
                 nodes: nodes?,
             }
@@ -98,19 +108,23 @@ fn degree(report: &mut Report, options: &Fields<'_>) -> Option<u32> {
     count(report, node, &options.path("degree"))
 }
 
-pub(super) fn some_nodes(report: &mut Report, node: &Node, path: &str) -> Option<Vec<String>> {
-    let nodes = selectors(report, node, path)?;
-    if nodes.is_empty() {
-        report.problem(path, "names no node");
-        return None;
-    }
-    Some(nodes)
+/// Selectors, at least one.
+pub(crate) fn some_nodes() -> Form<Vec<String>> {
+    let read = |report: &mut Report, node: &Node, path: &str| {
+        let nodes = selectors().read(report, node, path)?;
+        if nodes.is_empty() {
+            report.problem(path, "names no node");
+            return None;
+        }
+        Some(nodes)
+    };
+    Form::new(read, || selectors().schema())
 }
 
 fn edges(report: &mut Report, node: &Node, path: &str) -> Option<Layer> {
     let items = list(report, node, path, "edges such as `[validator-0, validator-1]`", MAX_EDGES)?;
     let edge = |(path, node): (String, &Node)| {
-        let ends = <[String; 2]>::try_from(selectors(report, node, &path)?);
+        let ends = <[String; 2]>::try_from(selectors().read(report, node, &path)?);
         ends.map_err(|ends| report.problem(&path, format!("an edge has two ends, not {}", ends.len()))).ok()
     };
     let edges: Vec<_> = items.into_iter().map(edge).collect();

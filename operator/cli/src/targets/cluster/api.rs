@@ -168,7 +168,7 @@ impl Cluster {
             let labels = experiment.metadata.labels.as_ref();
             let is_ours = labels.is_some_and(|labels| labels.contains_key(MADE_BY));
             if let (true, Some(experiment), Some(uid)) = (
-                is_ours && experiment.spec.testnet == name,
+                is_ours && experiment.spec.testnet() == name,
                 experiment.metadata.name.as_deref(),
                 experiment.metadata.uid.as_deref(),
             ) {

@@ -113,7 +113,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
     };
     RunOutcome {
         experiment: object.metadata.name.clone().unwrap_or_default(),
-        testnet: object.spec.testnet.clone(),
+        testnet: object.spec.testnet().to_owned(),
         started_ms,
         verdict: Verdict {
             phase: match status.phase.as_deref() {

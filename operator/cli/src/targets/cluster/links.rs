@@ -1,28 +1,26 @@
 //! The links of a testnet from its status: counts, and the worst ones.
 
-use anyhow::{Context as _, Result};
 use netsplit_proto::control::{Link, link::Measured};
 use netsplit_spec::crd::{LinkStatus, LinksStatus};
 
 use crate::{quality, targets::Links};
 
-pub fn read(status: LinksStatus) -> Result<Links> {
+pub fn read(status: LinksStatus) -> Links {
     let LinksStatus { total, measured, as_asked, cut, worst } = status;
-    Ok(Links {
+    Links {
         total: total.unsigned_abs(),
         measured: measured.unsigned_abs(),
         as_asked: as_asked.unsigned_abs(),
         cut: cut.unsigned_abs(),
-        listed: worst.into_iter().map(link).collect::<Result<_>>()?,
-    })
+        listed: worst.into_iter().map(link).collect(),
+    }
 }
 
-fn link(status: LinkStatus) -> Result<Link> {
-    let configured = status.asked.read().context("the status of a link is of another version of netsplit")?;
-    Ok(Link {
+fn link(status: LinkStatus) -> Link {
+    Link {
         from: status.from,
         to: status.to,
-        asked: Some(quality::to_proto(configured)),
+        asked: Some(quality::to_proto(status.asked)),
         measured: (!status.cut).then(|| Measured {
             latency_us: status.latency_us,
             sent: status.sent.unsigned_abs(),
@@ -31,7 +29,7 @@ fn link(status: LinkStatus) -> Result<Link> {
         }),
         problem: status.problem.unwrap_or_default(),
         cut: status.cut,
-    })
+    }
 }
 
 #[cfg(test)]
@@ -49,7 +47,7 @@ mod tests {
             cut: 8,
             worst: vec![link("b", true), link("c", false)],
         };
-        let links = read(status).unwrap();
+        let links = read(status);
         assert_eq!((links.total, links.measured, links.as_asked, links.cut), (12, 4, 4, 8));
         let listed: Vec<_> = links.listed.iter().map(|link| (link.cut, link.measured.is_some())).collect();
         assert_eq!(listed, [(true, false), (false, true)]);

@@ -345,7 +345,7 @@ impl Handle for Applied {
     async fn links(&self) -> Result<Links> {
         let found = self.cluster.testnets().get(&self.name).await;
         let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
-        object.status.and_then(|status| status.links).map_or_else(|| Ok(Links::default()), links::read)
+        Ok(object.status.and_then(|status| status.links).map_or_else(Links::default, links::read))
     }
 
     async fn heal(&self, request: HealRequest) -> Result<Vec<Fault>> {

@@ -110,7 +110,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     };
     state.nodes = plan.nodes.iter().zip(reported).map(node).collect();
     state.faults =
-        experiments.iter().filter(|object| object.spec.testnet == name).flat_map(faults_of).collect();
+        experiments.iter().filter(|object| object.spec.testnet() == name).flat_map(faults_of).collect();
     Ok(state)
 }
 

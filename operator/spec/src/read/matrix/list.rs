@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use super::sheet::{Line, Sheet, plain};
 use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_ways_back, is_absent, problems, read_value};
 use crate::check::region_name;
+use crate::form::names_of;
 use crate::links::MatrixRow;
 use crate::problem::Problems;
-use crate::read::links::FIELDS;
 use crate::suggest;
 use crate::units::clip;
 
 const ENDS: [&str; 2] = ["from", "to"];
 
 fn known() -> Vec<&'static str> {
-    ENDS.into_iter().chain([ROUND_TRIP]).chain(FIELDS).collect()
+    ENDS.into_iter().chain([ROUND_TRIP]).chain(names_of::<crate::Links>()).collect()
 }
 
 /// Normalizes a column's name: `RTT (ms)` and `Rtt Ms` are `rtt_ms`.

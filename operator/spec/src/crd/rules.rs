@@ -1,0 +1,117 @@
+//! What the API server refuses beyond the form of each field, in CEL.
+
+use serde_json::{Value, json};
+
+use super::schema::Rule;
+
+pub(super) const TESTNET: &[Rule] = &[
+    ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
+    (
+        "self.spec.nodes.all(g, size(self.metadata.name) + size(g.name) <= 51)",
+        "spec.nodes: the names of the testnet and of a group have at most 51 characters together",
+    ),
+];
+
+pub(super) const EXPERIMENT: &[Rule] = &[
+    ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
+    (
+        "!has(oldSelf.status) || !has(oldSelf.status.startedAt) || (self.spec.testnet == oldSelf.spec.testnet \
+         && has(self.spec.faults) == has(oldSelf.spec.faults) \
+         && (!has(self.spec.faults) || self.spec.faults == oldSelf.spec.faults) \
+         && has(self.spec.expect) == has(oldSelf.spec.expect) \
+         && (!has(self.spec.expect) || self.spec.expect == oldSelf.spec.expect) \
+         && has(self.spec.baseline) == has(oldSelf.spec.baseline) \
+         && (!has(self.spec.baseline) || self.spec.baseline == oldSelf.spec.baseline) \
+         && has(self.spec.settle) == has(oldSelf.spec.settle) \
+         && (!has(self.spec.settle) || self.spec.settle == oldSelf.spec.settle) \
+         && has(self.spec.abort) == has(oldSelf.spec.abort) \
+         && (!has(self.spec.abort) || self.spec.abort == oldSelf.spec.abort) \
+         && (has(self.spec.allowExits) && self.spec.allowExits) == (has(oldSelf.spec.allowExits) && oldSelf.spec.allowExits))",
+        "an experiment that has started cannot be changed: make another one, or delete it with its verdict and apply it again",
+    ),
+];
+
+/// API servers before 1.34 know no size of a list that `map` or `filter` has made, and refuse a rule whose cost
+/// depends on one. So one `map` filters, too; its results are compared inside lists of one item; and the sums
+/// of nodes and of validators are left to the reader.
+pub(crate) fn testnet() -> Value {
+    json!({ "x-kubernetes-validations": [
+        {
+            "rule": "!has(self.links) || !has(self.faults) || self.faults",
+            "message": "spec.links: `faults: off` leaves out the link agents, which shape links: remove one of the two",
+        },
+        {
+            "rule": "self.nodes.exists(g, g.role in ['validator', 'miner'] && (!has(g.count) || g.count > 0))",
+            "message": "spec.nodes: no group with `role: validator` has a node: no node would make blocks",
+        },
+        {
+            "rule": "self.consensus == oldSelf.consensus && has(self.seed) == has(oldSelf.seed) \
+                     && (!has(self.seed) || self.seed == oldSelf.seed)",
+            "message": "`consensus` and `seed` cannot be changed, since the chain's genesis depends on them: make another testnet",
+        },
+        {
+            "rule": "[self.nodes.map(g, g.role == 'validator', g.name)] == [oldSelf.nodes.map(g, g.role == 'validator', g.name)] \
+                     && [self.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)] \
+                     == [oldSelf.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)]",
+            "message": "validators cannot be changed, since the chain's genesis names them: make another testnet",
+        },
+        {
+            "rule": "[self.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)] \
+                     == [oldSelf.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)]",
+            "message": "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
+        },
+        {
+            "rule": "has(self.ipFamily) == has(oldSelf.ipFamily) && (!has(self.ipFamily) || self.ipFamily == oldSelf.ipFamily)",
+            "message": "spec.ipFamily: cannot be changed, since all nodes have addresses of one family: make another testnet",
+        },
+        {
+            "rule": "has(self.storage) == has(oldSelf.storage) && (!has(self.storage) || self.storage == oldSelf.storage)",
+            "message": "spec.storage: the volumes of nodes cannot be changed: make another testnet",
+        },
+        {
+            "rule": "has(self.storageClassName) == has(oldSelf.storageClassName) \
+                     && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)",
+            "message": "storageClassName: the volumes of nodes cannot be changed: make another testnet",
+        },
+    ] })
+}
+
+pub(crate) fn group() -> Value {
+    json!({ "x-kubernetes-validations": [{
+        "rule": "has(self.storageClassName) == has(oldSelf.storageClassName) \
+                 && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)",
+        "message": "storageClassName: the volumes of nodes cannot be changed: make another testnet",
+    }] })
+}
+
+pub(crate) fn experiment() -> Value {
+    json!({ "x-kubernetes-validations": [{
+        "rule": "(has(self.faults) && size(self.faults) > 0) || (has(self.expect) && size(self.expect) > 0)",
+        "message": "spec has neither `faults` nor `expect`: there is nothing to do",
+    }] })
+}
+
+pub(crate) fn fault() -> Value {
+    json!({ "x-kubernetes-validations": [
+        {
+            "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk)].filter(given, given).size() == 1",
+            "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock` and `disk`",
+        },
+        {
+            "rule": "has(self.clock) == has(self.offset)",
+            "message": "`clock` and `offset` go together: write both, or none",
+        },
+        {
+            "rule": "has(self.disk) ? has(self.delay) != has(self.full) : !has(self.delay) && !has(self.full)",
+            "message": "a `disk` has either `delay` or `full`, and no other fault has them",
+        },
+        {
+            "rule": "has(self.every) == has(self.repeat)",
+            "message": "`every` and `repeat` go together: write both, or none",
+        },
+        {
+            "rule": "!has(self.rest) || has(self.partition)",
+            "message": "only a `partition` has a `rest`: remove it",
+        },
+    ] })
+}
