@@ -7,6 +7,7 @@
 #[macro_use]
 mod output;
 
+mod chains;
 mod cli;
 mod commands;
 mod disk;
@@ -81,7 +82,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
         Command::Operator(args) => {
             log_to_stderr();
-            runtime()?.block_on(netsplit_controller::run(args))?;
+            runtime()?.block_on(netsplit_controller::run(args, chains::of))?;
         }
         Command::Supervisor { dir } => {
             log_to_stderr();

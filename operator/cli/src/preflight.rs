@@ -39,7 +39,7 @@ fn refused(testnet: &Testnet, problems: &[String]) -> Usage {
 
 fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
-    let found = programs::find(netsplit_chains::of(testnet.chain).program(), &config)?;
+    let found = programs::find(crate::chains::of_kind(testnet.chain).program(), &config)?;
     programs::try_start(&found)
 }
 

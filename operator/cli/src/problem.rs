@@ -43,7 +43,7 @@ pub fn exit_code(error: &anyhow::Error) -> ExitCode {
 
 /// Whether it was found before anything was started, so that there is nothing to clean up.
 pub fn is_usage(error: &anyhow::Error) -> bool {
-    use netsplit_wallet::{Error, keys::KeyError};
+    use netsplit_builtin::wallet::{Error, keys::KeyError};
     error.chain().any(|cause| {
         cause.is::<Usage>()
             || cause.is::<Refusal>()

@@ -114,7 +114,7 @@ fn is_broken(status: ExitStatus) -> bool {
 /// One check a chain: only the default one's program must be there.
 pub fn checks(config: &LocalConfig) -> Vec<Check> {
     let check = |chain: Chain| {
-        let program = netsplit_chains::of(chain).program();
+        let program = crate::chains::of_kind(chain).program();
         let found = find(program, config).and_then(|file| try_start(&file).map(|()| file));
         let (status, detail, fix) = match found {
             Ok(file) => (CheckStatus::Ok, file.display().to_string(), String::new()),

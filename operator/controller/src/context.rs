@@ -40,6 +40,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 pub struct Context {
     pub client: Client,
     pub args: OperatorArgs,
+    pub catalog: netsplit_chains::Catalog,
     pub hub: Arc<TableHub>,
     pub tables: TablesAddress,
     pub metrics: Metrics,
@@ -53,6 +54,7 @@ impl Context {
     pub fn new(
         client: Client,
         args: OperatorArgs,
+        catalog: netsplit_chains::Catalog,
         hub: Arc<TableHub>,
         tables: TablesAddress,
         metrics: Metrics,
@@ -61,6 +63,7 @@ impl Context {
             events: Events::new(client.clone(), args.pod_name.clone()),
             client,
             args,
+            catalog,
             hub,
             tables,
             metrics,

@@ -34,6 +34,7 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use kube::{Client, Config};
 use netsplit_backend::kubernetes::{Images, TableHub, TablesAddress, TablesTls, tables::ApiReviewer};
+use netsplit_chains::Catalog;
 use netsplit_engine::{Shutdown, lease, unix_ms};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::{Identity, Server, ServerTlsConfig};
@@ -131,7 +132,7 @@ impl OperatorArgs {
 }
 
 /// Runs until it is asked to end (SIGTERM, SIGINT).
-pub async fn run(args: OperatorArgs) -> Result<()> {
+pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     let shutdown = Shutdown::on_signals()?;
     let mut config =
         Config::infer().await.context("cannot reach a cluster: run it in a pod, or set KUBECONFIG")?;
@@ -157,13 +158,14 @@ pub async fn run(args: OperatorArgs) -> Result<()> {
     tokio::select! {
         ended = http::serve(http_at, leadership.clone()) => ended,
         ended = serve_tables(tables_at, &hub, &tls) => ended,
-        () = lead_when_elected(&args, once, election, &hub, tables, &leadership, &shutdown) => Ok(()),
+        () = lead_when_elected(&args, catalog, once, election, &hub, tables, &leadership, &shutdown) => Ok(()),
     }
 }
 
 /// Stands for election, and leads whenever it has won, until it is asked to end.
 async fn lead_when_elected(
     args: &OperatorArgs,
+    catalog: Catalog,
     client: Client,
     mut election: Election,
     hub: &Arc<TableHub>,
@@ -179,8 +181,14 @@ async fn lead_when_elected(
         tracing::info!(term, "this operator leads");
         hub.lead(term);
         let client = tenure.client(client.clone());
-        let context =
-            Context::new(client, args.clone(), Arc::clone(hub), tables.clone(), leadership.metrics.clone());
+        let context = Context::new(
+            client,
+            args.clone(),
+            catalog,
+            Arc::clone(hub),
+            tables.clone(),
+            leadership.metrics.clone(),
+        );
         leadership.set(Some(Arc::clone(&context)));
         let is_over = tokio::select! {
             () = lead(&context) => false,

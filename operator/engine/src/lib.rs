@@ -28,12 +28,11 @@ mod record;
 mod run_view;
 mod session;
 mod shutdown;
-mod spies;
 mod standing;
 pub mod table;
 
 pub use load::{LoadProgress, LoadSlot};
 pub use netsplit_observe::now_ms as unix_ms;
 pub use run_view::RunView;
-pub use session::{Phase, Session, State, family, for_backend};
+pub use session::{Phase, Session, State, family, for_backend, network};
 pub use shutdown::Shutdown;

@@ -1,12 +1,12 @@
 //! The testnet's load. One generator runs at a time, since two would use the same nonces.
 
 use std::{
-    sync::{Arc, Mutex as SyncMutex, PoisonError},
+    sync::{Mutex as SyncMutex, PoisonError},
     time::Duration,
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_chains::{ChainClient, LoadConfig, LoadGenerator, LoadReport, Wallet};
+use netsplit_chains::{LoadConfig, LoadGenerator, LoadReport, LoadSource};
 use tokio::sync::{Mutex, mpsc, watch};
 
 /// How often a load by hand reports its progress.
@@ -21,8 +21,8 @@ pub struct LoadProgress {
 }
 
 pub struct LoadSlot {
-    wallet: Arc<dyn Wallet>,
-    clients: Vec<Arc<dyn ChainClient>>,
+    /// `None` for a chain that takes no load.
+    source: Option<LoadSource>,
     time_to_finality: Duration,
     /// The load of the testnet's spec with its rate, unless it is paused.
     background: Mutex<Option<(u32, LoadGenerator)>>,
@@ -39,14 +39,9 @@ impl std::fmt::Debug for LoadSlot {
 }
 
 impl LoadSlot {
-    pub fn new(
-        wallet: Arc<dyn Wallet>,
-        clients: Vec<Arc<dyn ChainClient>>,
-        time_to_finality: Duration,
-    ) -> Self {
+    pub fn new(source: Option<LoadSource>, time_to_finality: Duration) -> Self {
         Self {
-            wallet,
-            clients,
+            source,
             time_to_finality,
             background: Mutex::new(None),
             by_hand: Mutex::new(()),
@@ -142,7 +137,8 @@ impl LoadSlot {
     }
 
     fn generator(&self, config: LoadConfig) -> Result<LoadGenerator> {
-        let generator = LoadGenerator::start(config, Arc::clone(&self.wallet), self.clients.clone())?;
+        let source = self.source.clone().context("the testnet's chain takes no load")?;
+        let generator = LoadGenerator::start(config, source)?;
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(generator.live());
         Ok(generator)
     }

@@ -9,22 +9,20 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus};
-use netsplit_chains::{Chain, ChainClient, Connector, netsplit::files::Files};
+use netsplit_chains::{Chain, ChainClient, Connector, Extras, Network};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
-    PlannedNode, TestnetPlan,
+    TestnetPlan,
     experiment::{ConductObserved, Observed, State as Run},
 };
-use netsplit_spec::{Attack, IpFamily, Role, Testnet as Spec};
+use netsplit_spec::{IpFamily, Role, Testnet as Spec};
 use tokio::{
     sync::{Mutex, MutexGuard, RwLock},
     task::JoinSet,
 };
 
-use crate::{
-    RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot, spies::Spies,
-};
+use crate::{RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot};
 
 /// How often the backend's nodes are read.
 const NODES_EVERY: Duration = Duration::from_millis(200);
@@ -66,13 +64,13 @@ pub struct Session {
     pub spec: Spec,
     pub plan: TestnetPlan,
     pub chain: Arc<dyn Chain>,
+    pub extras: Extras,
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
     /// In the order of the plan's nodes.
     pub(crate) clients: Vec<Arc<dyn ChainClient>>,
     pub(crate) identities: Identities,
-    spies: Arc<Spies>,
     observer: OnceLock<Arc<Observer>>,
     /// Locked by the running experiment, whose name is in the state.
     turn: Mutex<()>,
@@ -100,29 +98,14 @@ impl Session {
         backend: Arc<dyn Backend>,
         lease: Duration,
     ) -> Result<Arc<Self>> {
-        let api = chain.ports().api;
-        let client = |node: &PlannedNode| chain.client(&node.name, connector(&backend, &node.name, api));
-        let clients: Vec<_> = plan.nodes.iter().map(client).collect();
-        let client_of = |node: &PlannedNode| Arc::clone(&clients[node.index]);
-        let spies = Spies::new(
-            plan.nodes
-                .iter()
-                .filter(|node| node.conduct.byzantine == Some(Attack::Spy))
-                .map(client_of)
-                .collect(),
-        );
-        let loaded = plan
-            .nodes
-            .iter()
-            .filter(|node| node.serves_honestly())
-            .map(|node| spies.noting(client_of(node), &chain.identity(&plan, node)))
-            .collect();
-        let wallet = chain.wallet(&plan)?;
+        let network = network(&backend);
+        let clients = plan.nodes.iter().map(|node| chain.client(&node.name, &network)).collect();
+        let extras = chain.extras(&plan, &network)?;
         let book = LinkBook::new(&spec);
         Ok(Arc::new(Self {
             faults: FaultTable::new(Arc::clone(&backend), book, lease),
-            load: LoadSlot::new(wallet, loaded, plan.time_to_finality()),
-            spies,
+            load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
+            extras,
             identities: Identities::of(chain.as_ref(), &plan),
             spec,
             plan,
@@ -144,21 +127,6 @@ impl Session {
         }))
     }
 
-    /// The nodes that share files, each with a new client.
-    pub fn sharers(&self) -> Vec<(&PlannedNode, Files)> {
-        let full = self
-            .plan
-            .nodes
-            .iter()
-            .filter(|node| node.role != Role::Light && self.plan.chain == netsplit_spec::Chain::Netsplit);
-        full.map(|node| (node, Files::new(&node.name, self.connector(&node.name)))).collect()
-    }
-
-    /// Reaches the node's API.
-    pub fn connector(&self, node: &str) -> Connector {
-        connector(&self.backend, node, self.chain.ports().api)
-    }
-
     /// The newest final height that each node reports; `None` for one that does not answer.
     pub async fn heights(&self) -> Vec<Option<u64>> {
         let ask = |client: &Arc<dyn ChainClient>| {
@@ -177,7 +145,9 @@ impl Session {
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         self.faults.observe(observer);
-        tasks.spawn(Arc::clone(&self.spies).follow());
+        if let Some(spies) = self.extras.spies.clone() {
+            tasks.spawn(spies.follow());
+        }
         tasks.spawn(Arc::clone(&self.faults).keep());
         Ok(())
     }
@@ -330,7 +300,7 @@ impl Session {
                 _ => ConductObserved::Honest,
             };
         }
-        observed.guesses = self.spies.guesses();
+        observed.guesses = self.extras.spies.as_ref().map(|spies| spies.guesses()).unwrap_or_default();
         let links = self.faults.links_seen();
         observed.link_problem = self.identities.exchanged(&views).or(links.review.base_problem);
         observed.emulation_faults = links.emulation_faults;
@@ -355,6 +325,12 @@ impl Session {
     pub(crate) async fn set_experiment(&self, name: &str) {
         name.clone_into(&mut self.state.write().await.experiment);
     }
+}
+
+/// Reaches the ports of the backend's nodes.
+pub fn network(backend: &Arc<dyn Backend>) -> Network {
+    let backend = Arc::clone(backend);
+    Arc::new(move |node, port| connector(&backend, node, port))
 }
 
 fn connector(backend: &Arc<dyn Backend>, node: &str, port: u16) -> Connector {

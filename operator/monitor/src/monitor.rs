@@ -105,12 +105,13 @@ async fn sample_usage(
     let pause = SAMPLE_PAUSE.0.max(SAMPLE_PAUSE.1 * session.plan.nodes.len() as u32);
     loop {
         viewed.notified().await;
-        let sharers = session.sharers();
         let mut last = usage::sample(&session).await;
         sleep(SAMPLE_PAUSE.0).await;
         while timeout(VIEWER_GONE, viewed.notified()).await.is_ok() {
-            let (now, held) =
-                tokio::join!(usage::sample(&session), futures::future::join_all(sharers.iter().map(held_by)));
+            let (now, held) = tokio::join!(
+                usage::sample(&session),
+                futures::future::join_all((0..session.plan.nodes.len()).map(|node| held_by(&session, node)))
+            );
             files.send_replace(held.concat());
             let between = |(now, last): (&Option<Sample>, Option<Sample>)| (*now)?.since(last?);
             usage.send_replace(now.iter().zip(last).map(between).collect());
@@ -123,9 +124,8 @@ async fn sample_usage(
 }
 
 /// Nothing for a node that does not answer: its state says why.
-async fn held_by(
-    (node, client): &(&netsplit_plan::PlannedNode, netsplit_chains::netsplit::files::Files),
-) -> Vec<Held> {
-    let listed = timeout(SAMPLE_PAUSE.0, client.list()).await;
-    listed.into_iter().flatten().flatten().map(|file| Held { node: node.index, file }).collect()
+async fn held_by(session: &Session, node: usize) -> Vec<Held> {
+    let Some(sharing) = &session.extras.sharing else { return Vec::new() };
+    let listed = timeout(SAMPLE_PAUSE.0, sharing.files_of(node)).await;
+    listed.into_iter().flatten().flatten().map(|file| Held { node, file }).collect()
 }

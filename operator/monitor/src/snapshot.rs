@@ -37,7 +37,7 @@ pub struct Snapshot {
 pub struct Held {
     pub node: NodeIndex,
     #[serde(flatten)]
-    pub file: netsplit_chains::netsplit::files::File,
+    pub file: netsplit_chains::SharedFile,
 }
 
 /// What the spec says about a node.

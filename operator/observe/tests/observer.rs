@@ -1,14 +1,12 @@
 //! The observer against fake nodes.
 
-#[path = "../../chains/tests/fake/mod.rs"]
+#[path = "../../chains/builtin/tests/fake/mod.rs"]
 mod fake;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use fake::{Chain, FakeNode, Link};
-use netsplit_chains::Chain as _;
-use netsplit_chains::netsplit::Netsplit;
 use netsplit_observe::{
     EventCursor, NodeEventKind, NodeView, Observer, ObserverConfig, ProcessState, Watch, now_ms,
 };
@@ -18,7 +16,7 @@ use tokio::time::timeout;
 fn observe(config: ObserverConfig, nodes: &[&Arc<FakeNode>]) -> Observer {
     let clients = nodes
         .iter()
-        .map(|node| (node.name().to_owned(), Netsplit.client(node.name(), node.connector())))
+        .map(|node| (node.name().to_owned(), netsplit_builtin::client(node.name(), node.connector()) as _))
         .collect();
     Observer::start_with(config, clients)
 }

@@ -6,6 +6,7 @@
 
 mod allowance;
 mod attack;
+mod capabilities;
 mod characters;
 mod check;
 mod consensus;
@@ -33,6 +34,7 @@ mod valid;
 pub mod wan;
 
 pub use attack::{Attack, Conduct};
+pub use capabilities::{Capabilities, Feature};
 pub use check::{MAX_VALIDATORS, Standing, select};
 pub use consensus::{Consensus, Timeouts};
 pub use discovery::{Discovery, DiscoveryMethod};
@@ -99,7 +101,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
     let valid = check::experiment::TestnetContext {
         table: &table,
         block_time,
-        chain: testnet.chain,
+        chain: &testnet.capabilities(),
         faults: testnet.faults,
         is_check_only: false,
         load: testnet.load.map(|load| load.transfers_per_second),
@@ -120,7 +122,7 @@ pub fn resolve(
     let (table, mut report) =
         (check::NodeTable::of(testnet), Report::checking(&Origin::default(), "Experiment", &fault.scope));
     let mut selection = check::NodeSelector::new(&table, &fault.scope).with(standing);
-    check::fault::check(&mut report, &fault.path, &fault.kind, testnet.chain, &mut selection)
+    check::fault::check(&mut report, &fault.path, &fault.kind, &testnet.capabilities(), &mut selection)
         .ok_or_else(|| Problems::of(report.take_problems()))
 }
 

@@ -13,7 +13,7 @@ use crate::problem::{Problem, Problems};
 use crate::read::document::{self, Draft};
 use crate::read::tables::Tables;
 use crate::report::Report;
-use crate::testnet::{Chain, Testnet};
+use crate::testnet::Testnet;
 use crate::tree::{self, Node, Value};
 use crate::{API_VERSION, Document, characters};
 
@@ -135,7 +135,7 @@ struct KnownTestnet {
     /// `None` if its nodes could not be read.
     table: Option<NodeTable>,
     block_time: std::time::Duration,
-    chain: Chain,
+    chain: crate::Capabilities,
     faults: bool,
     load: Option<u32>,
 }
@@ -158,7 +158,7 @@ fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -
                 name: testnet.name.clone(),
                 table,
                 block_time,
-                chain: testnet.chain,
+                chain: testnet.capabilities(),
                 faults: testnet.faults,
                 load: testnet.load.map(|load| load.transfers_per_second),
             });
@@ -194,7 +194,7 @@ fn finish(
                     Some(TestnetContext {
                         table: known.table.as_ref()?,
                         block_time: known.block_time,
-                        chain: known.chain,
+                        chain: &known.chain,
                         faults: known.faults,
                         load: known.load,
                         is_check_only: true,

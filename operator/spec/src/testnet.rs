@@ -157,14 +157,6 @@ impl Chain {
             Self::Cometbft {} => "cometbft",
         }
     }
-
-    /// Its nodes have an admin socket, over which faults such as `clock` are set.
-    pub fn has_admin_socket(self) -> bool {
-        match self {
-            Self::Netsplit => true,
-            Self::Cometbft {} => false,
-        }
-    }
 }
 
 /// `count` nodes with the same configuration, called `name-0`, `name-1`, ...

@@ -147,7 +147,7 @@ fn each_kind_of_mistake_in_a_testnet() {
         (
             testnet(&format!("{ok}{nodes}  chain: {{cometbft: {{}}}}\n  retention: {{blocks: 500}}\n")),
             "a.yaml:8: Testnet/t: spec.retention: ",
-            "keeps every block",
+            "keeps what its node keeps",
         ),
         (
             testnet(&format!("{ok}{nodes}  links: {{latency: 2ms, jitter: 20ms}}\n")),

@@ -1,4 +1,4 @@
-// Blocks, transactions, accounts and contracts. Its data is the `Found` of operator/wallet.
+// Blocks, transactions, accounts and contracts. Its data is the `Found` of operator/chains/builtin/src/wallet.
 
 import { $, element } from "./dom.js";
 

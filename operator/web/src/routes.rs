@@ -10,8 +10,8 @@ use axum::{
     routing::{get, post},
     serve::ListenerExt as _,
 };
+use netsplit_chains::NotShown;
 use netsplit_monitor::Monitor;
-use netsplit_wallet::{Error, Ledger};
 use serde::Serialize;
 use tokio::{net::TcpListener, sync::Semaphore};
 
@@ -102,21 +102,19 @@ async fn explore(
     Path((id, key)): Path<(String, String)>,
 ) -> Result<Response, Refusal> {
     let session = Arc::clone(&site.find(&id)?.1.session);
-    if session.plan.chain != netsplit_spec::Chain::Netsplit {
+    let Some(explorer) = &session.extras.explorer else {
         return Err((StatusCode::NOT_FOUND, "only the built-in chain can be explored".to_owned()));
-    }
+    };
     let serving = session
         .views()
         .into_iter()
         .zip(&session.plan.nodes)
         .filter(|(view, node)| view.following && node.serves_honestly());
-    let best = serving
-        .max_by_key(|(view, _)| view.final_height)
-        .map(|(view, node)| (view.name, session.connector(&node.name)));
-    match async { Ledger::connect(best, false).await?.find(&key).await }.await {
-        Ok(found) => json(&found),
-        Err(Error::NotFound(why) | Error::Refused(why)) => Err((StatusCode::NOT_FOUND, why)),
-        Err(error) => Err((StatusCode::BAD_GATEWAY, error.to_string())),
+    let best = serving.max_by_key(|(view, _)| view.final_height).map(|(view, _)| view.name);
+    match explorer.find(best.as_deref(), &key).await {
+        Ok(found) => Ok(([(CONTENT_TYPE, "application/json")], found).into_response()),
+        Err(NotShown::NotFound(why)) => Err((StatusCode::NOT_FOUND, why)),
+        Err(NotShown::Failed(why)) => Err((StatusCode::BAD_GATEWAY, why)),
     }
 }
 

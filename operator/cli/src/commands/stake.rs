@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
 use netsplit_engine::table;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
-use netsplit_wallet::stake::{Candidate, StakeAction, Staker};
 
 use super::start;
 use crate::{

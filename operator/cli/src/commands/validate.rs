@@ -95,7 +95,7 @@ fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     if let Err(error) = netsplit_spec::crd::Testnet::of(testnet) {
         return Some(format!("it cannot be an object of Kubernetes: {error}"));
     }
-    netsplit_chains::of(testnet.chain).not_in_pods().map(str::to_owned)
+    crate::chains::of_kind(testnet.chain).not_in_pods().map(str::to_owned)
 }
 
 /// The testnet is the one that `run` would find beside the file, else the first of its name among the `known`

@@ -32,7 +32,7 @@ pub struct Forwards {
 
 impl Members {
     pub fn place(spec: Spec, backend: Arc<dyn Backend>) -> Result<Arc<Self>> {
-        let (plan, chain) = (plan_testnet(&spec), netsplit_chains::of(spec.chain));
+        let (plan, chain) = (plan_testnet(&spec), crate::chains::of_kind(spec.chain));
         let places = backend.places(&node_names(&spec))?;
         let session = Session::new(spec, plan, chain, backend, lease::here()?)?;
         Ok(Arc::new(Self {

@@ -6,7 +6,7 @@ use netsplit_backend::{
     NodeArtifacts,
     kubernetes::{Addresses, GroupSpec, KubernetesConfig, NodePorts, Objects, render},
 };
-use netsplit_chains::{AdminPlace, Chain, artifacts::NodeHost};
+use netsplit_chains::{AdminPlace, Chain, NodeHost};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::Family;
 use netsplit_plan::{TestnetPlan, plan_testnet};
@@ -40,7 +40,7 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
 /// objects' names or files outgrow what the API takes.
 pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
     let plan = plan_testnet(&valid.spec);
-    let chain = netsplit_chains::of(plan.chain);
+    let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
     if let Some(reason) = chain.not_in_pods() {
         return Err(reason.to_owned());
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::MAX_VALIDATORS;
 use super::testnet::between;
 use crate::attack::Attack;
+use crate::capabilities::Feature;
 use crate::consensus::Consensus;
 use crate::report::Report;
-use crate::testnet::{Chain, Role, Testnet};
+use crate::testnet::{Role, Testnet};
 use crate::units::{Share, format_duration};
 
 const TIMES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_mins(10));
@@ -55,7 +56,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
             }
         }
     }
-    if testnet.chain != Chain::Netsplit {
+    if !testnet.capabilities().has(Feature::OtherConsensus) {
         report.problem(
             "spec.consensus",
             format!("only the chain `netsplit` has `{}`: write `bft`", consensus.as_str()),

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;
+use crate::capabilities::{Capabilities, Feature};
 use crate::experiment::{Experiment, FaultKind, Ramp};
 use crate::read::experiment::{Draft, ExpectDraft, FaultDraft};
 use crate::report::Report;
-use crate::testnet::Chain;
 use crate::units::{clip, format_duration};
 use crate::valid::{ValidExpectation, ValidExperiment};
 
@@ -34,7 +34,7 @@ const LONGEST_WATCH: Duration = Duration::from_hours(1);
 pub(crate) struct TestnetContext<'a> {
     pub table: &'a NodeTable,
     pub block_time: Duration,
-    pub chain: Chain,
+    pub chain: &'a Capabilities,
     /// Whether links can be broken.
     pub faults: bool,
     /// The transfers a second of its load, if it has one.
@@ -218,7 +218,7 @@ fn check_download(
             .count()
     };
     let rules = [
-        (context.chain == Chain::Netsplit, "only the chain `netsplit` shares files"),
+        (context.chain.has(Feature::PeerProtocol), "only the chain `netsplit` shares files"),
         (count(None) >= 2, "needs two honest nodes that are not light"),
         ((1_000..=64 << 30).contains(&download.size.0), "`size` must be 1kB to 64GiB"),
         (

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use super::selector::is_random;
 use super::{NodeSelector, NodeTable, links};
+use crate::capabilities::{Capabilities, Feature};
 use crate::experiment::{Cut, FaultKind, Rest};
 use crate::links::LinkChange;
 use crate::report::Report;
 use crate::suggest;
-use crate::testnet::{Chain, Role};
+use crate::testnet::Role;
 use crate::units::{Offset, clip, format_duration};
 use crate::valid::NodeIndex;
 
@@ -37,7 +38,7 @@ pub(crate) fn check(
     report: &mut Report,
     path: &str,
     kind: &FaultKind,
-    chain: Chain,
+    chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
     match kind {
@@ -57,10 +58,10 @@ pub(crate) fn check(
             .map(|leave| FaultKind::Leave { leave }),
         FaultKind::Join { join } => {
             let path = format!("{path}.join");
-            if !chain.has_admin_socket() {
+            if !chain.has(Feature::Forgetting) {
                 report.problem(
                     &path,
-                    format!("netsplit cannot make {} nodes forget their data: write `leave`", chain.as_str()),
+                    format!("netsplit cannot make {} nodes forget their data: write `leave`", chain.name),
                 );
             }
             let nodes = selected(report, &path, join, selection)?;
@@ -90,14 +91,13 @@ fn disk_of(
     report: &mut Report,
     path: &str,
     disk: &[String],
-    chain: Chain,
+    chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Nodes {
     let path = format!("{path}.disk");
-    let can_be_set = chain.has_admin_socket();
+    let can_be_set = chain.has(Feature::Admin);
     if !can_be_set {
-        let message =
-            format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.as_str());
+        let message = format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.name);
         report.problem(&path, message);
     }
     if selection.table.is_mined() {
@@ -130,7 +130,7 @@ fn clock_of(
     path: &str,
     clock: &[String],
     offset: Offset,
-    chain: Chain,
+    chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
     let before = report.problems.len();
@@ -142,9 +142,8 @@ fn clock_of(
         );
         report.problem(&format!("{path}.offset"), message);
     }
-    if !chain.has_admin_socket() {
-        let message =
-            format!("netsplit cannot change the clocks of {} nodes: remove the fault", chain.as_str());
+    if !chain.has(Feature::Admin) {
+        let message = format!("netsplit cannot change the clocks of {} nodes: remove the fault", chain.name);
         report.problem(&format!("{path}.clock"), message);
     }
     let clock = selected(report, &format!("{path}.clock"), clock, selection)?;

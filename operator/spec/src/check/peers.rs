@@ -2,9 +2,10 @@
 
 use super::NodeTable;
 use super::testnet::between;
+use crate::capabilities::Feature;
 use crate::discovery::DiscoveryMethod;
 use crate::report::Report;
-use crate::testnet::{Chain, Role, Testnet};
+use crate::testnet::{Role, Testnet};
 use crate::topology::{Reach, Topology};
 
 /// Each node asks all of them.
@@ -32,7 +33,7 @@ pub(super) fn topology(report: &mut Report, testnet: &Testnet, table: &NodeTable
 
 pub(super) fn discovery(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let Some(discovery) = &testnet.discovery else { return };
-    if testnet.chain != Chain::Netsplit {
+    if !testnet.capabilities().has(Feature::Discovery) {
         report.problem(
             "spec.discovery",
             "only the chain `netsplit` has it: give the nodes a `topology` instead",

@@ -3,8 +3,9 @@
 use super::NodeTable;
 use super::testnet::between;
 use crate::attack::{Attack, Conduct};
+use crate::capabilities::Feature;
 use crate::report::Report;
-use crate::testnet::{Chain, NodeGroup, Role, Testnet};
+use crate::testnet::{NodeGroup, Role, Testnet};
 
 const MAX_IDENTITIES: u64 = 100;
 /// A snapshot is a few blocks old when it arrives.
@@ -21,7 +22,8 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
         built_in.push((format!("nodes[{n}].byzantine"), group.conduct.byzantine.is_some()));
         conduct(report, &format!("spec.nodes[{n}]"), group, testnet, table);
     }
-    for (field, _) in built_in.iter().filter(|(_, is_used)| *is_used && testnet.chain != Chain::Netsplit) {
+    let has_them = testnet.capabilities().has(Feature::PeerProtocol);
+    for (field, _) in built_in.iter().filter(|(_, is_used)| *is_used && !has_them) {
         report.problem(&format!("spec.{field}"), "only the chain `netsplit` has this");
     }
     if let Some(lag) = testnet.snapshot_lag {

@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
+use crate::capabilities::Feature;
 use crate::consensus::Consensus;
-use crate::testnet::{Chain, NodeGroup, Role, Testnet};
+use crate::testnet::{NodeGroup, Role, Testnet};
 use crate::units::clip;
 use crate::valid::NodeIndex;
 
@@ -22,8 +23,8 @@ impl Standing {
             .iter()
             .flat_map(|group| std::iter::repeat_n(group, group.count as usize))
             .enumerate();
-        let validators =
-            nodes.filter(|(_, group)| group.role == Role::Validator && testnet.chain == Chain::Netsplit);
+        let are_told = testnet.capabilities().has(Feature::Validators);
+        let validators = nodes.filter(|(_, group)| group.role == Role::Validator && are_told);
         let mut powers: Vec<_> = validators
             .map(|(node, group)| (node, group.stake.unwrap_or(NodeGroup::DEFAULT_STAKE).into()))
             .collect();

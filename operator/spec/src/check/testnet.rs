@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{MAX_NAME, NodeTable, consensus, label, peers, pods, regions, roles};
+use crate::capabilities::Feature;
 use crate::report::Report;
 use crate::table::Table;
-use crate::testnet::{Chain, Role, Testnet};
+use crate::testnet::{Role, Testnet};
 use crate::units::clip;
 
 pub(crate) const MAX_GROUPS: usize = 100;
@@ -56,7 +57,7 @@ pub(crate) fn check(
     if let Some(load) = &testnet.load {
         between(report, "spec.load.transfersPerSecond", load.transfers_per_second.into(), 1, MAX_RATE.into());
         between(report, "spec.load.accounts", load.accounts.into(), 1, MAX_ACCOUNTS.into());
-        mix(report, load, testnet.chain);
+        mix(report, load, testnet);
     }
     if let Some(size) = &testnet.storage {
         storage(report, size);
@@ -64,8 +65,11 @@ pub(crate) fn check(
     pods::check(report, testnet);
     if let Some(retention) = &testnet.retention {
         between(report, "spec.retention.blocks", retention.blocks, MIN_RETAINED_BLOCKS, u64::MAX);
-        if testnet.chain == (Chain::Cometbft {}) {
-            report.problem("spec.retention", "CometBFT's key-value store keeps every block: remove it");
+        if !testnet.capabilities().has(Feature::Retention) {
+            report.problem(
+                "spec.retention",
+                "only the chain `netsplit` has it; another one keeps what its node keeps: remove it",
+            );
         }
     }
     table
@@ -87,13 +91,13 @@ pub(crate) fn region_name(name: &str) -> Result<(), String> {
     }
 }
 
-fn mix(report: &mut Report, load: &crate::Load, chain: Chain) {
+fn mix(report: &mut Report, load: &crate::Load, testnet: &Testnet) {
     if load.mix.is_some_and(|mix| mix.weights() == [0; 3]) {
         report.problem(
             "spec.load.mix",
             "has no weight above 0: write `{transfers: 70, calls: 20, trades: 10}`",
         );
-    } else if load.mix.is_some() && chain != Chain::Netsplit {
+    } else if load.mix.is_some() && !testnet.capabilities().has(Feature::Contracts) {
         report.problem("spec.load.mix", "only the built-in chain has contracts and a market: remove it");
     }
     match load.offers {
@@ -187,11 +191,10 @@ fn nodes(report: &mut Report, testnet: &Testnet) {
             format!("every group of {word}s has `count: 0`: no node would make blocks"),
         );
     }
-    if testnet.chain == Chain::Netsplit && role == Role::Validator && total > MAX_VALIDATORS {
-        report.problem(
-            "spec.nodes",
-            format!("at most {MAX_VALIDATORS} validators in total are allowed, not {total}"),
-        );
+    if let Some(most) =
+        testnet.capabilities().max_validators.filter(|most| role == Role::Validator && total > *most)
+    {
+        report.problem("spec.nodes", format!("at most {most} validators in total are allowed, not {total}"));
     }
 }
 

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use self::graph::{Detail, Graph};
 pub(crate) use self::graph::{Reach, select};
+use crate::capabilities::Feature;
 use crate::check::NodeTable;
-use crate::testnet::{Chain, Role, Testnet};
+use crate::testnet::{Role, Testnet};
 use crate::units::Share;
 use crate::valid::NodeIndex;
 
@@ -78,7 +79,7 @@ impl Topology {
     pub(crate) fn default_for(testnet: &Testnet) -> Self {
         let table = NodeTable::of(testnet);
         if table.nodes().len() <= LARGEST_MESH
-            || testnet.chain != Chain::Netsplit
+            || !testnet.capabilities().has(Feature::PeerProtocol)
             || testnet.discovery.is_some()
         {
             return Self::Mesh;

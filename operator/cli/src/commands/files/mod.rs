@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, bail, ensure};
 use futures::future::join_all;
 use indicatif::DecimalBytes;
-use netsplit_chains::netsplit::files::{File, Files};
+use netsplit_builtin::files::{File, Files};
 use netsplit_engine::table;
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_spec::{Chain, Role};
@@ -32,7 +32,7 @@ struct Held<'a> {
 pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
     let found = targets::find(target, args.testnet.as_deref()).await?;
     let spec = found.handle.current_spec().await?;
-    let (plan, port) = (plan_testnet(&spec), netsplit_chains::of(spec.chain).ports().api);
+    let (plan, port) = (plan_testnet(&spec), netsplit_builtin::API_PORT);
     let named = args
         .nodes
         .as_deref()

@@ -12,10 +12,8 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{TryStreamExt as _, future::join_all};
 use indicatif::{DecimalBytes, ProgressBar};
-use netsplit_chains::{
-    ClientError,
-    netsplit::files::{CHUNK_BYTES, File, Files},
-};
+use netsplit_builtin::files::{CHUNK_BYTES, File, Files};
+use netsplit_chains::ClientError;
 use tokio::{io::AsyncReadExt as _, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 

@@ -3,8 +3,8 @@
 use std::{env, io::IsTerminal as _, path::PathBuf};
 
 use anyhow::{Result, ensure};
+use netsplit_builtin::wallet::keys::{Account, Keys};
 use netsplit_core::{Address, SecretKey};
-use netsplit_wallet::keys::{Account, Keys};
 
 use crate::{nearest, problem::Usage};
 

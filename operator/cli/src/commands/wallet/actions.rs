@@ -3,13 +3,13 @@
 use std::{fs::File, io::Read as _, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
+use netsplit_builtin::wallet::Written;
 use netsplit_core::{
     Action, Hash, MAX_TRANSACTION_BYTES, Operation,
     ledger::{
         Amount, COIN, Call, ContractAction, LockAction, MarketAction, Offer, Token, TokenAction, Value,
     },
 };
-use netsplit_wallet::Written;
 
 use super::{
     User,

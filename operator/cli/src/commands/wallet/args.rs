@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use netsplit_builtin::wallet::Written;
 use netsplit_core::Hash;
-use netsplit_wallet::Written;
 
 use super::accounts::READY;
 use crate::units::Duration;

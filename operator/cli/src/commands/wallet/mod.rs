@@ -8,15 +8,15 @@ mod text;
 use std::{cmp::Reverse, time::Duration};
 
 use anyhow::{Result, bail, ensure};
-use netsplit_chains::netsplit::ready_key;
+use netsplit_builtin::ready_key;
+use netsplit_builtin::wallet::{
+    Ledger, Sender,
+    swap::{Ending, Swap},
+};
 use netsplit_core::Address;
 use netsplit_engine::table;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use netsplit_proto::ledger::Transaction;
-use netsplit_wallet::{
-    Ledger, Sender,
-    swap::{Ending, Swap},
-};
 use serde::Serialize;
 use serde_json::json;
 
@@ -92,7 +92,7 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
     if let Some(unknown) = pinned.filter(|pinned| !names.iter().any(|name| name == pinned)) {
         bail!(Usage(format!("no honest full node is called `{unknown}`{}", nearest::hint(unknown, &names))));
     }
-    let port = netsplit_chains::of(plan.chain).ports().api;
+    let port = netsplit_builtin::API_PORT;
     Ok(Ledger::connect(
         nodes.iter().map(|node| (node.name.clone(), found.handle.connector(node, port))),
         pinned.is_some(),
@@ -141,7 +141,7 @@ impl User<'_> {
 
     async fn conclude(
         &self,
-        sending: impl Future<Output = netsplit_wallet::Result<Transaction>>,
+        sending: impl Future<Output = netsplit_builtin::wallet::Result<Transaction>>,
     ) -> Result<()> {
         let done = start::spinning("waiting for its block", sending).await?;
         self.args.print(&done, &text::transaction(&done))?;

@@ -1,9 +1,9 @@
 //! What a chain holds, for the terminal.
 
 use k8s_openapi::jiff::Timestamp;
+use netsplit_builtin::wallet::Found;
 use netsplit_engine::table;
 use netsplit_proto::ledger::{Amount, Event, Holdings, Offer, Token, Transaction};
-use netsplit_wallet::Found;
 
 fn lines(facts: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let given = facts.into_iter().filter(|(_, text)| !text.is_empty());

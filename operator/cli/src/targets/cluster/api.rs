@@ -18,7 +18,7 @@ use netsplit_backend::{
     NodeState,
     kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state},
 };
-use netsplit_chains::{Connector, Io};
+use netsplit_chains::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
@@ -76,6 +76,13 @@ impl Cluster {
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).context("cannot speak to the cluster")?;
         Ok(Self { client, namespace })
+    }
+
+    /// Reaches a testnet's nodes through the API server.
+    pub fn network(&self, testnet: &str) -> Network {
+        let pods = self.pods();
+        let testnet = testnet.to_owned();
+        Arc::new(move |node, port| forwarded(pods.clone(), pod_name(&testnet, node), port))
     }
 
     pub fn testnets(&self) -> Api<crd::Testnet> {

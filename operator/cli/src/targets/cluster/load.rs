@@ -19,7 +19,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    api::{Cluster, forwarded, pod_name},
+    api::{Cluster, pod_name},
     operator,
 };
 use crate::{
@@ -48,18 +48,12 @@ pub async fn begin(
         return Err(Usage("a load needs a duration above zero".to_owned()).into());
     }
     let plan = plan_testnet(testnet);
-    let chain = netsplit_chains::of(plan.chain);
+    let chain = crate::chains::of_kind(plan.chain);
     let port = chain.ports().api;
-    let pods: Vec<(&str, String)> = plan
-        .nodes
-        .iter()
-        .filter(|node| node.serves_honestly())
-        .map(|node| (node.name.as_str(), pod_name(&testnet.name, &node.name)))
-        .collect();
-    may_forward(cluster, pods.first().map_or("", |(_, pod)| pod.as_str()), port).await?;
-    let client = |(node, pod): (&str, String)| chain.client(node, forwarded(cluster.pods(), pod, port));
-    let slot =
-        LoadSlot::new(chain.wallet(&plan)?, pods.into_iter().map(client).collect(), plan.time_to_finality());
+    let first = plan.nodes.iter().find(|node| node.serves_honestly());
+    may_forward(cluster, &pod_name(&testnet.name, first.map_or("", |node| &node.name)), port).await?;
+    let extras = chain.extras(&plan, &cluster.network(&testnet.name))?;
+    let slot = LoadSlot::new(extras.load, plan.time_to_finality());
     let mark = LoadMark { cluster: cluster.clone(), testnet: testnet.name.clone(), by: sender_here() };
     // From here on the mark has to be released.
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;

@@ -57,7 +57,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let Ok(spec) = object.running() else { return Ok(state) };
     let plan = plan_testnet(&spec);
     let ip_family = spec.ip_family.map(family);
-    let ports = netsplit_chains::of(plan.chain).ports();
+    let ports = crate::chains::of_kind(plan.chain).ports();
     let pods: HashMap<String, Pod> = cluster
         .pods_of(&name)
         .await?

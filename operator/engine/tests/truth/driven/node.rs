@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use netsplit_chains::{
-    ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainArtifacts, ChainClient, ClientError, Connector,
-    ConsensusState, Health, Id, MinedBlock, NodeArtifacts, NodeHost, NodeState, Ports, Program,
-    SignedTransfer, StartAt, Submission, Wallet,
+    ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, ConsensusState, Extras,
+    Id, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, Ports, Program,
+    SignedTransfer, StartAt, Submission, Submitter, Wallet,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use tokio::time::timeout;
@@ -36,13 +36,24 @@ fn id(tag: u8, number: u64) -> Id {
 
 pub struct Nodes(pub Arc<Shared>);
 
-impl netsplit_chains::Chain for Nodes {
-    fn client(&self, node: &str, _: Connector) -> Arc<dyn ChainClient> {
-        Arc::new(Client { shared: Arc::clone(&self.0), name: node.to_owned(), index: index(node) })
+impl Nodes {
+    fn node(&self, name: &str) -> Arc<dyn Submitter> {
+        Arc::new(Client { shared: Arc::clone(&self.0), name: name.to_owned(), index: index(name) })
     }
 }
 
-impl ChainArtifacts for Nodes {
+impl netsplit_chains::Chain for Nodes {
+    fn client(&self, node: &str, _: &Network) -> Arc<dyn ChainClient> {
+        self.node(node)
+    }
+
+    fn extras(&self, plan: &TestnetPlan, _: &Network) -> Result<Extras, ArtifactsError> {
+        let nodes = plan.nodes.iter().map(|node| self.node(&node.name)).collect();
+        Ok(Extras { load: Some(LoadSource { wallet: Arc::new(Accounts), nodes }), ..Extras::default() })
+    }
+}
+
+impl Launch for Nodes {
     fn program(&self) -> Program {
         Program { name: "model", variable: None, remedy: "" }
     }
@@ -61,10 +72,6 @@ impl ChainArtifacts for Nodes {
 
     fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> String {
         node.name.clone()
-    }
-
-    fn wallet(&self, _: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError> {
-        Ok(Arc::new(Accounts))
     }
 }
 
@@ -212,7 +219,10 @@ impl ChainClient for Client {
         });
         Ok(blocks.boxed())
     }
+}
 
+#[async_trait]
+impl Submitter for Client {
     async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError> {
         self.call(|chain| transactions.iter().map(|bytes| self.take(chain, bytes)).collect()).await
     }
@@ -225,10 +235,6 @@ impl ChainClient for Client {
             own.filter(|transfer| transfer.height.is_some_and(|height| height <= final_height)).count() as u64
         };
         self.call(count).await
-    }
-
-    async fn health(&self) -> Result<Health, ClientError> {
-        self.call(|_| Health::Serving).await
     }
 
     fn max_batch(&self) -> usize {

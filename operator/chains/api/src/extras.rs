@@ -1,0 +1,84 @@
+//! What only some chains have.
+
+use std::{fmt, sync::Arc};
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use netsplit_plan::experiment::{Downloaded, Guesses};
+use netsplit_spec::Download;
+use serde::{Deserialize, Serialize};
+
+use crate::{ClientError, LoadSource};
+
+/// Of one testnet. None of it acts before it is called.
+#[derive(Clone, Default)]
+pub struct Extras {
+    pub load: Option<LoadSource>,
+    pub spies: Option<Arc<dyn Spies>>,
+    pub sharing: Option<Arc<dyn Sharing>>,
+    pub explorer: Option<Arc<dyn Explorer>>,
+}
+
+impl fmt::Debug for Extras {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Extras").finish_non_exhaustive()
+    }
+}
+
+/// Nodes that guess where the load's transfers were handed in.
+#[async_trait]
+pub trait Spies: Send + Sync {
+    /// Scores their guesses for as long as it is polled.
+    async fn follow(self: Arc<Self>);
+
+    fn guesses(&self) -> Guesses;
+}
+
+/// Nodes that share files.
+#[async_trait]
+pub trait Sharing: Send + Sync {
+    /// What the node with this index holds; nothing if it shares none.
+    async fn files_of(&self, node: usize) -> Result<Vec<SharedFile>, ClientError>;
+
+    /// One node gets a file, and the others fetch it. `None` if `cancel` has ended it; the file is removed
+    /// either way.
+    async fn download(&self, wanted: Download, cancel: BoxFuture<'_, ()>) -> Option<Downloaded>;
+}
+
+/// A file at one node. Keys are stable: add, never rename.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SharedFile {
+    pub id: String,
+    pub name: String,
+    /// Absent until the file is found.
+    pub size: Option<u64>,
+    /// Verified and stored.
+    pub bytes: u64,
+    pub is_whole: bool,
+    /// The node has it only on its way to another one.
+    pub is_carried: bool,
+    /// Neighbours with any piece of it.
+    pub peers: u32,
+    pub bytes_per_second: u64,
+    /// For each 64th of it a digit: 0 if nothing is here, 9 if all.
+    pub parts: String,
+    /// Why the download waits.
+    pub problem: Option<String>,
+}
+
+/// Looks up what the live page shows of a block, a transaction or an account.
+#[async_trait]
+pub trait Explorer: Send + Sync {
+    /// As JSON; `node` is asked, if one can be.
+    async fn find(&self, node: Option<&str>, key: &str) -> Result<String, NotShown>;
+}
+
+/// Why an explorer has no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum NotShown {
+    #[error("{0}")]
+    NotFound(String),
+    #[error("{0}")]
+    Failed(String),
+}

@@ -1,0 +1,181 @@
+//! What a node needs before it starts, as values: this module touches no disk, clock or network.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use netsplit_plan::{PlannedNode, TestnetPlan};
+
+/// Where a node listens and how others call it. The two differ where an address is not known before its node
+/// starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeHost {
+    /// The address its ports are opened at.
+    pub bind: IpAddr,
+    /// What its peers connect to: an address or a DNS name, without a port.
+    pub host: String,
+    /// A DNS name of all nodes of the testnet, where the backend has one.
+    pub all_nodes: Option<String>,
+    pub admin: AdminPlace,
+}
+
+/// Where a node's admin socket is, if its chain's nodes have one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AdminPlace {
+    /// No socket: no client could open it.
+    Nowhere,
+    /// In the node's own folder, for its user only.
+    OwnFolder,
+    /// At this path, for the node's group, too.
+    Shared(PathBuf),
+}
+
+impl From<IpAddr> for NodeHost {
+    /// A node of this machine, that listens at the address by which it is known.
+    fn from(address: IpAddr) -> Self {
+        Self { bind: address, host: address.to_string(), all_nodes: None, admin: AdminPlace::OwnFolder }
+    }
+}
+
+/// Turns a plan into what each node needs. Pure: the same plan and hosts give the same bytes.
+pub trait Launch: Send + Sync {
+    /// What its nodes run.
+    fn program(&self) -> Program;
+
+    /// Why its nodes cannot run as pods, as a sentence; none if they can.
+    fn not_in_pods(&self) -> Option<&'static str>;
+
+    /// The ports that its nodes listen on.
+    fn ports(&self) -> Ports;
+
+    /// Files and command of each node, in the plan's order. `hosts` holds one entry a node, in the same
+    /// order.
+    fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError>;
+
+    /// The name by which a node's peers know it, derived from its key: unlike names and addresses, keys
+    /// cannot be swapped.
+    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> String;
+
+    /// A validator's address in [`ConsensusState`](crate::ConsensusState), if its chain reports that.
+    fn voter(&self, _plan: &TestnetPlan, _node: &PlannedNode) -> Option<String> {
+        None
+    }
+}
+
+/// Everything that one node is started with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeArtifacts {
+    /// Name of the node in the plan.
+    pub node: String,
+    /// Files to write under the node's own folder before the command starts.
+    pub files: Vec<ArtifactFile>,
+    /// Program and arguments, to be run with the node's folder as working directory.
+    pub command: Vec<String>,
+    /// Variables that override the inherited ones.
+    pub environment: Vec<(String, String)>,
+    /// The Unix socket of `netsplit.admin.v1`, relative to the node's folder; none if it does not serve that.
+    pub admin_socket: Option<PathBuf>,
+}
+
+/// One file of a node.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ArtifactFile {
+    /// Relative to the node's folder.
+    pub path: PathBuf,
+    /// Shared between nodes where it is the same file.
+    pub bytes: Bytes,
+    /// Permission bits: 0600 for keys, 0644 for the rest.
+    pub mode: u32,
+}
+
+// Key files must not end up in a log through a derived Debug.
+impl fmt::Debug for ArtifactFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ArtifactFile")
+            .field("path", &self.path)
+            .field("bytes", &self.bytes.len())
+            .field("mode", &format_args!("{:04o}", self.mode))
+            .finish()
+    }
+}
+
+/// The ports of a node, by what may be done to their traffic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ports {
+    /// Traffic between nodes: what faults act on.
+    pub peer: Vec<Port>,
+    /// The port that [`ChainClient`](crate::ChainClient) speaks to; never cut.
+    pub api: u16,
+    /// HTTP with metrics and health; never cut.
+    pub http: u16,
+}
+
+/// A transport port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Port {
+    pub protocol: Protocol,
+    pub number: u16,
+}
+
+/// A transport protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    Tcp,
+    Udp,
+}
+
+/// The program that nodes run, and how a user gets it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Program {
+    /// The first word of nodes' commands.
+    pub name: &'static str,
+    /// The variable with its path, instead of a search.
+    pub variable: Option<&'static str>,
+    /// What to do when it is missing.
+    pub remedy: &'static str,
+}
+
+/// Whether there is one host for each node of the plan.
+pub fn hosts_fit(plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<(), ArtifactsError> {
+    if hosts.len() == plan.nodes.len() {
+        return Ok(());
+    }
+    Err(ArtifactsError::Hosts { testnet: plan.name.clone(), nodes: plan.nodes.len(), hosts: hosts.len() })
+}
+
+/// The neighbours of a node, and where they are.
+pub fn neighbours<'a>(
+    plan: &'a TestnetPlan,
+    hosts: &'a [NodeHost],
+    node: &PlannedNode,
+) -> Result<Vec<(&'a PlannedNode, &'a NodeHost)>, ArtifactsError> {
+    let neighbour = |&index: &usize| {
+        let unknown =
+            || ArtifactsError::UnknownPeer { node: node.name.clone(), peer: index, nodes: plan.nodes.len() };
+        plan.nodes.get(index).zip(hosts.get(index)).ok_or_else(unknown)
+    };
+    node.peers.iter().map(neighbour).collect()
+}
+
+/// `host:port`, with the brackets that an IPv6 address needs.
+pub fn at_port(host: &str, port: u16) -> String {
+    match host.parse::<IpAddr>() {
+        Ok(address) => SocketAddr::new(address, port).to_string(),
+        Err(_) => format!("{host}:{port}"),
+    }
+}
+
+/// Why a plan has no artifacts.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ArtifactsError {
+    #[error("testnet `{testnet}` has {nodes} nodes, but {hosts} hosts were given for them")]
+    Hosts { testnet: String, nodes: usize, hosts: usize },
+    #[error("testnet `{testnet}` has no validator: no node could make a block")]
+    NoValidator { testnet: String },
+    #[error("node `{node}` lists neighbour number {peer}, but there are only {nodes} nodes")]
+    UnknownPeer { node: String, peer: usize, nodes: usize },
+    #[error("testnet `{testnet}` would give its nodes an invalid {file}: {problems}")]
+    Invalid { testnet: String, file: &'static str, problems: String },
+}

@@ -1,0 +1,39 @@
+//! What the operator needs of any chain. It names none: `netsplit-builtin` is one, and the command line picks.
+//!
+//! Every [`Chain`] says how its nodes are [launched](Launch), and has a [client](ChainClient) that reads their
+//! blocks. The rest is optional, and [`Capabilities`] says as plain data what a spec may ask for.
+
+pub mod client;
+pub mod extras;
+pub mod keys;
+pub mod launch;
+pub mod load;
+
+use std::sync::Arc;
+
+pub use client::{
+    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, Id, Io,
+    MinedBlock, Network, NodeState, PeerState, StartAt,
+};
+pub use extras::{Explorer, Extras, NotShown, SharedFile, Sharing, Spies};
+pub use launch::{
+    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Port, Ports, Program, Protocol,
+};
+pub use load::{
+    Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind,
+    SignedTransfer, Submission, Submitter, Wallet,
+};
+use netsplit_plan::TestnetPlan;
+pub use netsplit_spec::{Capabilities, Feature};
+
+/// A kind of chain: how its nodes are set up and reached.
+pub trait Chain: Launch {
+    /// A client of one node. It connects when first used and again whenever the connection is lost.
+    fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient>;
+
+    /// What it has beyond blocks, for one testnet.
+    fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError>;
+}
+
+/// Finds the chain of a testnet.
+pub type Catalog = fn(&TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError>;

@@ -1,0 +1,397 @@
+//! One node's share of a load: its accounts, their signed transfers, and at most one call that submits them.
+//! A node that answers slowly gets larger batches, up to its limit for one call.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+
+use super::account::{Account, Nonce};
+use super::gate::Gate;
+use super::report::Dropped;
+use super::tracker::Tracker;
+use super::{Refusal, RefusalKind, SignedTransfer, Submission, Submitter, Wallet};
+use crate::client::ClientError;
+
+/// Credit older than this is dropped: a lane that was delayed must not send a burst afterwards.
+const CREDIT_SECONDS: f64 = 0.25;
+/// Least credit that a lane may hold, so that slow rates are not cut by rounding.
+const CREDIT_LEAST: u64 = 32;
+/// How much is signed ahead at most, in seconds of the lane's rate.
+const SIGNED_SECONDS: f64 = 0.25;
+/// Bounds of what is signed ahead, and of one piece of signing (some milliseconds of a thread).
+const SIGNED_LEAST: usize = 16;
+const SIGNED_MOST: usize = 2048;
+const SIGN_PIECE: usize = 256;
+/// Nonces requested at the same time.
+const REQUESTS_MOST: usize = 32;
+/// Pause after a failed call, doubled up to the limit.
+const BACKOFF: Duration = Duration::from_millis(50);
+const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
+/// How often accounts are checked, and after how many checks without progress on a growing chain the nonce is
+/// requested again: the node may have lost accepted transfers.
+const CHECK: Duration = Duration::from_secs(1);
+const CHECKS_WITHOUT_PROGRESS: u32 = 10;
+
+/// A signed transfer of the account in that slot.
+struct Signed {
+    slot: usize,
+    epoch: u32,
+    nonce: u64,
+    transfer: SignedTransfer,
+}
+
+/// The result of a job.
+enum Done {
+    Nonce { slot: usize, result: Result<u64, ClientError> },
+    Signed(Option<Vec<Signed>>),
+    Submitted { batch: Vec<Signed>, result: Result<Vec<Submission>, ClientError> },
+}
+
+pub(super) struct Lane {
+    client: Arc<dyn Submitter>,
+    wallet: Arc<dyn Wallet>,
+    tracker: Arc<Tracker>,
+    gate: Arc<Gate>,
+    accounts: Vec<Account>,
+    /// The slot that signs next.
+    turn: usize,
+    signed: VecDeque<Signed>,
+    jobs: FuturesUnordered<BoxFuture<'static, Done>>,
+    requesting: usize,
+    signing: usize,
+    submitting: bool,
+    credit_limit: u64,
+    signed_target: usize,
+    max_in_flight: u64,
+    /// No calls before this, after a failed one.
+    retry_at: Option<Instant>,
+    backoff: Duration,
+    height: u64,
+}
+
+impl Lane {
+    pub fn new(
+        client: Arc<dyn Submitter>,
+        wallet: Arc<dyn Wallet>,
+        tracker: Arc<Tracker>,
+        gate: Arc<Gate>,
+        accounts: impl Iterator<Item = usize>,
+        rate: f64,
+        max_in_flight: u64,
+    ) -> Self {
+        Self {
+            client,
+            wallet,
+            tracker,
+            gate,
+            accounts: accounts.map(Account::new).collect(),
+            turn: 0,
+            signed: VecDeque::new(),
+            jobs: FuturesUnordered::new(),
+            requesting: 0,
+            signing: 0,
+            submitting: false,
+            credit_limit: ((rate * CREDIT_SECONDS) as u64).max(CREDIT_LEAST),
+            signed_target: ((rate * SIGNED_SECONDS) as usize).clamp(SIGNED_LEAST, SIGNED_MOST),
+            max_in_flight,
+            retry_at: None,
+            backoff: BACKOFF,
+            height: 0,
+        }
+    }
+
+    /// Runs until the gate is closed and its credit used.
+    pub async fn run(mut self) {
+        let mut checks = interval(CHECK);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let gate = Arc::clone(&self.gate);
+        loop {
+            self.request_nonces();
+            self.sign();
+            self.drop_stale_credit();
+            self.submit();
+            let idle = !self.submitting && gate.credit() == 0;
+            if idle && gate.is_closed() {
+                return;
+            }
+            let retry_at = self.retry_at;
+            tokio::select! {
+                () = gate.changed() => {}
+                Some(done) = self.jobs.next(), if !self.jobs.is_empty() => self.handle(done),
+                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {
+                    self.retry_at = None;
+                }
+                _ = checks.tick() => self.check(),
+            }
+        }
+    }
+
+    /// Requests the nonces that are not known.
+    fn request_nonces(&mut self) {
+        if self.retry_at.is_some() {
+            return;
+        }
+        for slot in 0..self.accounts.len() {
+            if self.requesting >= REQUESTS_MOST {
+                return;
+            }
+            let account = &mut self.accounts[slot];
+            if account.nonce != Nonce::Unknown {
+                continue;
+            }
+            account.nonce = Nonce::Requested;
+            self.requesting += 1;
+            let client = Arc::clone(&self.client);
+            let wallet = Arc::clone(&self.wallet);
+            let number = account.number;
+            self.jobs.push(
+                async move { Done::Nonce { slot, result: client.next_nonce(wallet.address(number)).await } }
+                    .boxed(),
+            );
+        }
+        if self.requesting == 0 {
+            self.gate.set_ready();
+        }
+    }
+
+    /// Signs ahead on a thread that may block, one piece at a time.
+    fn sign(&mut self) {
+        let missing = self.signed_target.saturating_sub(self.signed.len());
+        if self.signing > 0 || missing == 0 {
+            return;
+        }
+        let wanted = missing.min(SIGN_PIECE);
+        let mut pieces = Vec::with_capacity(wanted);
+        while pieces.len() < wanted {
+            let Some(slot) = self.next_slot() else { break };
+            let account = &mut self.accounts[slot];
+            pieces.push((slot, account.epoch, account.number, account.next));
+            account.next += 1;
+        }
+        if pieces.is_empty() {
+            return;
+        }
+        self.signing = pieces.len();
+        let signer = Arc::clone(&self.tracker.signer);
+        let sign = move || {
+            let transfers = signer.sign(pieces.iter().map(|&(_, _, number, nonce)| (number, nonce)));
+            pieces
+                .into_iter()
+                .zip(transfers)
+                .map(|((slot, epoch, _, nonce), transfer)| Signed { slot, epoch, nonce, transfer })
+                .collect()
+        };
+        self.jobs.push(async move { Done::Signed(tokio::task::spawn_blocking(sign).await.ok()) }.boxed());
+    }
+
+    /// The next account in turn that may have one more transfer in flight.
+    fn next_slot(&mut self) -> Option<usize> {
+        for _ in 0..self.accounts.len() {
+            let slot = self.turn;
+            self.turn = (self.turn + 1) % self.accounts.len();
+            let account = &mut self.accounts[slot];
+            let confirmed = self.tracker.confirmed(account.number);
+            account.next = account.next.max(confirmed);
+            if account.nonce == Nonce::Known && account.next - confirmed < self.max_in_flight {
+                return Some(slot);
+            }
+        }
+        None
+    }
+
+    fn drop_stale_credit(&mut self) {
+        let credit = self.gate.credit();
+        let (why, excess) = if self.retry_at.is_some() {
+            (Dropped::Unreachable, credit)
+        } else if self.signed.is_empty() && self.signing == 0 && self.all_in_flight() {
+            (Dropped::InFlight, credit)
+        } else {
+            (Dropped::Behind, credit.saturating_sub(self.credit_limit))
+        };
+        if excess > 0 {
+            self.gate.spend(excess);
+            self.tracker.count(|counters| counters.drop_credit(why, excess));
+        }
+    }
+
+    fn all_in_flight(&self) -> bool {
+        self.accounts.iter().all(|account| {
+            let in_flight = account.next.saturating_sub(self.tracker.confirmed(account.number));
+            account.nonce == Nonce::Known && in_flight >= self.max_in_flight
+        })
+    }
+
+    fn submit(&mut self) {
+        let credit = self.gate.credit();
+        if self.submitting || credit == 0 || self.retry_at.is_some() {
+            return;
+        }
+        let most = self.client.max_batch().min(usize::try_from(credit).unwrap_or(usize::MAX));
+        let mut batch = Vec::with_capacity(most.min(self.signed.len()));
+        while batch.len() < most {
+            let Some(signed) = self.signed.pop_front() else { break };
+            let account = &self.accounts[signed.slot];
+            // Skips voided signatures: the account has started over, or the chain has this nonce already.
+            if signed.nonce < self.tracker.confirmed(account.number) {
+                continue;
+            }
+            if signed.epoch == account.epoch {
+                batch.push(signed);
+            } else if signed.nonce >= account.next {
+                self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
+            }
+        }
+        if batch.is_empty() {
+            return;
+        }
+        self.gate.spend(batch.len() as u64);
+        let accounts = &self.accounts;
+        self.tracker.sending(batch.iter().map(|s| (&s.transfer, accounts[s.slot].number, s.nonce)));
+        self.submitting = true;
+        let client = Arc::clone(&self.client);
+        let transactions = batch.iter().map(|signed| signed.transfer.bytes.clone()).collect();
+        self.jobs.push(
+            async move { Done::Submitted { result: client.submit(transactions).await, batch } }.boxed(),
+        );
+    }
+
+    fn handle(&mut self, done: Done) {
+        match done {
+            Done::Nonce { slot, result } => {
+                self.requesting -= 1;
+                match result {
+                    Ok(next) => self.set_nonce(slot, next),
+                    Err(error) => {
+                        self.accounts[slot].nonce = Nonce::Unknown;
+                        self.failed(&error);
+                    }
+                }
+            }
+            Done::Signed(signed) => {
+                self.signing = 0;
+                // None when the runtime is shutting down, and this task with it.
+                self.signed.extend(signed.into_iter().flatten());
+            }
+            Done::Submitted { batch, result } => {
+                self.submitting = false;
+                match result {
+                    Ok(outcomes) if outcomes.len() == batch.len() => self.answered(&batch, outcomes),
+                    Ok(outcomes) => {
+                        let (sent, got) = (batch.len(), outcomes.len());
+                        self.unanswered(&batch);
+                        self.failed(&ClientError::Malformed {
+                            node: self.client.node().to_owned(),
+                            call: "submit",
+                            what: format!("{got} results for {sent} transactions"),
+                        });
+                    }
+                    Err(error) => {
+                        self.unanswered(&batch);
+                        self.failed(&error);
+                    }
+                }
+            }
+        }
+    }
+
+    fn set_nonce(&mut self, slot: usize, next: u64) {
+        self.backoff = BACKOFF;
+        let account = &mut self.accounts[slot];
+        self.tracker.confirm(account.number, next);
+        account.set_nonce(next);
+    }
+
+    fn answered(&mut self, batch: &[Signed], outcomes: Vec<Submission>) {
+        self.backoff = BACKOFF;
+        let mut refused_ids = Vec::new();
+        let mut refusals = Vec::new();
+        let mut accepted = 0;
+        for (signed, outcome) in batch.iter().zip(outcomes) {
+            match outcome {
+                Submission::Accepted(_) => accepted += 1,
+                Submission::Refused(refusal) => {
+                    if !matches!(refusal.kind, RefusalKind::Duplicate | RefusalKind::StaleNonce) {
+                        refused_ids.push(signed.transfer.id);
+                    }
+                    self.refused(signed, &refusal);
+                    refusals.push(refusal.kind);
+                }
+            }
+        }
+        self.tracker.count(|counters| {
+            counters.accepted += accepted;
+            for kind in refusals {
+                counters.refuse(kind);
+            }
+        });
+        if !refused_ids.is_empty() {
+            self.tracker.refused(&refused_ids);
+        }
+    }
+
+    fn refused(&mut self, signed: &Signed, refusal: &Refusal) {
+        let account = &mut self.accounts[signed.slot];
+        if refusal.kind == RefusalKind::Full {
+            self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
+        }
+        // The account has started over already.
+        if account.epoch != signed.epoch {
+            return;
+        }
+        match refusal.kind {
+            // The node has it: nothing to do.
+            RefusalKind::Duplicate => {}
+            // Sends this nonce again, and those after it, which would wait behind a gap.
+            RefusalKind::Full => {
+                account.rewind(signed.nonce);
+            }
+            kind => {
+                tracing::debug!(
+                    node = self.client.node(), account = account.number, nonce = signed.nonce,
+                    reason = kind.label(), message = %refusal.message,
+                    "a transfer was refused; requesting the account's nonce"
+                );
+                account.start_over();
+            }
+        }
+    }
+
+    /// The call failed: any of these may have been accepted.
+    fn unanswered(&mut self, batch: &[Signed]) {
+        self.tracker.count(|counters| counters.unanswered += batch.len() as u64);
+        for signed in batch {
+            let account = &mut self.accounts[signed.slot];
+            if account.epoch == signed.epoch {
+                account.start_over();
+            }
+        }
+    }
+
+    fn failed(&mut self, error: &ClientError) {
+        // Calls that failed together are one failure.
+        if self.retry_at.is_none() {
+            tracing::debug!(node = self.client.node(), %error, "load to this node pauses");
+            self.retry_at = Some(Instant::now() + self.backoff);
+            self.backoff = (self.backoff * 2).min(BACKOFF_LIMIT);
+        }
+    }
+
+    /// Finds accounts whose transfers were accepted and then lost. Only checks at which the chain has grown
+    /// count: a chain that stands has lost nothing.
+    fn check(&mut self) {
+        let height = self.tracker.height();
+        let grown = height > self.height;
+        self.height = height;
+        for account in &mut self.accounts {
+            let confirmed = self.tracker.confirmed(account.number);
+            if account.check(confirmed, grown) >= CHECKS_WITHOUT_PROGRESS {
+                account.start_over();
+            }
+        }
+    }
+}

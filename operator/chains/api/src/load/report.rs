@@ -1,0 +1,265 @@
+//! The figures of a load.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use netsplit_plan::experiment::Spread;
+use serde::Serialize;
+
+use super::RefusalKind;
+
+/// Counts since the start of the load.
+///
+/// `offered = submitted + dropped + not yet handed over`, and
+/// `submitted = accepted + refused + unanswered + answers outstanding`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoadReport {
+    /// The transfers that the rate requires until now.
+    pub offered: u64,
+    /// Handed to a node. A transfer that is sent again counts again.
+    pub submitted: u64,
+    /// Accepted by a node.
+    pub accepted: u64,
+    /// Refused by a node, by reason; sent again later.
+    pub refused: BTreeMap<String, u64>,
+    /// Sent, but the call failed: a node may have them or not. Sent again later.
+    pub unanswered: u64,
+    /// Never sent, by reason: the load could not keep its rate.
+    pub dropped: BTreeMap<String, u64>,
+    /// Seen in a final block, where it has succeeded.
+    pub committed: u64,
+    /// Seen in a final block, where it has failed.
+    pub failed: u64,
+    /// Committed, divided by the time from the start to the end of the load or to the last commit, if later.
+    pub committed_per_second: f64,
+    /// From submitting to a node until the first node reports the block.
+    pub latency: Latency,
+    /// The same for each kind of a mix.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kinds: BTreeMap<&'static str, Latency>,
+    /// The same as a histogram, from the first bar with a transfer to the last.
+    pub latency_histogram: Vec<Bar>,
+    /// How long the load has run, without settling.
+    pub seconds: f64,
+    /// Whether the chain checks a signature on each transfer.
+    pub signatures_checked: bool,
+    /// Processor time that signing has taken before the clock started, and beside the nodes.
+    pub signing_ahead_seconds: f64,
+    pub signing_seconds: f64,
+    /// All latencies, so that those of an interval can be computed.
+    #[serde(skip)]
+    pub latencies: Spread,
+    /// The ages of the transfers that were sent and are not final.
+    #[serde(skip)]
+    pub waiting: Spread,
+}
+
+impl LoadReport {
+    /// All refusals, whatever the reason.
+    pub fn refused_total(&self) -> u64 {
+        self.refused.values().sum()
+    }
+
+    /// All that was never sent, whatever the reason.
+    pub fn dropped_total(&self) -> u64 {
+        self.dropped.values().sum()
+    }
+
+    /// What was never sent for a reason that is not the chain's backlog.
+    pub fn not_sent(&self) -> u64 {
+        self.dropped_total() - self.held_back()
+    }
+
+    /// What was never sent because too many earlier transfers were not final.
+    pub fn held_back(&self) -> u64 {
+        self.dropped.get(Dropped::InFlight.label()).copied().unwrap_or(0)
+    }
+}
+
+/// A latency distribution, in milliseconds; all zero without samples.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Latency {
+    pub samples: u64,
+    pub mean_ms: f64,
+    pub p50_ms: f64,
+    pub p90_ms: f64,
+    pub p99_ms: f64,
+    pub max_ms: f64,
+}
+
+impl Latency {
+    fn of(micros: &Histogram<u64>) -> Self {
+        if micros.is_empty() {
+            return Self::default();
+        }
+        let quantile = |share| micros.value_at_quantile(share) as f64 / 1000.0;
+        Self {
+            samples: micros.len(),
+            mean_ms: micros.mean() / 1000.0,
+            p50_ms: quantile(0.5),
+            p90_ms: quantile(0.9),
+            p99_ms: quantile(0.99),
+            max_ms: micros.max() as f64 / 1000.0,
+        }
+    }
+}
+
+/// Transfers that took at most `up_to_ms`, and longer than the limit of the bar before.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Bar {
+    pub up_to_ms: f64,
+    pub count: u64,
+}
+
+/// Bounds of the bars of each decade, in microseconds: round figures, each a third to a half above the one
+/// before.
+const BOUNDS_US: [u64; 7] = [1_000, 1_500, 2_000, 3_000, 4_000, 6_000, 8_000];
+
+fn histogram(latency: &Histogram<u64>) -> Vec<Bar> {
+    let mut bars: Vec<Bar> = Vec::new();
+    let mut bounds = (0..).flat_map(|decade| BOUNDS_US.map(|bound| bound * 10_u64.pow(decade)));
+    let mut bound = 0;
+    for value in latency.iter_recorded() {
+        while bound < latency.lowest_equivalent(value.value_iterated_to()) {
+            bound = bounds.next().unwrap_or(u64::MAX);
+            bars.push(Bar { up_to_ms: bound as f64 / 1000.0, count: 0 });
+        }
+        if let Some(bar) = bars.last_mut() {
+            bar.count += value.count_at_value();
+        }
+    }
+    let empty = bars.iter().take_while(|bar| bar.count == 0).count();
+    bars.split_off(empty)
+}
+
+/// Why credit was not used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Dropped {
+    /// The node did not answer.
+    Unreachable,
+    /// Every account of the lane has its full number of transfers that are not final.
+    InFlight,
+    /// Signing or the node's answers did not keep up with the rate.
+    Behind,
+    /// The contract or the offers of a mix did not become final.
+    NotSetUp,
+}
+
+impl Dropped {
+    fn label(self) -> &'static str {
+        match self {
+            Self::Unreachable => "node unreachable",
+            Self::InFlight => "too many in flight",
+            Self::Behind => "behind",
+            Self::NotSetUp => "mix not set up",
+        }
+    }
+}
+
+/// Latencies above this are recorded as this.
+const LATENCY_LIMIT: Duration = Duration::from_hours(1);
+
+/// The numbers behind a report.
+pub(super) struct Counters {
+    pub submitted: u64,
+    pub accepted: u64,
+    pub unanswered: u64,
+    pub committed: u64,
+    pub failed: u64,
+    refused: BTreeMap<RefusalKind, u64>,
+    dropped: BTreeMap<Dropped, u64>,
+    /// Microseconds.
+    latency: Histogram<u64>,
+    kinds: BTreeMap<&'static str, Histogram<u64>>,
+    /// When the last transfer was committed, since the start.
+    pub last_commit: Duration,
+}
+
+impl Counters {
+    pub fn new() -> Self {
+        let limit = LATENCY_LIMIT.as_micros() as u64;
+        Self {
+            submitted: 0,
+            accepted: 0,
+            unanswered: 0,
+            committed: 0,
+            failed: 0,
+            refused: BTreeMap::new(),
+            dropped: BTreeMap::new(),
+            latency: Histogram::new_with_bounds(1, limit, 3)
+                .expect("1 to an hour at three digits are valid bounds"),
+            kinds: BTreeMap::new(),
+            last_commit: Duration::ZERO,
+        }
+    }
+
+    pub fn refuse(&mut self, kind: RefusalKind) {
+        *self.refused.entry(kind).or_default() += 1;
+    }
+
+    pub fn drop_credit(&mut self, why: Dropped, count: u64) {
+        *self.dropped.entry(why).or_default() += count;
+    }
+
+    pub fn commit(&mut self, latency: Duration, since_start: Duration) {
+        self.committed += 1;
+        self.last_commit = since_start;
+        self.latency.saturating_record(latency.as_micros() as u64);
+    }
+
+    pub fn commit_of(&mut self, kind: &'static str, latency: Duration) {
+        self.kinds
+            .entry(kind)
+            .or_insert_with(|| Histogram::new_from(&self.latency))
+            .saturating_record(latency.as_micros() as u64);
+    }
+
+    /// `ran` is how long the load has run, `offered` the transfers that its rate required.
+    pub fn report(&self, offered: u64, ran: Duration, signatures_checked: bool) -> LoadReport {
+        let mut latencies = Spread::default();
+        for value in self.latency.iter_recorded() {
+            latencies.record(value.value_iterated_to(), value.count_at_value());
+        }
+        let over = ran.max(self.last_commit).as_secs_f64();
+        LoadReport {
+            offered,
+            submitted: self.submitted,
+            accepted: self.accepted,
+            refused: self.refused.iter().map(|(kind, count)| (kind.label().to_owned(), *count)).collect(),
+            unanswered: self.unanswered,
+            dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
+            committed: self.committed,
+            failed: self.failed,
+            committed_per_second: if over > 0.0 { self.committed as f64 / over } else { 0.0 },
+            latency: Latency::of(&self.latency),
+            kinds: self.kinds.iter().map(|(kind, latency)| (*kind, Latency::of(latency))).collect(),
+            latency_histogram: histogram(&self.latency),
+            seconds: ran.as_secs_f64(),
+            signatures_checked,
+            latencies,
+            ..LoadReport::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_latency_counts_in_the_first_bar_that_reaches_it() {
+        let mut counters = Counters::new();
+        assert_eq!(counters.report(0, Duration::ZERO, true).latency_histogram, []);
+        for (ms, times) in [(55, 2), (60, 1), (61, 4), (140, 1)] {
+            (0..times).for_each(|_| counters.commit(Duration::from_millis(ms), Duration::ZERO));
+        }
+        let report = counters.report(8, Duration::from_secs(1), true);
+        let bars: Vec<(f64, u64)> =
+            report.latency_histogram.iter().map(|bar| (bar.up_to_ms, bar.count)).collect();
+        assert_eq!(bars, [(60.0, 3), (80.0, 4), (100.0, 0), (150.0, 1)]);
+    }
+}

@@ -1,0 +1,74 @@
+//! A node that takes signed transactions.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::client::{ChainClient, ClientError, Id};
+
+/// What the load needs of a node beside its blocks.
+#[async_trait]
+pub trait Submitter: ChainClient {
+    /// Submits transactions; one result each, in the same order. On an error any of them may have been
+    /// accepted.
+    async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError>;
+
+    /// The nonce that the next transaction of that address has to carry, as of the newest final block.
+    async fn next_nonce(&self, address: &str) -> Result<u64, ClientError>;
+
+    /// Most transactions that one [`submit`](Self::submit) may carry.
+    fn max_batch(&self) -> usize;
+}
+
+/// What a node did with one transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Submission {
+    /// It waits for a block now.
+    Accepted(Id),
+    Refused(Refusal),
+}
+
+/// Why a node refused a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    pub kind: RefusalKind,
+    /// One sentence, as the node gave it.
+    pub message: String,
+}
+
+/// Why a node refused a transaction, for a sender that reacts to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum RefusalKind {
+    /// The node cannot take more now; the same transaction may be sent again later.
+    Full,
+    /// The node has it already.
+    Duplicate,
+    /// The nonce was used by an earlier transaction.
+    StaleNonce,
+    /// The nonce is too far ahead.
+    FutureNonce,
+    Funds,
+    Fee,
+    Signature,
+    WrongChain,
+    Malformed,
+    Other,
+}
+
+impl RefusalKind {
+    /// A short name for tables and JSON.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Full => "full",
+            Self::Duplicate => "duplicate",
+            Self::StaleNonce => "stale nonce",
+            Self::FutureNonce => "future nonce",
+            Self::Funds => "insufficient funds",
+            Self::Fee => "fee too low",
+            Self::Signature => "bad signature",
+            Self::WrongChain => "wrong chain",
+            Self::Malformed => "malformed",
+            Self::Other => "other",
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The download that an experiment expects: the first honest node gets a file, and all others fetch it.
+
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use futures::future::{BoxFuture, join_all, try_join_all};
+use netsplit_chains::{ClientError, Network, SharedFile, Sharing};
+use netsplit_plan::{
+    PlannedNode, TestnetPlan,
+    experiment::{Downloaded, Speeds},
+};
+use netsplit_spec::{Attack, Download, Role};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    API_PORT,
+    files::{File, Files},
+};
+
+/// No file of a user has a slash in its name.
+const NAME: &str = "netsplit/experiment";
+const POLL: Duration = Duration::from_millis(100);
+
+/// The nodes that share files.
+pub(crate) struct Swarm(Vec<(PlannedNode, Files)>);
+
+impl Swarm {
+    pub fn of(plan: &TestnetPlan, network: &Network) -> Self {
+        let client =
+            |node: &PlannedNode| (node.clone(), Files::new(&node.name, network(&node.name, API_PORT)));
+        Self(plan.nodes.iter().filter(|node| node.role != Role::Light).map(client).collect())
+    }
+}
+
+#[async_trait]
+impl Sharing for Swarm {
+    async fn files_of(&self, node: usize) -> Result<Vec<SharedFile>, ClientError> {
+        let Some((_, files)) = self.0.iter().find(|(one, _)| one.index == node) else {
+            return Ok(Vec::new());
+        };
+        Ok(files.list().await?.into_iter().map(shown).collect())
+    }
+
+    async fn download(&self, wanted: Download, cancel: BoxFuture<'_, ()>) -> Option<Downloaded> {
+        let trial = Trial { nodes: &self.0, wanted, last: watch::Sender::default() };
+        let ended = tokio::select! {
+            ended = trial.compare() => Some(ended.unwrap_or_else(|early| early)),
+            () = cancel => None,
+        };
+        trial.clear().await;
+        ended
+    }
+}
+
+fn shown(file: File) -> SharedFile {
+    let File { id, name, size, bytes, is_whole, is_carried, peers, bytes_per_second, parts, problem } = file;
+    SharedFile { id, name, size, bytes, is_whole, is_carried, peers, bytes_per_second, parts, problem }
+}
+
+/// So that no two downloads are of one file.
+fn new_seed() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64
+}
+
+struct Trial<'a> {
+    nodes: &'a [(PlannedNode, Files)],
+    wanted: Download,
+    /// The id of the newest file.
+    last: watch::Sender<String>,
+}
+
+fn leeches(node: &PlannedNode) -> bool {
+    node.conduct.byzantine == Some(Attack::Leech)
+}
+
+fn mean(speeds: &[f64]) -> u64 {
+    (speeds.iter().sum::<f64>() / speeds.len().max(1) as f64) as u64
+}
+
+impl Trial<'_> {
+    fn those(&self, are: impl Fn(&PlannedNode) -> bool) -> Vec<&Files> {
+        self.nodes.iter().filter(|(node, _)| are(node)).map(|(_, files)| files).collect()
+    }
+
+    /// The round with leechers is the first, in which honest nodes have earned no credit yet.
+    async fn compare(&self) -> Result<Downloaded, Downloaded> {
+        let leechers = self.those(leeches);
+        let speeds = self.round(&leechers).await?;
+        let alone = if leechers.is_empty() { None } else { Some(self.round(&[]).await?.honest) };
+        Ok(Downloaded::Whole { speeds, alone })
+    }
+
+    async fn round(&self, leechers: &[&Files]) -> Result<Speeds, Downloaded> {
+        // Also what an operator has left that died.
+        self.clear().await;
+        let (mut honest, not_begun) = (self.those(PlannedNode::is_honest), |error: ClientError| {
+            Downloaded::NotBegun(error.to_string())
+        });
+        let id =
+            honest.remove(0).add_random(NAME, self.wanted.size.0, new_seed()).await.map_err(not_begun)?.id;
+        self.last.send_replace(id.clone());
+        let (attackers, began) = (self.those(|node| !node.is_honest() && !leeches(node)), Instant::now());
+        try_join_all(attackers.iter().chain(leechers).map(|node| node.fetch(&id)))
+            .await
+            .map_err(not_begun)?;
+        let speeds = try_join_all(honest.iter().map(|node| self.speed(node, &id, began))).await?;
+        let took = began.elapsed();
+        let leeched = try_join_all(leechers.iter().map(|node| node.fetch(&id))).await.map_err(not_begun)?;
+        let leeched: Vec<_> = leeched.iter().map(|file| file.bytes as f64 / took.as_secs_f64()).collect();
+        Ok(Speeds { honest: mean(&speeds), leechers: mean(&leeched), took_ms: took.as_millis() as u64 })
+    }
+
+    /// The node may be down for a while.
+    async fn speed(&self, node: &Files, id: &str, began: Instant) -> Result<f64, Downloaded> {
+        let (size, mut seen) = (self.wanted.size.0, String::new());
+        while began.elapsed() <= self.wanted.within {
+            seen = match node.fetch(id).await {
+                Ok(file) if file.is_whole => return Ok(size as f64 / began.elapsed().as_secs_f64()),
+                Ok(file) => format!(
+                    "{} had {}% of it: {}",
+                    node.node,
+                    100 * file.bytes / size,
+                    file.problem.unwrap_or_else(|| format!("{} of its peers had any", file.peers))
+                ),
+                Err(error) => error.to_string(),
+            };
+            sleep(POLL).await;
+        }
+        Err(Downloaded::Late(seen))
+    }
+
+    async fn clear(&self) {
+        let cleared = join_all(self.nodes.iter().map(|(_, node)| self.clear_at(node))).await;
+        for error in cleared.into_iter().filter_map(Result::err) {
+            tracing::warn!(%error, "the experiment's file may stay until the next one");
+        }
+    }
+
+    async fn clear_at(&self, node: &Files) -> Result<(), ClientError> {
+        // A node that never found the file does not know its name.
+        let last = self.last.borrow().clone();
+        for file in node.list().await? {
+            if file.name == NAME || file.id == last {
+                node.remove(&file.id).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+//! A client of one node's shared files.
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+pub use netsplit_proto::files::File;
+use netsplit_proto::files::{AddRequest, FileId, ListRequest, files_client::FilesClient};
+use tonic::{Status, transport::Channel};
+
+use super::client::{called, channel, failed};
+use netsplit_chains::{ClientError, Connector};
+
+/// The most of one chunk that is added.
+pub const CHUNK_BYTES: usize = 128 << 10;
+
+#[derive(Clone, Debug)]
+pub struct Files {
+    pub node: String,
+    api: FilesClient<Channel>,
+}
+
+impl Files {
+    pub fn new(node: &str, connector: Connector) -> Self {
+        Self { node: node.to_owned(), api: FilesClient::new(channel(connector)) }
+    }
+
+    pub async fn add(
+        &self,
+        name: &str,
+        size: u64,
+        chunks: impl Stream<Item = Bytes> + Send + 'static,
+    ) -> Result<File, ClientError> {
+        let first = stream::iter([AddRequest { name: name.to_owned(), size, bytes: Bytes::new() }]);
+        let parts = first.chain(chunks.map(|bytes| AddRequest { bytes, ..AddRequest::default() }));
+        let answer = called(&self.node, "the file", self.api.clone().add(parts)).await?.next().await;
+        answer
+            .unwrap_or_else(|| Err(Status::unavailable("the node stops")))
+            .map_err(|status| failed(&self.node, "the file", status))
+    }
+
+    /// Bytes that follow from `seed`, and that nothing compresses.
+    pub async fn add_random(&self, name: &str, size: u64, seed: u64) -> Result<File, ClientError> {
+        let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+        let chunks = (0..size).step_by(CHUNK_BYTES).map(move |at| {
+            let mut chunk = vec![0; CHUNK_BYTES.min((size - at) as usize)];
+            random.fill(&mut chunk);
+            chunk.into()
+        });
+        self.add(name, size, stream::iter(chunks)).await
+    }
+
+    /// Begins the download, or says how far it is.
+    pub async fn fetch(&self, id: &str) -> Result<File, ClientError> {
+        called(&self.node, "the download", self.api.clone().fetch(FileId { id: id.to_owned() })).await
+    }
+
+    pub async fn list(&self) -> Result<Vec<File>, ClientError> {
+        Ok(called(&self.node, "its files", self.api.clone().list(ListRequest {})).await?.files)
+    }
+
+    pub async fn read(
+        &self,
+        id: &str,
+    ) -> Result<impl Stream<Item = Result<Bytes, ClientError>>, ClientError> {
+        let chunks =
+            called(&self.node, "the file", self.api.clone().read(FileId { id: id.to_owned() })).await?;
+        Ok(chunks.map_ok(|chunk| chunk.bytes).map_err(|status| failed(&self.node, "the file", status)))
+    }
+
+    pub async fn remove(&self, id: &str) -> Result<(), ClientError> {
+        called(&self.node, "the removal", self.api.clone().remove(FileId { id: id.to_owned() }))
+            .await
+            .map(drop)
+    }
+}

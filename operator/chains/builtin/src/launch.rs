@@ -1,0 +1,248 @@
+//! The genesis, and the files and command of each node.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use netsplit_config::{
+    API_PORT, AdminConfig, ApiConfig, Attack, ConsensusParams, FilesConfig, Genesis, GenesisAccount,
+    GenesisValidator, HTTP_PORT, HttpConfig, LogConfig, MempoolLimits, NodeConfig, PEER_PORT, Problem,
+    RetentionConfig, Role,
+};
+use netsplit_core::PROTOCOL_VERSION;
+use netsplit_core::ledger::{Rules, StakeRules, WorkRules};
+use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_spec as spec;
+
+use crate::accounts::{BALANCE, LoadWallet};
+use crate::keys::{Purpose, delegator_key, derive, identity};
+use crate::{Netsplit, peers};
+use netsplit_chains::launch::{
+    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Port, Ports, Program,
+    Protocol, at_port, hosts_fit,
+};
+use netsplit_chains::load::Wallet;
+
+const PROGRAM: &str = "netsplit-node";
+const CONFIG_FILE: &str = "node.toml";
+const GENESIS_FILE: &str = "genesis.json";
+const NODE_KEY_FILE: &str = "node.key";
+const VALIDATOR_KEY_FILE: &str = "validator.key";
+const DATA_DIR: &str = "data";
+const ADMIN_SOCKET: &str = "data/admin.sock";
+
+const PUBLIC: u32 = 0o644;
+const SECRET: u32 = 0o600;
+
+/// A fixed time (2024-01-01): the same plan gives the same chain, byte for byte. It only has to be before the
+/// first block.
+const GENESIS_TIME_MS: u64 = 1_704_067_200_000;
+
+// The spec crate may not depend on the node's crates; this crate knows both.
+const _: () = assert!(spec::MAX_VALIDATORS == netsplit_core::MAX_VALIDATORS as u64);
+
+/// The voting power of each validator without stake.
+const POWER: u64 = 1;
+/// Of all miners together: a few per cent of one core.
+const HASHES_PER_SECOND: u64 = 20_000;
+const MINING_REWARD: u64 = 1 << 20;
+const STAKING_REWARD: u64 = 100;
+
+impl Launch for Netsplit {
+    fn program(&self) -> Program {
+        Program { name: PROGRAM, variable: None, remedy: "put it beside netsplit: `make install` does" }
+    }
+
+    fn not_in_pods(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn ports(&self) -> Ports {
+        // Sessions are TCP; UDP on the same number belongs to discovery.
+        let peer = |protocol| Port { protocol, number: PEER_PORT };
+        Ports { peer: vec![peer(Protocol::Tcp), peer(Protocol::Udp)], api: API_PORT, http: HTTP_PORT }
+    }
+
+    fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
+        hosts_fit(plan, hosts)?;
+        let (genesis, _) = genesis(plan)?;
+        // One buffer for all nodes: with many accounts it is the bulk of what is written.
+        let genesis = Bytes::from(genesis.to_json());
+        plan.nodes.iter().map(|node| node_artifacts(plan, hosts, node, &genesis)).collect()
+    }
+
+    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> String {
+        identity(plan, node)
+    }
+
+    fn voter(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String> {
+        (node.role == spec::Role::Validator)
+            .then(|| derive(plan.seed, Purpose::Validator, &node.name).public().to_string())
+    }
+}
+
+/// The accounts that the genesis funds for load, with their keys.
+pub fn load_wallet(plan: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError> {
+    let (genesis, wallet) = genesis(plan)?;
+    Ok(Arc::new(wallet.for_chain(genesis.hash())))
+}
+
+/// The genesis of a plan, and the accounts that it funds.
+fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> {
+    let rules = rules(plan);
+    let is_staked = matches!(rules, Rules::Stake(_));
+    if plan.validators().next().is_none() && !rules.is_work() {
+        return Err(ArtifactsError::NoValidator { testnet: plan.name.clone() });
+    }
+    let validator = |node: &PlannedNode| GenesisValidator {
+        address: derive(plan.seed, Purpose::Validator, &node.name).public(),
+        power: if is_staked { node.stake.unwrap_or(spec::NodeGroup::DEFAULT_STAKE).into() } else { POWER },
+        name: node.name.clone(),
+    };
+    let wallet = LoadWallet::of_plan(plan);
+    let account = |address| GenesisAccount { address, balance: BALANCE };
+    let mut genesis = Genesis {
+        rules,
+        chain_name: plan.name.clone(),
+        genesis_time_ms: GENESIS_TIME_MS,
+        protocol_version: PROTOCOL_VERSION,
+        activation_heights: std::collections::BTreeMap::new(),
+        consensus: consensus(plan),
+        validators: plan.validators().map(validator).collect(),
+        accounts: wallet.keys().iter().map(|key| account(key.public())).collect(),
+    };
+    if is_staked {
+        genesis.accounts.extend(
+            genesis
+                .validators
+                .iter()
+                .map(|validator| validator.address)
+                .chain([delegator_key(plan).public()])
+                .map(account),
+        );
+    }
+    if rules.is_work() {
+        genesis.consensus.max_block_bytes = WorkRules::MAX_BLOCK_BYTES;
+    }
+    genesis.validate().map_err(|problems| invalid(plan, GENESIS_FILE, &problems))?;
+    Ok((genesis, wallet))
+}
+
+fn rules(plan: &TestnetPlan) -> Rules {
+    let ms = |time: Duration| time.as_millis() as u64;
+    match plan.consensus {
+        None | Some(spec::Consensus::Bft { .. }) => Rules::Fixed,
+        Some(spec::Consensus::Dpos { validators, epoch, unbonding, .. }) => Rules::Stake(StakeRules {
+            validators,
+            epoch_ms: ms(epoch),
+            unbonding_ms: ms(unbonding),
+            reward: STAKING_REWARD,
+        }),
+        Some(spec::Consensus::Pow { block_time, final_depth, halving_blocks }) => Rules::Work(WorkRules {
+            first_difficulty: (HASHES_PER_SECOND * ms(block_time) / 1000) as u32,
+            final_depth: final_depth.into(),
+            reward: MINING_REWARD,
+            halving_blocks: halving_blocks.into(),
+        }),
+    }
+}
+
+fn consensus(plan: &TestnetPlan) -> ConsensusParams {
+    let defaults = ConsensusParams::default();
+    let millis = |given: Option<Duration>, default| given.map_or(default, |value| value.as_millis() as u64);
+    ConsensusParams {
+        block_time_ms: plan.block_time.as_millis() as u64,
+        propose_timeout_ms: millis(plan.timeouts.propose, defaults.propose_timeout_ms),
+        prevote_timeout_ms: millis(plan.timeouts.prevote, defaults.prevote_timeout_ms),
+        precommit_timeout_ms: millis(plan.timeouts.precommit, defaults.precommit_timeout_ms),
+        ..defaults
+    }
+}
+
+fn node_artifacts(
+    plan: &TestnetPlan,
+    hosts: &[NodeHost],
+    node: &PlannedNode,
+    genesis: &Bytes,
+) -> Result<NodeArtifacts, ArtifactsError> {
+    let validates = node.role == spec::Role::Validator;
+    let config = NodeConfig {
+        name: node.name.clone(),
+        roles: vec![match node.role {
+            spec::Role::Validator => Role::Validator,
+            spec::Role::Full => Role::Full,
+            spec::Role::Light => Role::Light,
+            spec::Role::Miner => Role::Miner,
+        }],
+        data_dir: DATA_DIR.into(),
+        genesis_file: GENESIS_FILE.into(),
+        node_key_file: NODE_KEY_FILE.into(),
+        validator_key_file: validates.then(|| VALIDATOR_KEY_FILE.into()),
+        hashes_per_second: node
+            .hash_rate
+            .map(|millionths| (HASHES_PER_SECOND * u64::from(millionths) / 1_000_000) as u32),
+        peer: peers::config(plan, hosts, node)?,
+        api: ApiConfig { listen: SocketAddr::new(hosts[node.index].bind, API_PORT) },
+        http: HttpConfig { listen: SocketAddr::new(hosts[node.index].bind, HTTP_PORT) },
+        mempool: MempoolLimits::default(),
+        retention: RetentionConfig {
+            blocks: plan.retention.map_or(RetentionConfig::default().blocks, |kept| kept.blocks),
+            snapshot_lag: plan.snapshot_lag,
+            ..RetentionConfig::default()
+        },
+        byzantine: attack(plan, hosts, &node.conduct),
+        log: LogConfig::default(),
+        files: plan.files.map(|limits| FilesConfig {
+            disk_bytes: limits.disk.map(|size| size.0),
+            upload_bits_per_second: limits.upload,
+            download_bits_per_second: limits.download,
+        }),
+        admin: match &hosts[node.index].admin {
+            AdminPlace::Nowhere => None,
+            AdminPlace::OwnFolder => Some(AdminConfig { socket: ADMIN_SOCKET.into(), group: false }),
+            AdminPlace::Shared(socket) => Some(AdminConfig { socket: socket.clone(), group: true }),
+        },
+    };
+    config.validate().map_err(|problems| invalid(plan, CONFIG_FILE, &problems))?;
+
+    let key = |purpose| Bytes::from(derive(plan.seed, purpose, &node.name).to_file_text());
+    let file = |path: &str, bytes, mode| ArtifactFile { path: PathBuf::from(path), bytes, mode };
+    let mut files = vec![
+        file(GENESIS_FILE, genesis.clone(), PUBLIC),
+        file(CONFIG_FILE, Bytes::from(config.to_toml()), PUBLIC),
+        file(NODE_KEY_FILE, key(Purpose::Node), SECRET),
+    ];
+    if validates {
+        files.push(file(VALIDATOR_KEY_FILE, key(Purpose::Validator), SECRET));
+    }
+    let command = [PROGRAM, "--config", CONFIG_FILE].map(String::from).to_vec();
+    let admin_socket = config.admin.map(|admin| admin.socket);
+    Ok(NodeArtifacts { node: node.name.clone(), files, command, environment: Vec::new(), admin_socket })
+}
+
+fn attack(plan: &TestnetPlan, hosts: &[NodeHost], conduct: &spec::Conduct) -> Option<Attack> {
+    let identities = conduct.identities.unwrap_or(spec::Attack::DEFAULT_IDENTITIES) as u16;
+    Some(match conduct.byzantine? {
+        spec::Attack::Equivocate => Attack::Equivocate,
+        spec::Attack::Withhold => Attack::Withhold,
+        spec::Attack::Flood => Attack::Flood,
+        spec::Attack::Slow => Attack::Slow,
+        spec::Attack::Lie => Attack::Lie,
+        spec::Attack::Spy => Attack::Spy,
+        spec::Attack::Selfish => Attack::Selfish,
+        spec::Attack::Majority => Attack::Majority,
+        spec::Attack::Leech => Attack::Leech,
+        spec::Attack::Sybil => Attack::Sybil { identities },
+        spec::Attack::Eclipse => {
+            let victim = plan.node(conduct.victim.as_ref()?)?;
+            Attack::Eclipse { identities, victim: at_port(&hosts[victim.index].host, PEER_PORT) }
+        }
+    })
+}
+
+fn invalid(plan: &TestnetPlan, file: &'static str, problems: &[Problem]) -> ArtifactsError {
+    let problems = problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+    ArtifactsError::Invalid { testnet: plan.name.clone(), file, problems }
+}

@@ -1,0 +1,62 @@
+//! The built-in chain, whose node is `netsplit-node`, as the operator and its users see it.
+
+mod accounts;
+mod client;
+pub mod cometbft;
+mod download;
+mod explorer;
+pub mod files;
+mod keys;
+mod launch;
+mod mix;
+mod peers;
+mod spies;
+pub mod wallet;
+mod wire;
+
+use std::sync::Arc;
+
+use netsplit_chains::{
+    ArtifactsError, Chain, ChainClient, Connector, Extras, LoadSource, Network, Submitter,
+};
+pub use netsplit_config::API_PORT;
+use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_spec::Attack;
+
+use self::{client::NetsplitClient, download::Swarm, explorer::Explorer, spies::Spies};
+pub use self::{
+    client::channel,
+    keys::{delegator_key, ready_key, validator_key},
+    launch::load_wallet,
+};
+
+/// The chain of this project.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Netsplit;
+
+/// A client of the node whose API the connector reaches.
+pub fn client(node: &str, connector: Connector) -> Arc<dyn Submitter> {
+    Arc::new(NetsplitClient::new(node, connector))
+}
+
+impl Chain for Netsplit {
+    fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
+        client(node, network(node, API_PORT))
+    }
+
+    fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {
+        let connector = |node: &PlannedNode| network(&node.name, API_PORT);
+        let spying = plan.nodes.iter().filter(|node| node.conduct.byzantine == Some(Attack::Spy));
+        let spies = Spies::new(spying.map(|node| NetsplitClient::new(&node.name, connector(node))).collect());
+        let loaded = |node: &PlannedNode| {
+            spies.noting(client(&node.name, connector(node)), keys::identity(plan, node))
+        };
+        let nodes = plan.nodes.iter().filter(|node| node.serves_honestly()).map(loaded).collect();
+        Ok(Extras {
+            load: Some(LoadSource { wallet: load_wallet(plan)?, nodes }),
+            spies: Some(spies),
+            sharing: Some(Arc::new(Swarm::of(plan, network))),
+            explorer: Some(Arc::new(Explorer(Arc::clone(network)))),
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! A chain, seen through the one of its nodes that is furthest ahead.
+
+use std::cmp::Reverse;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use crate::channel;
+use futures::future::join_all;
+use netsplit_chains::Connector;
+use netsplit_core::Hash;
+use netsplit_proto::node::{self as wire, node_client::NodeClient};
+use tokio::time::timeout;
+use tonic::{Response, Status, transport::Channel};
+
+use crate::wallet::{Error, Result};
+
+const CALL_LIMIT: Duration = Duration::from_secs(5);
+const MAX_NODES: usize = 5;
+/// A node is behind if it lacks a block that is so much younger than its own, and the one before.
+const BEHIND_MS: u64 = 1000;
+
+#[derive(Debug)]
+pub struct Ledger {
+    pub chain_id: Hash,
+    nodes: Vec<(String, Channel)>,
+    is_pinned: bool,
+    current: AtomicUsize,
+}
+
+impl Ledger {
+    /// `nodes` are full nodes, the most promising first. If `is_pinned`, only the first is used.
+    pub async fn connect(
+        nodes: impl IntoIterator<Item = (String, Connector)>,
+        is_pinned: bool,
+    ) -> Result<Self> {
+        let nodes =
+            nodes.into_iter().take(MAX_NODES).map(|(name, connector)| (name, channel(connector))).collect();
+        let ledger = Self { chain_id: Hash::ZERO, nodes, is_pinned, current: AtomicUsize::new(0) };
+        let id = ledger.choose_node().await?.genesis_hash[..].try_into().map_err(|_| ledger.malformed())?;
+        Ok(Self { chain_id: Hash::from_bytes(id), ..ledger })
+    }
+
+    pub fn node(&self) -> &str {
+        &self.nodes[self.current.load(Ordering::Relaxed)].0
+    }
+
+    /// Returns the status of the one that is asked from now on.
+    pub(crate) async fn choose_node(&self) -> Result<wire::Status> {
+        let mut answers = join_all((0..self.nodes.len()).map(|place| self.status_of(place))).await;
+        let heads = answers.iter().enumerate().filter_map(|(place, answer)| {
+            answer.as_ref().ok().map(|status| (status.final_height, status.final_time_ms, Reverse(place)))
+        });
+        let none = || Error::Unreachable {
+            node: "the testnet".to_owned(),
+            why: "no honest full node is reached; see `netsplit status`".to_owned(),
+        };
+        let (newest, newest_ms, Reverse(best)) = heads.max().ok_or_else(none)?;
+        let place = if self.is_pinned { 0 } else { best };
+        self.current.store(place, Ordering::Relaxed);
+        let status = answers.swap_remove(place)?;
+        if status.final_height + 1 < newest && status.final_time_ms + BEHIND_MS < newest_ms {
+            return Err(Error::Behind { node: status.name, height: status.final_height, newest });
+        }
+        Ok(status)
+    }
+
+    /// By the node's clock.
+    pub async fn time_after(&self, duration: Duration) -> Result<u64> {
+        Ok(self
+            .status_of(self.current.load(Ordering::Relaxed))
+            .await?
+            .time_ms
+            .saturating_add(duration.as_millis() as u64))
+    }
+
+    async fn status_of(&self, place: usize) -> Result<wire::Status> {
+        self.ask_node(place, |node| async {
+            NodeClient::new(node).get_status(wire::GetStatusRequest {}).await
+        })
+        .await
+    }
+
+    pub(crate) async fn ask<T, F: Future<Output = tonic::Result<Response<T>>>>(
+        &self,
+        call: impl FnOnce(Channel) -> F,
+    ) -> Result<T> {
+        self.ask_node(self.current.load(Ordering::Relaxed), call).await
+    }
+
+    async fn ask_node<T, F: Future<Output = tonic::Result<Response<T>>>>(
+        &self,
+        place: usize,
+        call: impl FnOnce(Channel) -> F,
+    ) -> Result<T> {
+        let (name, channel) = &self.nodes[place];
+        let answer = timeout(CALL_LIMIT, call(channel.clone()))
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("5 s have passed")));
+        answer.map(Response::into_inner).map_err(|status| Error::of(name, &status))
+    }
+
+    pub(crate) fn malformed(&self) -> Error {
+        Error::of(self.node(), &Status::internal("its answer is malformed"))
+    }
+}

@@ -1,0 +1,110 @@
+//! What a chain holds.
+
+use netsplit_core::{Address, Hash, Operation, encode};
+use netsplit_proto::ledger::{self as wire, ledger_client::LedgerClient};
+use serde::Serialize;
+use tonic::transport::Channel;
+
+use crate::wallet::error::optional;
+use crate::wallet::{Error, Ledger, Result};
+
+/// The keys are those of `netsplit wallet show --json`: add, never rename.
+#[derive(Debug, Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
+pub enum Found {
+    Block(wire::Block),
+    Transaction(wire::Transaction),
+    Account {
+        #[serde(flatten)]
+        holdings: wire::Holdings,
+        events: Vec<wire::Event>,
+    },
+    Token(wire::Token),
+    Offer(wire::Offer),
+    Lock(wire::Lock),
+}
+
+fn client(node: Channel) -> LedgerClient<Channel> {
+    LedgerClient::new(node).max_decoding_message_size(64 << 20)
+}
+
+fn by(key: &str) -> wire::Key {
+    wire::Key { key: key.to_owned() }
+}
+
+impl Ledger {
+    pub async fn holdings(&self, key: &str) -> Result<wire::Holdings> {
+        self.ask(|node| async { client(node).get_holdings(by(key)).await }).await
+    }
+
+    pub async fn token(&self, key: &str) -> Result<wire::Token> {
+        self.ask(|node| async { client(node).get_token(by(key)).await }).await
+    }
+
+    pub async fn offer(&self, key: &str) -> Result<wire::Offer> {
+        self.ask(|node| async { client(node).get_offer(by(key)).await }).await
+    }
+
+    pub async fn lock(&self, key: &str) -> Result<wire::Lock> {
+        self.ask(|node| async { client(node).get_lock(by(key)).await }).await
+    }
+
+    pub async fn transaction(&self, key: &str) -> Result<wire::Transaction> {
+        self.ask(|node| async { client(node).describe_transaction(by(key)).await }).await
+    }
+
+    pub async fn tokens(&self) -> Result<wire::Tokens> {
+        let mut all = wire::Tokens::default();
+        loop {
+            let after = by(all.tokens.last().map_or("", |last| &last.symbol));
+            let page = self.ask(|node| async { client(node).list_tokens(after).await }).await?.tokens;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.tokens.extend(page);
+        }
+    }
+
+    pub async fn offers(&self) -> Result<wire::Offers> {
+        let mut all = wire::Offers::default();
+        loop {
+            let after = by(all.offers.last().map_or("", |last| &last.id));
+            let page = self.ask(|node| async { client(node).list_offers(after).await }).await?.offers;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.offers.extend(page);
+        }
+    }
+
+    pub async fn try_out(&self, signer: &Address, operation: &Operation) -> Result<wire::Receipt> {
+        let request = wire::TryOutRequest { signer: signer.to_string(), operation: encode(operation) };
+        let receipt = self.ask(|node| async { client(node).try_out(request).await }).await?;
+        receipt.failure.clone().map_or(Ok(receipt), |why| Err(Error::Refused(why)))
+    }
+
+    /// A height, an id, an address or a symbol.
+    pub async fn find(&self, key: &str) -> Result<Found> {
+        if key.parse::<Hash>().is_ok() {
+            if let Some(found) = optional(self.transaction(key).await)? {
+                return Ok(Found::Transaction(found));
+            }
+            if let Some(found) = optional(self.offer(key).await)? {
+                return Ok(Found::Offer(found));
+            }
+            optional(self.lock(key).await)?.map(Found::Lock).ok_or_else(|| {
+                Error::NotFound(format!("{} has no transaction, open offer or lock {key}", self.node()))
+            })
+        } else if key.parse::<u64>().is_ok() {
+            self.ask(|node| async { client(node).describe_block(by(key)).await }).await.map(Found::Block)
+        } else if key.starts_with("ns1") {
+            let request = wire::ListEventsRequest { contract: key.to_owned(), before_height: 0 };
+            let events = self.ask(|node| async { client(node).list_events(request).await }).await?.events;
+            Ok(Found::Account { holdings: self.holdings(key).await?, events })
+        } else {
+            optional(self.token(&key.to_uppercase()).await)?
+                .map(Found::Token)
+                .ok_or_else(|| Error::NotFound(format!("`{key}` is no height, id, account or token")))
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads and changes the stakes of a testnet, with the keys that its seed gives.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use crate::{delegator_key, validator_key};
+pub use netsplit_core::ledger::StakeAction;
+use netsplit_core::{Action, SecretKey};
+use netsplit_plan::TestnetPlan;
+use netsplit_proto::node::{GetStakesRequest, node_client::NodeClient};
+use serde::Serialize;
+
+use crate::wallet::{Error, Ledger, Result, Sender};
+
+/// The keys are those of `netsplit stake --json`: add, never rename.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Candidate {
+    /// Its address, if it is no node of the testnet.
+    pub node: String,
+    pub stake: u64,
+    pub power: u64,
+    pub standing: String,
+    pub bonded: u64,
+    pub unbonding: u64,
+    pub bound_for_ms: u64,
+}
+
+/// Acts as the delegator, or as each candidate itself.
+#[derive(Debug)]
+pub struct Staker<'a> {
+    plan: &'a TestnetPlan,
+    ledger: Ledger,
+    delegator: Option<SecretKey>,
+}
+
+impl<'a> Staker<'a> {
+    pub fn new(plan: &'a TestnetPlan, ledger: Ledger, delegates: bool) -> Self {
+        Self { plan, ledger, delegator: delegates.then(|| delegator_key(plan)) }
+    }
+
+    /// The largest stake first.
+    pub async fn candidates(&self) -> Result<Vec<Candidate>> {
+        let names: Vec<_> = self
+            .plan
+            .validators()
+            .map(|node| (validator_key(self.plan, &node.name).public().to_string(), &node.name))
+            .collect();
+        let request =
+            GetStakesRequest { owner: self.delegator.iter().map(|key| key.public().to_string()).collect() };
+        let mut stakes =
+            self.ledger.ask(|node| async { NodeClient::new(node).get_stakes(request).await }).await?.stakes;
+        stakes.sort_by_key(|one| Reverse(one.stake));
+        let candidates = stakes.into_iter().map(|one| Candidate {
+            node: names
+                .iter()
+                .find(|(address, _)| *address == one.candidate)
+                .map_or(&one.candidate, |(_, name)| name)
+                .clone(),
+            stake: one.stake,
+            power: one.power,
+            standing: one.standing,
+            bonded: one.bonded,
+            unbonding: one.unbonding,
+            bound_for_ms: one.bound_for_ms,
+        });
+        Ok(candidates.collect())
+    }
+
+    /// Returns when it is final.
+    pub async fn act(&self, candidate: &Candidate, action: StakeAction, patience: Duration) -> Result<()> {
+        // A proposer drops what does not apply without a word to its sender.
+        if let Some(why) = obstacle(candidate, action) {
+            return Err(Error::Refused(why));
+        }
+        let own = validator_key(self.plan, &candidate.node);
+        let action = Action::Stake { candidate: own.public(), action };
+        Sender::new(self.delegator.clone().unwrap_or(own), patience)
+            .send(&self.ledger, action)
+            .await
+            .map(drop)
+    }
+}
+
+fn obstacle(candidate: &Candidate, action: StakeAction) -> Option<String> {
+    let Candidate { node, bonded, bound_for_ms, .. } = candidate;
+    Some(match action {
+        StakeAction::Bond { .. } if candidate.standing == "slashed" => {
+            format!("{node} has signed twice, and takes no stake")
+        }
+        StakeAction::Unbond { amount } if amount > *bonded => {
+            format!("this account has {bonded} with {node}, which is less than {amount}")
+        }
+        StakeAction::Withdraw if candidate.unbonding == 0 => {
+            format!("this account has unbonded nothing from {node}")
+        }
+        StakeAction::Withdraw if *bound_for_ms > 0 => {
+            format!("the stake is bound for another {} s", bound_for_ms.div_ceil(1000))
+        }
+        _ => return None,
+    })
+}
