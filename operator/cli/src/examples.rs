@@ -3,8 +3,9 @@
 use std::{borrow::Cow, fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _, path::Path};
 
 use anyhow::{Context as _, Result};
+use netsplit_host::nearest;
 
-use crate::{nearest, problem::Usage};
+use crate::problem::Usage;
 
 /// Written beside the YAML files, which point editors to it.
 const SCHEMA_FILE: &str = "netsplit.schema.json";

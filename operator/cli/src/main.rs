@@ -10,24 +10,12 @@ mod output;
 mod chains;
 mod cli;
 mod commands;
-mod disk;
 mod documents;
 mod examples;
-mod lease;
-mod lock;
-mod nearest;
-mod observe;
-mod paths;
 mod pod_agent;
 mod preflight;
 mod problem;
-mod programs;
-mod progress;
-mod quality;
-mod report;
-mod selector;
 mod shutdown;
-mod supervisor;
 mod tail;
 mod targets;
 mod units;
@@ -86,7 +74,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         }
         Command::Supervisor { dir } => {
             log_to_stderr();
-            runtime()?.block_on(supervisor::run(&dir))?;
+            runtime()?.block_on(netsplit_supervisor::run(&dir, chains::of))?;
         }
         Command::PodAgent(args) => {
             log_to_stderr();
@@ -128,7 +116,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         }
         (Place::Machine, None) => {
             // Checked here, since a supervisor could report a malformed value only in its log.
-            lease::here()?;
+            netsplit_supervisor::lease::here()?;
             Box::new(Local)
         }
         (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone()).await?),

@@ -112,16 +112,6 @@ fn steers(character: char) -> bool {
     }
 }
 
-/// A word as a shell takes it.
-pub fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 /// [`try_print`] as a writer, for text that is too long to hold. Each write must be whole characters.
 pub struct Text;
 
@@ -172,7 +162,7 @@ fn end_if_closed<T>(written: io::Result<T>) -> io::Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::{printable, quoted};
+    use super::printable;
 
     #[test]
     fn text_stays_and_what_steers_a_terminal_is_escaped() {
@@ -186,10 +176,5 @@ mod tests {
         let json = serde_json::to_string(text).unwrap();
         assert!(printable(&json).is_ascii());
         assert_eq!(serde_json::from_str::<String>(&printable(&json)).unwrap(), text);
-    }
-
-    #[test]
-    fn a_word_is_quoted_for_a_shell() {
-        assert_eq!(["a/b.yaml", "it's so", ""].map(quoted), ["a/b.yaml", r"'it'\''s so'", "''"]);
     }
 }

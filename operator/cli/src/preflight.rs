@@ -1,21 +1,18 @@
 //! Checks, before anything starts, that a testnet can start on this machine. The backend checks what the
 //! kernel must allow.
 
-use std::{
-    fs::File,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::local::LocalConfig;
-use netsplit_spec::Testnet;
-
-use crate::{
+use netsplit_host::{
     disk,
     paths::{self, TestnetDir},
-    problem::Usage,
-    programs,
 };
+use netsplit_spec::Testnet;
+use netsplit_supervisor::programs;
+
+use crate::problem::Usage;
 
 /// What a node writes before its first block is final: its database, its log of votes, its configuration.
 const NODE_BYTES: u64 = 4 << 20;
@@ -26,7 +23,7 @@ pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     let state = dir.root.parent().unwrap_or(&dir.root);
     let nodes = netsplit_spec::node_names(testnet).len();
     // Made first, so that a missing folder belongs to the owner of the folder around it.
-    let state_is_ours = paths::make_root().and_then(|root| writable(&root));
+    let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
     let checks = [program(testnet, state), state_is_ours, room(state, nodes)];
     let problems: Vec<String> =
         checks.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
@@ -41,15 +38,6 @@ fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
     let found = programs::find(crate::chains::of_kind(testnet.chain).program(), &config)?;
     programs::try_start(&found)
-}
-
-/// Makes the folder if need be, and a file in it.
-pub fn writable(folder: &Path) -> Result<()> {
-    std::fs::create_dir_all(folder)
-        .with_context(|| format!("cannot make the folder {}", folder.display()))?;
-    let trial: PathBuf = folder.join(format!(".netsplit-{}", std::process::id()));
-    let made = File::create(&trial).and_then(|_| std::fs::remove_file(&trial));
-    made.with_context(|| format!("cannot write into {}", folder.display()))
 }
 
 /// Passes if the free space is unknown.
@@ -70,16 +58,6 @@ fn room(state: &Path, nodes: usize) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_folder_that_cannot_be_written_is_named() {
-        let dir = tempfile::tempdir().unwrap();
-        writable(&dir.path().join("a/b")).unwrap();
-        assert_eq!(std::fs::read_dir(dir.path().join("a/b")).unwrap().count(), 0, "nothing stays");
-        std::fs::write(dir.path().join("file"), "").unwrap();
-        let error = format!("{:#}", writable(&dir.path().join("file/out")).unwrap_err());
-        assert!(error.starts_with("cannot make the folder /") && error.contains("file/out"), "{error}");
-    }
 
     #[test]
     fn too_little_room_is_reported_with_the_room_needed() {

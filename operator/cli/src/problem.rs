@@ -4,22 +4,12 @@
 use std::fmt;
 
 use netsplit_backend::local::Refusal;
+pub use netsplit_host::Usage;
 use netsplit_plan::experiment::ExitCode;
-
-/// What a person can put right before anything was started: the command line, a file, a folder, a program.
-/// Exit code 2.
-#[derive(Debug)]
-pub struct Usage(pub String);
 
 /// The chain was tested and failed: exit code 1.
 #[derive(Debug)]
 pub struct ChainFailed(pub String);
-
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 impl fmt::Display for ChainFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -27,7 +17,6 @@ impl fmt::Display for ChainFailed {
     }
 }
 
-impl std::error::Error for Usage {}
 impl std::error::Error for ChainFailed {}
 
 /// Any other error is netsplit's own or the machine's, and proves nothing about the chain.

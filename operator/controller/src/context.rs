@@ -308,7 +308,8 @@ mod tests {
                 "metadata": { "name": "e", "namespace": "n" }, "status": { "phase": "Invalid" },
             })
         };
-        let newer = object(serde_json::json!({ "testnet": { "of": "a later version" } }));
+        let mut newer = object(serde_json::json!({ "testnet": "t" }));
+        newer["metadata"]["labels"] = "of a later version".into();
         let answer = newer.to_string().into_bytes();
         let client = Client::new(
             tower::service_fn(move |_: Request<Body>| {

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use netsplit_supervisor::options::Observe;
 
 use super::NameArg;
-use crate::{observe::Observe, units::Duration};
+use crate::units::Duration;
 
 #[derive(Debug, Args)]
 pub struct UpArgs {

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use netsplit_host::nearest;
 
 use crate::{
     cli::ExecArgs,
-    nearest,
     problem::Usage,
     targets::{self, Found, Target},
 };

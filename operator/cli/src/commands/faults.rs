@@ -3,11 +3,11 @@
 use anyhow::Result;
 use netsplit_proto::control::{AddFaultRequest, HealRequest, Quality, Selector, selector::Side};
 use netsplit_spec::Links;
+use netsplit_supervisor::quality;
 
 use crate::{
     cli::{CutArgs, HealArgs, HoldArgs, LinkArgs, QualityArgs, SplitArgs, TestnetArg},
     problem::Usage,
-    quality,
     targets::{self, Target},
     units,
 };

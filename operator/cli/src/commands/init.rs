@@ -1,8 +1,9 @@
 //! `netsplit init`: the testnet and the experiment that everybody starts from.
 
 use anyhow::Result;
+use netsplit_host::shell::quoted;
 
-use crate::{cli::InitArgs, examples, output::quoted};
+use crate::{cli::InitArgs, examples};
 
 pub fn run(args: &InitArgs) -> Result<()> {
     let experiment = examples::find("split-brain")?;

@@ -4,11 +4,11 @@ use anyhow::Result;
 use netsplit_engine::table;
 use netsplit_proto::control::{Link, Quality, link::Measured};
 use netsplit_spec::{Share, format_bits, format_duration};
+use netsplit_supervisor::quality;
 use serde_json::{Value, json};
 
 use crate::{
     cli::StatusArgs,
-    quality,
     targets::{self, Links, Target},
 };
 

@@ -6,6 +6,7 @@ use anyhow::Result;
 use futures::TryStreamExt as _;
 use netsplit_engine::histogram;
 use netsplit_proto::control::{LatencyBar, LoadProgress, RunLoadRequest};
+use netsplit_supervisor::progress::NOT_SENT;
 use serde_json::{Value, json};
 
 use super::screen;
@@ -13,7 +14,6 @@ use crate::{
     cli::LoadArgs,
     output,
     problem::ChainFailed,
-    progress::NOT_SENT,
     targets::{self, Target},
 };
 

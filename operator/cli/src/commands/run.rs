@@ -1,13 +1,20 @@
 //! `netsplit run`: an experiment, its timeline, its verdict. From the launch of its testnet on, every run
 //! ends with a verdict and a report.
 
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use netsplit_engine::outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCode, Phase, Problem, Reason};
 use netsplit_proto::control::{ExperimentEvent, Testnet as State};
+use netsplit_report::{
+    self as report,
+    logs::{self, Log},
+};
 use netsplit_spec::Testnet;
 
 use super::{agree, page, start, story::Story};
@@ -15,10 +22,6 @@ use crate::{
     cli::RunArgs,
     documents, output,
     problem::{self, Usage},
-    report::{
-        self,
-        logs::{self, Log},
-    },
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Handle, Launched, RequestedExperiment, Target, Updates},
 };
@@ -231,7 +234,7 @@ impl Run<'_> {
                 &self.asked.experiment,
                 self.testnet.as_ref(),
             );
-            match about.and_then(|about| report::keep(dir, &outcome, &about, &written)) {
+            match about.and_then(|about| keep_report(dir, &outcome, &about, &written)) {
                 Ok(dir) => {
                     say(&format!("report: {}", dir.join("report.html").display()));
                     if !written.is_empty() {
@@ -287,6 +290,13 @@ impl Run<'_> {
         }
         logs
     }
+}
+
+/// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
+fn keep_report(dir: &Path, outcome: &RunOutcome, about: &report::About, logs: &[Log]) -> Result<PathBuf> {
+    let Err(error) = report::write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
+    say(&format!("error: the report is not in {}: {error:#}", dir.display()));
+    report::write_elsewhere(outcome, about, logs)
 }
 
 /// The testnet of an experiment: from its own file, from the file that was given, from the files beside it.

@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use netsplit_host::nearest;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Role, Testnet};
 
 use super::{start, status};
 use crate::{
     cli::{ScaleArgs, StatusArgs},
-    nearest,
     problem::Usage,
     targets::{self, Found, Target},
 };

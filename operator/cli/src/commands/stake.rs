@@ -5,13 +5,13 @@ use std::time::Duration;
 use anyhow::Result;
 use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
 use netsplit_engine::table;
+use netsplit_host::nearest;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
 
 use super::start;
 use crate::{
     cli::{StakeArgs, StakeChange},
-    nearest,
     problem::Usage,
     targets::{self, Target},
 };

@@ -6,13 +6,12 @@ use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use netsplit_proto::control::Testnet as State;
 use netsplit_spec::Testnet;
+use netsplit_supervisor::options::Observe;
 
 use super::{agree, page, screen, start, status};
 use crate::{
     cli::UpArgs,
-    documents,
-    observe::Observe,
-    output,
+    documents, output,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target, runs_already},

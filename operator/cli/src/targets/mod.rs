@@ -21,9 +21,10 @@ use netsplit_proto::control::{
     RunLoadRequest, Testnet as State,
 };
 use netsplit_spec::{Experiment, Testnet};
+use netsplit_supervisor::options::Observe;
 use serde::Serialize;
 
-use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
+use crate::{problem::Usage, shutdown::Interrupt};
 
 pub use self::{cluster::Kubernetes, local::Local};
 

@@ -130,6 +130,6 @@ mod tests {
     #[test]
     fn an_object_of_another_schema_is_refused() {
         let problems = validate(&object(&serde_json::json!({ "nodes": 3 }))).err().unwrap();
-        assert!(problems[0].starts_with("the object cannot be read:"), "{problems:?}");
+        assert!(problems[1].starts_with("spec.nodes: expected a list"), "{problems:?}");
     }
 }

@@ -6,11 +6,12 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{Stream, StreamExt as _, stream};
+use netsplit_host::nearest;
 
 use self::merge::{Added, Merge, Sink};
 use crate::{
     cli::LogsArgs,
-    nearest, output,
+    output,
     problem::Usage,
     shutdown::{Interrupt, Signal},
     targets::{self, Logged, Target},

@@ -5,8 +5,9 @@ use std::{env, io::IsTerminal as _, path::PathBuf};
 use anyhow::{Result, ensure};
 use netsplit_builtin::wallet::keys::{Account, Keys};
 use netsplit_core::{Address, SecretKey};
+use netsplit_host::nearest;
 
-use crate::{nearest, problem::Usage};
+use crate::problem::Usage;
 
 pub const READY: &str = "ready";
 

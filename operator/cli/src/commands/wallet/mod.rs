@@ -15,6 +15,7 @@ use netsplit_builtin::wallet::{
 };
 use netsplit_core::Address;
 use netsplit_engine::table;
+use netsplit_host::nearest;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use netsplit_proto::ledger::Transaction;
 use serde::Serialize;
@@ -27,7 +28,6 @@ use self::{
 };
 use super::start;
 use crate::{
-    nearest,
     problem::{ChainFailed, Usage},
     targets::{self, Found, Target},
 };

@@ -20,13 +20,14 @@ use netsplit_backend::{
 };
 use netsplit_chains::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
+use netsplit_host::nearest;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
 use super::{node_faults::node_faults, operator};
-use crate::{nearest, problem::Usage};
+use crate::problem::Usage;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait until a deleted object is gone: pods have their grace period.

@@ -15,10 +15,11 @@ use netsplit_engine::faults::Shape;
 use netsplit_plan::Effect;
 use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest};
 use netsplit_spec::{Cut, FaultKind, LinkChange, Testnet, crd};
+use netsplit_supervisor::selector;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{api::Cluster, operator, run::object, state::faults_of};
-use crate::{problem::Usage, selector};
+use crate::problem::Usage;
 
 /// Longest wait for the proof of a fault, or for the confirmation that its links are open.
 const PROOF_DEADLINE: Duration = Duration::from_secs(15);

@@ -5,9 +5,10 @@ use netsplit_engine::outcome::{FaultOutcome, RunOutcome, Series};
 use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, State, TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
+use netsplit_supervisor::progress::to_event;
 
 use super::state::of_rfc3339;
-use crate::{problem::Usage, progress::to_event};
+use crate::problem::Usage;
 
 /// Returns, for each state of an object, the events that it has not returned yet.
 #[derive(Debug, Default)]

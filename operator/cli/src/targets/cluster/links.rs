@@ -2,8 +2,9 @@
 
 use netsplit_proto::control::{Link, link::Measured};
 use netsplit_spec::crd::{LinkStatus, LinksStatus};
+use netsplit_supervisor::quality;
 
-use crate::{quality, targets::Links};
+use crate::targets::Links;
 
 pub fn read(status: LinksStatus) -> Links {
     let LinksStatus { total, measured, as_asked, cut, worst } = status;

@@ -12,6 +12,7 @@ use netsplit_engine::LoadSlot;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::{LoadProgress, RunLoadRequest};
 use netsplit_spec::{Testnet, crd};
+use netsplit_supervisor::progress::to_progress;
 use tokio::{
     sync::mpsc,
     time::{Instant, interval, sleep},
@@ -24,7 +25,6 @@ use super::{
 };
 use crate::{
     problem::Usage,
-    progress::to_progress,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::Updates,
 };

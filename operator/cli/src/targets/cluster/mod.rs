@@ -32,13 +32,14 @@ use netsplit_proto::control::{
     Testnet as State,
 };
 use netsplit_spec::{Problems, Testnet, crd};
+use netsplit_supervisor::options::Observe;
 
 use self::{api::Cluster, operator::FirstReconcile};
 use super::{
     Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
     runs_already,
 };
-use crate::{observe::Observe, problem::Usage, shutdown::Interrupt};
+use crate::{problem::Usage, shutdown::Interrupt};
 
 /// How often the state is read of a testnet that starts, and of one that runs.
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));

@@ -14,12 +14,12 @@ use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet as State};
 use netsplit_spec::{FaultKind, crd};
+use netsplit_supervisor::quality;
 
 use super::{
     api::{Cluster, pod_name},
     node_faults::node_faults,
 };
-use crate::quality;
 
 /// How many nodes are queried at a time, and how long one may take.
 const QUERIED_AT_ONCE: usize = 16;

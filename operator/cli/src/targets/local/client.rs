@@ -4,11 +4,10 @@ use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
 use hyper_util::rt::TokioIo;
+use netsplit_host::paths::TestnetDir;
 use netsplit_proto::control::{GetTestnetRequest, Testnet as State, control_client::ControlClient};
 use tokio::net::UnixStream;
 use tonic::transport::{Channel, Endpoint, Uri};
-
-use crate::paths::TestnetDir;
 
 pub type Client = ControlClient<Channel>;
 

@@ -1,9 +1,8 @@
 //! Which directory a testnet gets, and what it holds. Call and use it under one
-//! [lock](crate::lock::lock_directory).
+//! [lock](netsplit_host::lock::lock_directory).
 
 use anyhow::{Result, bail};
-
-use crate::{
+use netsplit_host::{
     lock,
     paths::{self, TestnetDir},
 };

@@ -7,14 +7,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use netsplit_host::{
+    lock,
+    paths::{self, TestnetDir},
+};
 use netsplit_proto::control::DownRequest;
 
 use super::client;
-use crate::{
-    lock,
-    paths::{self, TestnetDir},
-    problem,
-};
+use crate::problem;
 
 /// Longest wait for a supervisor to stop its nodes in order.
 const STOP_DEADLINE: Duration = Duration::from_secs(30);

@@ -7,13 +7,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use netsplit_backend::ExecExit;
+use netsplit_host::paths::TestnetDir;
 use netsplit_links::frame;
+use netsplit_supervisor::{ExecAnswer, ExecRequest};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
-
-use crate::{
-    paths::TestnetDir,
-    supervisor::{ExecAnswer, ExecRequest},
-};
 
 /// Returns the command's own exit code, or 128 and the signal that ended it.
 pub async fn run(dir: &TestnetDir, node: &str, command: &[String]) -> Result<ExitCode> {

@@ -14,8 +14,13 @@ use netsplit_engine::{
     changes::{self, Takes},
     family,
 };
+use netsplit_host::{
+    lock::{self, DirectoryLock},
+    paths::{self, TestnetDir},
+};
 use netsplit_proto::control::WatchTestnetRequest;
 use netsplit_spec::{Testnet, node_names};
+use netsplit_supervisor::options::Observe;
 
 use super::{
     Started, Supervised, client,
@@ -23,9 +28,6 @@ use super::{
     down, updates,
 };
 use crate::{
-    lock::{self, DirectoryLock},
-    observe::Observe,
-    paths::{self, TestnetDir},
     preflight,
     problem::Usage,
     targets::{Launched, runs_already},

@@ -11,12 +11,10 @@ use std::{
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use netsplit_host::paths::{self, TestnetDir};
 
 use super::launch;
-use crate::{
-    paths::{self, TestnetDir},
-    targets::{LogEntry, Logged, Updates},
-};
+use crate::targets::{LogEntry, Logged, Updates};
 
 /// How often a followed log is looked at; the file is on this machine, so a look costs a system call.
 const POLL: Duration = Duration::from_millis(200);

@@ -21,21 +21,22 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend::local::{Check, LocalConfig};
 use netsplit_chains::Connector;
 use netsplit_engine::changes::{self, Difference, Takes};
+use netsplit_host::{
+    lock,
+    paths::{self, TestnetDir},
+};
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, EndExperimentRequest, ExperimentEvent, Fault, GetLinksRequest,
     GetTestnetRequest, HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest,
 };
 use netsplit_spec::Testnet;
+use netsplit_supervisor::options::Observe;
 use tonic::{Response, Streaming};
 
 use self::client::Client;
 use super::{Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates};
 use crate::{
-    lock,
-    observe::Observe,
-    paths::{self, TestnetDir},
     problem::{self, Usage},
-    programs,
     shutdown::Interrupt,
     tail,
 };
@@ -62,7 +63,7 @@ impl Target for Local {
         let scratch = std::env::temp_dir().join(format!("netsplit-doctor-{}", std::process::id()));
         let config = LocalConfig::new(scratch.clone())?;
         let mut checks = netsplit_backend::local::doctor(config.clone()).await;
-        checks.extend(programs::checks(&config));
+        checks.extend(crate::chains::checks(&config));
         match std::fs::remove_dir_all(&scratch) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
             _ => Ok(checks),

@@ -6,10 +6,11 @@ use std::{
 };
 
 use anyhow::{Result, bail};
+use netsplit_host::paths::TestnetDir;
 use netsplit_proto::control::GetPageRequest;
 
 use super::client::Client;
-use crate::{paths::TestnetDir, problem, targets::Page};
+use crate::{problem, targets::Page};
 
 /// Where Grafana's packages install it.
 const PACKAGE_HOME: &str = "/usr/share/grafana";

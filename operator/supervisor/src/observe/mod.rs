@@ -7,9 +7,9 @@ pub mod targets;
 use std::path::Path;
 
 use anyhow::{Result, anyhow};
+use netsplit_host::disk;
 
 pub use self::{grafana::provision as provision_grafana, prometheus::Prometheus};
-use crate::disk;
 
 /// Seconds between scrapes: often enough to show a short fault, while the scrapes of many nodes and links
 /// must not disturb the testnet.

@@ -18,11 +18,11 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow};
 use netsplit_engine::outcome::RunOutcome;
+use netsplit_host::{Usage, disk};
 use serde::Serialize;
 
 pub use self::about::About;
 use self::logs::Log;
-use crate::{disk, preflight, problem::Usage};
 
 const HTML: &str = "report.html";
 /// The page's styles once more: Jenkins allows none within a page.
@@ -41,7 +41,7 @@ struct Data<'a> {
 /// Prepares the folder before the run, so that an error costs no run, and removes the report of an earlier
 /// one.
 pub fn prepare(dir: &Path) -> Result<(), Usage> {
-    let ready = preflight::writable(dir).and_then(|()| clear(dir));
+    let ready = disk::writable(dir).and_then(|()| clear(dir));
     ready.map_err(|error| Usage(format!("no report could be written to {}: {error:#}", dir.display())))
 }
 
@@ -70,10 +70,8 @@ fn clear(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
-pub fn keep(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<PathBuf> {
-    let Err(error) = write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
-    eprintln!("error: the report is not in {}: {error:#}", dir.display());
+/// Writes the report into a new temporary folder, for when its own takes none; returns that folder.
+pub fn write_elsewhere(outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<PathBuf> {
     let name = format!("netsplit-report-{}-{}", outcome.experiment, std::process::id());
     let other = std::env::temp_dir().join(name);
     // A new folder, so that no other user can have put a link there.
@@ -83,7 +81,8 @@ pub fn keep(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Re
     Ok(other)
 }
 
-fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
+/// Writes the report into a folder that was [prepared](prepare).
+pub fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
     let json = serde_json::to_string(&Data { about, outcome }).context("cannot write the outcome as JSON")?;
     let repeat = dir.join(about::FOLDER);
     let files = [
@@ -116,7 +115,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let to = dir.path().join("a/b");
         prepare(&to).unwrap();
-        assert_eq!(keep(&to, &sample::passed(), &about(), &log()).unwrap(), to);
+        write(&to, &sample::passed(), &about(), &log()).unwrap();
         let json = fs::read_to_string(to.join("report.json")).unwrap();
         let read: RunOutcome = serde_json::from_str(&json).unwrap();
         assert_eq!(read.series.points.len(), sample::passed().series.points.len());
@@ -148,7 +147,8 @@ mod tests {
             error.starts_with("no report could be written to /") && error.contains("file/out"),
             "{error}"
         );
-        let other = keep(&to, &sample::failed(), &about(), &log()).unwrap();
+        assert!(write(&to, &sample::failed(), &about(), &log()).is_err());
+        let other = write_elsewhere(&sample::failed(), &about(), &log()).unwrap();
         assert!(other.join("junit.xml").exists() && other.join("node-logs/a.log").exists());
         fs::remove_dir_all(other).unwrap();
     }

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use netsplit_engine::lease::read;
-
-use crate::problem::Usage;
+use netsplit_host::Usage;
 
 const VARIABLE: &str = "NETSPLIT_FAULT_LEASE";
 const DEFAULT: Duration = Duration::from_secs(15);

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use nix::unistd::{Uid, User, geteuid};
 
-use crate::{output::quoted, problem::Usage};
+use crate::{Usage, shell::quoted};
 
 /// Longest path of a Unix socket, with its terminating zero (unix(7)).
 const SOCKET_PATH_MAX: usize = 108;

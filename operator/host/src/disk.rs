@@ -1,4 +1,4 @@
-//! Messages about full disks: they name the disk, the folder and what to do.
+//! Writing to disk. Messages about a full one name the disk, the folder and what to do.
 
 use std::{
     io::{self, Error, ErrorKind},
@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use anyhow::Context as _;
 use nix::{sys::statvfs::statvfs, unistd::geteuid};
 
 /// Replaces a file atomically: a reader finds the old text or the new one.
@@ -13,6 +14,15 @@ pub fn replace(file: &Path, text: &[u8]) -> io::Result<()> {
     let next = file.with_extension("new");
     std::fs::write(&next, text)?;
     std::fs::rename(&next, file)
+}
+
+/// Makes the folder if need be, and a file in it.
+pub fn writable(folder: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(folder)
+        .with_context(|| format!("cannot make the folder {}", folder.display()))?;
+    let trial: PathBuf = folder.join(format!(".netsplit-{}", std::process::id()));
+    let made = std::fs::File::create(&trial).and_then(|_| std::fs::remove_file(&trial));
+    made.with_context(|| format!("cannot write into {}", folder.display()))
 }
 
 /// Why a file could not be written, as a sentence.
@@ -59,6 +69,16 @@ fn existing(path: &Path) -> Option<&Path> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_folder_that_cannot_be_written_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        writable(&dir.path().join("a/b")).unwrap();
+        assert_eq!(std::fs::read_dir(dir.path().join("a/b")).unwrap().count(), 0, "nothing stays");
+        std::fs::write(dir.path().join("file"), "").unwrap();
+        let error = format!("{:#}", writable(&dir.path().join("file/out")).unwrap_err());
+        assert!(error.starts_with("cannot make the folder /") && error.contains("file/out"), "{error}");
+    }
 
     #[test]
     fn a_full_disk_is_reported_with_its_mount_and_folder() {

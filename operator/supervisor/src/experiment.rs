@@ -13,6 +13,7 @@ use netsplit_engine::{
     experiment::{self, Journal, Progress},
     unix_ms,
 };
+use netsplit_host::disk;
 use netsplit_plan::experiment::{Observed, Problem, Reason, State};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::ValidExperiment;
@@ -20,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::memory::OutOfMemory;
 use super::testnet::Testnet;
-use crate::{disk, progress};
+use crate::progress;
 
 /// Why a run is to end early; empty until that is requested.
 type EndReason = Arc<OnceLock<String>>;

@@ -1,10 +1,9 @@
 //! What Prometheus is to scrape, in the format of `file_sd_configs` and `http_sd_configs`.
 
 use anyhow::Result;
+use netsplit_host::paths::TestnetDir;
 use netsplit_plan::PlannedNode;
 use serde_json::{Value, json};
-
-use crate::paths::TestnetDir;
 
 /// The supervisor at its loopback port, and each node at its address.
 pub fn list<'a>(testnet: &str, port: u16, nodes: impl Iterator<Item = (&'a PlannedNode, &'a str)>) -> Value {

@@ -4,14 +4,15 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, Result, bail};
 use netsplit_backend::{Backend, NodePlace, local::LocalConfig};
-use netsplit_chains::Ports;
+use netsplit_chains::{Catalog, Ports};
 use netsplit_engine::{Session, for_backend};
+use netsplit_host::paths::TestnetDir;
 use netsplit_links::PeerPorts;
 use netsplit_monitor::Monitor;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Testnet as Spec, node_names};
 
-use crate::{lease, paths::TestnetDir, programs};
+use crate::{lease, programs};
 
 /// Nodes with data are followed from this many blocks below the newest one. A node further behind is seen once
 /// it is that near.
@@ -31,8 +32,9 @@ pub struct Forwards {
 }
 
 impl Members {
-    pub fn place(spec: Spec, backend: Arc<dyn Backend>) -> Result<Arc<Self>> {
-        let (plan, chain) = (plan_testnet(&spec), crate::chains::of_kind(spec.chain));
+    pub fn place(spec: Spec, backend: Arc<dyn Backend>, catalog: Catalog) -> Result<Arc<Self>> {
+        let plan = plan_testnet(&spec);
+        let chain = catalog(&plan)?;
         let places = backend.places(&node_names(&spec))?;
         let session = Session::new(spec, plan, chain, backend, lease::here()?)?;
         Ok(Arc::new(Self {

@@ -11,9 +11,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use netsplit_backend::local::{Check, CheckStatus, LocalConfig};
+use netsplit_backend::local::LocalConfig;
 use netsplit_chains::Program;
-use netsplit_spec::Chain;
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     sys::signal::{Signal, killpg},
@@ -109,27 +108,6 @@ fn is_text(file: &Path) -> Result<bool> {
 /// 126 and 127 are what shells and the dynamic loader end with when there is nothing that can be run.
 fn is_broken(status: ExitStatus) -> bool {
     matches!(status.code(), Some(126 | 127)) || status.signal().is_some()
-}
-
-/// One check a chain: only the default one's program must be there.
-pub fn checks(config: &LocalConfig) -> Vec<Check> {
-    let check = |chain: Chain| {
-        let program = crate::chains::of_kind(chain).program();
-        let found = find(program, config).and_then(|file| try_start(&file).map(|()| file));
-        let (status, detail, fix) = match found {
-            Ok(file) => (CheckStatus::Ok, file.display().to_string(), String::new()),
-            Err(error) if chain == Chain::default() => {
-                (CheckStatus::Fail, "absent".to_owned(), format!("{error:#}"))
-            }
-            Err(error) => {
-                let detail =
-                    format!("absent; needed only for `chain: {{{}: {{}}}}`: {error:#}", chain.as_str());
-                (CheckStatus::Ok, detail, String::new())
-            }
-        };
-        Check { name: program.name.to_owned(), status, detail, fix }
-    };
-    Chain::ALL.into_iter().map(check).collect()
 }
 
 #[cfg(test)]

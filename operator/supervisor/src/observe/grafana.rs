@@ -1,13 +1,13 @@
 //! Everything that Grafana needs to show a testnet: the chart's dashboards, and its Prometheus.
 
 use anyhow::Result;
+use netsplit_host::paths::TestnetDir;
 use serde_json::json;
 
 use super::{scrape_seconds, write, write_json};
-use crate::paths::TestnetDir;
 
 macro_rules! dashboards {
-    ($($file:literal),*) => { [$(($file, include_str!(concat!("../../../../../charts/netsplit/dashboards/", $file)))),*] };
+    ($($file:literal),*) => { [$(($file, include_str!(concat!("../../../../charts/netsplit/dashboards/", $file)))),*] };
 }
 
 const DASHBOARDS: [(&str, &str); 6] =

@@ -1,15 +1,21 @@
 //! The supervisor: the process that holds a testnet on this machine. It starts the backend and the nodes,
 //! follows them, renews the faults' leases, runs experiments and load, and serves the control socket. The
-//! command line only talks to it.
+//! command line only talks to it, and shares the public modules with it.
 
 mod addresses;
 mod control;
 mod exec;
 mod experiment;
 mod forward;
+pub mod lease;
 mod members;
 mod memory;
 mod observe;
+pub mod options;
+pub mod programs;
+pub mod progress;
+pub mod quality;
+pub mod selector;
 mod testnet;
 mod web;
 
@@ -17,14 +23,15 @@ use std::{path::Path, sync::Arc};
 
 use anyhow::{Context as _, Result};
 pub use exec::{ExecAnswer, ExecRequest};
+use netsplit_chains::Catalog;
 use netsplit_engine::Shutdown;
+use netsplit_host::{lock, paths::TestnetDir};
 
 use self::testnet::Testnet;
-use crate::{lock, paths::TestnetDir};
 
 /// Runs until the testnet is taken down: by request, by a signal, or because its owner or its network is
 /// gone.
-pub async fn run(root: &Path) -> Result<()> {
+pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
     let dir = TestnetDir::at(root)?;
     let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;
     let spec = std::fs::read(dir.spec_file())
@@ -32,7 +39,7 @@ pub async fn run(root: &Path) -> Result<()> {
     let spec = serde_json::from_slice(&spec)
         .with_context(|| format!("{} is malformed", dir.spec_file().display()))?;
     let shutdown = Shutdown::on_signals()?;
-    let testnet = Testnet::create(dir, spec).await?;
+    let testnet = Testnet::create(dir, spec, catalog).await?;
 
     let control = tokio::spawn(control::serve(Arc::clone(&testnet), shutdown.clone()));
     exec::serve(&testnet)?;

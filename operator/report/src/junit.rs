@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn render(outcome: &RunOutcome) -> String {
-        super::render(outcome, &crate::report::about::tests::about())
+        super::render(outcome, &crate::about::tests::about())
     }
 
     #[test]

@@ -4,13 +4,11 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result};
-use clap::CommandFactory as _;
-use k8s_openapi::jiff::Timestamp;
+use jiff::Timestamp;
+use netsplit_host::shell::quoted;
 use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::{cli::Cli, output::quoted};
 
 /// The folder beside the report that holds the spec. In a folder of its own, no search for the testnet of
 /// another experiment finds it.
@@ -61,7 +59,7 @@ impl About {
         spec += &document("Experiment", experiment)?;
         let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
         Ok(Self {
-            version: Cli::command().render_version().trim().to_owned(),
+            version: format!("netsplit {}", netsplit_version::TEXT),
             started_at: (started_ms > 0).then(|| instant(started_ms)),
             seed: testnet.map(|testnet| testnet.seed().to_string()),
             command: ["netsplit".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" "),
@@ -129,7 +127,6 @@ pub mod tests {
     use netsplit_spec::Document;
 
     use super::*;
-    use crate::documents;
 
     /// Of the sample outcomes.
     pub fn about() -> About {
@@ -138,24 +135,37 @@ pub mod tests {
                     nodes: [{name: a, role: validator}]}\n---\n\
                     apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: split-brain}\n\
                     spec: {testnet: quickstart, expect: [{agreement: {}}]}\n";
-        let documents = documents::parse(text, "e.yaml").unwrap();
+        let documents = netsplit_spec::parse(text, "e.yaml").unwrap();
         let [Document::Testnet(testnet), Document::Experiment(experiment)] = &documents[..] else { panic!() };
         About::of("netsplit", sample::passed().started_ms, experiment, Some(testnet)).unwrap()
     }
 
+    fn read(file: &Path) -> Vec<Document> {
+        let text = fs::read_to_string(file).unwrap();
+        let named = |name: String| {
+            let text = Ok(fs::read_to_string(file.with_file_name(&name)).unwrap());
+            (name.clone(), netsplit_spec::NamedFile { path: name, text })
+        };
+        let files = netsplit_spec::named_files(&text).into_iter().map(named).collect();
+        netsplit_spec::parse_with(&text, "", &files).unwrap()
+    }
+
     /// Writes a report for each experiment of the file, and reads its spec.
     fn assert_repeats(file: &Path) {
-        let all = documents::read(file).unwrap();
+        let all = read(file);
         for document in &all {
             let Document::Experiment(experiment) = document else { continue };
-            let testnet = documents::testnet(all.clone(), "", Some(&experiment.testnet)).ok();
+            let testnet = all.iter().find_map(|one| match one {
+                Document::Testnet(it) if it.name == experiment.testnet => Some(it.clone()),
+                _ => None,
+            });
             let about = About::of("netsplit", 1, experiment, testnet.as_ref()).unwrap();
             let dir = tempfile::tempdir().unwrap();
-            crate::report::keep(dir.path(), &sample::passed(), &about, &[]).unwrap();
-            let read = documents::read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
+            crate::write(dir.path(), &sample::passed(), &about, &[]).unwrap();
+            let repeated = read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
             let expected: Vec<_> =
                 testnet.map(Document::Testnet).into_iter().chain([document.clone()]).collect();
-            assert_eq!(read.unwrap(), expected, "{}", file.display());
+            assert_eq!(repeated, expected, "{}", file.display());
         }
     }
 
@@ -164,7 +174,9 @@ pub mod tests {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
         let examples = fs::read_dir(here.join("../../examples")).unwrap().map(|entry| entry.unwrap().path());
         let examples = examples.filter(|file| file.extension().is_some_and(|extension| extension == "yaml"));
-        examples.chain([here.join("tests/output/every-fault.yaml")]).for_each(|file| assert_repeats(&file));
+        examples
+            .chain([here.join("../cli/tests/output/every-fault.yaml")])
+            .for_each(|file| assert_repeats(&file));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::{fs::File, io, net::Ipv4Addr, process::Stdio, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
+use netsplit_host::paths::TestnetDir;
 use nix::{
     sys::{
         prctl::set_pdeathsig,
@@ -18,9 +19,9 @@ use tokio::{
 };
 
 use super::{scrape_seconds, write, write_json};
-use crate::{observe::find_prometheus, paths::TestnetDir};
+use crate::options::find_prometheus;
 
-const ALERTS: &str = include_str!("../../../../../charts/netsplit/alerts/rules.yaml");
+const ALERTS: &str = include_str!("../../../../charts/netsplit/alerts/rules.yaml");
 const READY_DEADLINE: Duration = Duration::from_secs(45);
 /// After this it is killed; its write-ahead log keeps the data.
 const STOP_DEADLINE: Duration = Duration::from_secs(3);

@@ -11,9 +11,10 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use netsplit_backend::local::LocalConfig;
 use netsplit_chains::Program;
+use netsplit_host::{Usage, paths::TestnetDir};
 use serde::{Deserialize, Serialize};
 
-use crate::{paths::TestnetDir, problem::Usage, programs};
+use crate::programs;
 
 const PROMETHEUS: Program = Program {
     name: "prometheus",

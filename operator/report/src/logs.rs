@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use netsplit_engine::outcome::NodeLog;
-
-use crate::disk;
+use netsplit_host::disk;
 
 /// The folder beside the report.
 pub const FOLDER: &str = "node-logs";

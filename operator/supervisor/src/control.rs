@@ -5,6 +5,7 @@ use std::{os::unix::fs::PermissionsExt as _, pin::Pin, sync::Arc, time::Duration
 use anyhow::{Context as _, Result};
 use futures::Stream;
 use netsplit_engine::{LoadProgress, Shutdown, faults::Shape};
+use netsplit_host::nearest;
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, ChangeResponse, DownRequest, DownResponse, EndExperimentRequest,
     EndExperimentResponse, ExperimentEvent, Fault, GetLinksRequest, GetPageRequest, GetTestnetRequest,
@@ -21,7 +22,7 @@ use super::{
     experiment::{self, Runs},
     testnet::{self, Testnet},
 };
-use crate::{documents, nearest, progress, selector};
+use crate::{progress, selector};
 
 /// How often watchers get a changed state.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
@@ -143,14 +144,17 @@ impl Control for Service {
     ) -> Result<Response<Self::RunExperimentStream>, Status> {
         self.ready().await?;
         let request = request.into_inner();
-        let documents =
-            documents::parse(&request.document, &request.file).map_err(|error| invalid(&error))?;
+        let documents = netsplit_spec::parse(&request.document, &request.file)
+            .map_err(|problems| Status::invalid_argument(problems.to_string()))?;
         // The file may hold a testnet too, but the running one counts.
-        let experiments =
-            documents.into_iter().filter(|document| matches!(document, Document::Experiment(_))).collect();
-        let name = (!request.name.is_empty()).then_some(request.name.as_str());
-        let experiment =
-            documents::experiment(experiments, &request.file, name).map_err(|error| invalid(&error))?;
+        let mut meant = documents.into_iter().filter_map(|document| match document {
+            Document::Experiment(one) if request.name.is_empty() || one.name == request.name => Some(one),
+            _ => None,
+        });
+        let (Some(experiment), None) = (meant.next(), meant.next()) else {
+            let text = format!("{} has no single experiment `{}`", request.file, request.name);
+            return Err(Status::invalid_argument(text));
+        };
         if experiment.testnet != self.testnet.session().plan.name {
             let text = format!(
                 "{} is for testnet {}, not {}",
@@ -279,8 +283,4 @@ fn wanted(request: Request<ChangeRequest>) -> Result<netsplit_spec::Testnet, Sta
 
 fn failed(error: impl Into<anyhow::Error>) -> Status {
     Status::failed_precondition(format!("{:#}", error.into()))
-}
-
-fn invalid(error: &anyhow::Error) -> Status {
-    Status::invalid_argument(format!("{error:#}"))
 }

@@ -10,6 +10,7 @@ use netsplit_backend::{
     NodeSignal, NodeState, NodeStatus,
     local::{LocalBackend, LocalConfig},
 };
+use netsplit_chains::Catalog;
 use netsplit_engine::{
     Session,
     changes::{self, Takes},
@@ -18,6 +19,7 @@ use netsplit_engine::{
     links::{LinkBook, SeenLink},
     unix_ms,
 };
+use netsplit_host::{disk, paths::TestnetDir};
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
@@ -34,7 +36,7 @@ use super::{
     members::{Forwards, Members},
     observe::targets,
 };
-use crate::{disk, observe::Observe, paths::TestnetDir, progress, quality};
+use crate::{options::Observe, progress, quality};
 
 /// How long a failed testnet stays, so that the reason can be read, before it removes itself.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
@@ -51,7 +53,7 @@ pub struct Testnet {
     pub page: OnceLock<control::Page>,
     /// The current spec; the session has the one that it began with.
     spec: Mutex<Spec>,
-
+    catalog: Catalog,
     /// Whether the nodes have data of an earlier run.
     has_data: bool,
     /// The newest height in it.
@@ -63,7 +65,7 @@ pub struct Testnet {
 
 impl Testnet {
     /// Prepares all that needs no running node.
-    pub async fn create(dir: TestnetDir, spec: Spec) -> Result<Arc<Self>> {
+    pub async fn create(dir: TestnetDir, spec: Spec, catalog: Catalog) -> Result<Arc<Self>> {
         let plan = plan_testnet(&spec);
 
         let config = LocalConfig::new(dir.root.clone()).context("cannot tell where netsplit itself is")?;
@@ -83,13 +85,14 @@ impl Testnet {
         let has_data = dir.has_nodes();
         let backend = LocalBackend::launch(config).await?;
         addresses.block = backend.block().or(addresses.block);
-        let members = watch::Sender::new(Members::place(spec.clone(), Arc::new(backend))?);
+        let members = watch::Sender::new(Members::place(spec.clone(), Arc::new(backend), catalog)?);
         Ok(Arc::new(Self {
             observe,
             page: OnceLock::new(),
             dir,
             members,
             spec: Mutex::new(spec),
+            catalog,
             has_data,
             resumed: OnceLock::new(),
             addresses: Mutex::new(addresses),
@@ -137,7 +140,7 @@ impl Testnet {
         }
         let old = self.session();
         let _turn = old.try_turn().context("an experiment runs: scale the testnet afterwards")?;
-        let members = Members::place(wanted.clone(), Arc::clone(&old.backend))?;
+        let members = Members::place(wanted.clone(), Arc::clone(&old.backend), self.catalog)?;
         old.load.change_background(None).await?;
         let newest = old.views().iter().map(|view| view.final_height).max().unwrap_or(0);
         let replace = async {
