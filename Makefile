@@ -36,6 +36,9 @@ setup-cluster: ## install what the Kubernetes test cluster needs (Debian package
 	@scripts/setup.sh cluster
 	@e2e/cluster/cluster.sh programs >/dev/null
 
+setup-chains: ## install the nodes of other chains that the tests run (litecoind, etcd)
+	@scripts/setup.sh chains
+
 setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium, Node.js)
 	@scripts/setup.sh observe
 	@e2e/observe/python.sh -c ''
@@ -155,6 +158,7 @@ sim: setup ## more seeds of the consensus simulation (SEEDS=10000, CONSENSUS=bft
 
 bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
 	$(call try,setup-bench)
+	$(call try,setup-chains)
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
@@ -208,4 +212,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
 # `bench` those of the benchmarks' baseline, with `observe` Prometheus, a browser and Node.js.
-# `dist` is for the .deb, `check` for the gates.
+# `chains` is for other chains' nodes, `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
 set -euo pipefail
 
@@ -52,6 +52,12 @@ for_observe() {
     need npm npm
 }
 
+# The nodes of the chains that come with netsplit.
+for_chains() {
+    need etcd etcd-server
+    need litecoind litecoind
+}
+
 for_dist() {
     need dpkg-shlibdeps dpkg-dev
     need strip binutils
@@ -62,9 +68,10 @@ build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
 bench) for_bench ;;
 observe) for_observe ;;
+chains) for_chains ;;
 dist) for_dist ;;
 check) need shellcheck shellcheck ;;
-*) echo "usage: setup.sh [build|cluster|bench|observe|dist|check]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [build|cluster|bench|observe|chains|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 

@@ -12,6 +12,13 @@ examples=("${@:3}")
 
 declare -A fails=([majority]=1 [selfish]=1 [exposed]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
+../scripts/setup.sh chains
+if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
+    geth=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/geth-1.13.15
+    # Four minutes on two cores, once.
+    [ -x "$geth/geth" ] || GOBIN=$geth CGO_ENABLED=0 go install -ldflags '-s -w -checklinkname=0' github.com/ethereum/go-ethereum/cmd/geth@v1.13.15
+    export NETSPLIT_GETH=$geth/geth
+fi
 NETSPLIT_STATE_DIR=$(mktemp -d)
 export NETSPLIT_COMETBFT NETSPLIT_STATE_DIR
 trap 'rm -rf "$NETSPLIT_STATE_DIR"' EXIT

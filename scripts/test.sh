@@ -19,7 +19,7 @@ slots=$((4 * $(nproc)))
 # Prepares what some tests need. If that fails, those tests fail with the reason and all others run.
 programs() {
     local part
-    for part in setup-cluster setup-observe setup-dist cometbft; do
+    for part in setup-cluster setup-observe setup-chains setup-dist cometbft; do
         make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***" >&2
     done
     # For the scenario on the oldest Kubernetes, which reports a failure itself.

@@ -35,6 +35,7 @@ impl Sleepers {
             command: vec!["sleep".to_owned(), "3600".to_owned()],
             environment: Vec::new(),
             admin_socket: None,
+            is_launched: false,
         };
         backend.start(names.iter().map(artifacts).collect()).await?;
         Ok(Self { backend, names, _folder: folder })

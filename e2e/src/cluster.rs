@@ -277,6 +277,23 @@ impl Cluster {
         self.ok(self.script(&[verb, part]));
     }
 
+    /// Makes an image of one program with its libraries, and loads it into our own cluster. Returns its name.
+    pub fn image_of(&self, program: &Path, user: &str) -> String {
+        let name = program.file_name().expect("a program has a name").to_string_lossy();
+        let image = format!("localhost/{name}:test");
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let archive = folder.path().join("image.tar").display().to_string();
+        let mut make = Command::new("python3");
+        make.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/image.py"));
+        make.args([&archive, &image, &format!("{}=/{name}", program.display())]);
+        make.args(["--entry", "/unused", "--user", user]);
+        let is_dynamic = Command::new("ldd").arg(program).output().is_ok_and(|ldd| ldd.status.success());
+        make.args(is_dynamic.then_some("--libraries"));
+        self.ok(make);
+        self.ok(self.script(&["import", &archive]));
+        image
+    }
+
     /// Gives an image of our own cluster a second name, under which it counts as newly loaded.
     pub fn tag(&self, image: &str, name: &str) {
         self.ok(self.script(&["tag", image, name]));

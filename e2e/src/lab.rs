@@ -76,19 +76,9 @@ impl Lab {
 
     /// With CometBFT, which is built the first time.
     pub fn with_cometbft() -> Self {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cometbft.sh");
-        let built = Command::new(&script)
-            .stderr(Stdio::inherit())
-            .output()
-            .unwrap_or_else(|error| panic!("cannot run {}: {error}", script.display()));
-        let folder = String::from_utf8_lossy(&built.stdout);
-        assert!(
-            built.status.success(),
-            "\n*** WITHOUT COMETBFT NOTHING WAS PROVEN ***\n{}",
-            script.display()
-        );
+        let program = crate::cometbft();
         let mut lab = Self::new();
-        lab.set("NETSPLIT_COMETBFT", &Path::new(folder.trim()).join("cometbft"));
+        lab.set("NETSPLIT_COMETBFT", &program);
         lab
     }
 

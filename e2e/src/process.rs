@@ -19,6 +19,8 @@ pub enum Kind {
     Agent,
     /// Resumes paused nodes if the sandbox hangs; runs once a node was paused.
     Watchdog,
+    /// Ends what is left in the nodes' networks when the sandbox is gone.
+    Sweeper,
     Node,
     /// The command line, or a command that `exec` runs.
     Other,
@@ -61,6 +63,7 @@ fn read(pid: i32, wanted: &str) -> Option<Process> {
         Some("__inner") => Kind::Sandbox,
         Some("agent") => Kind::Agent,
         Some("__watchdog") => Kind::Watchdog,
+        Some("__sweeper") => Kind::Sweeper,
         _ => Kind::Other,
     };
     Some(Process { pid, kind, node, command: arguments.join(" ") })

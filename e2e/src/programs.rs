@@ -4,6 +4,7 @@ use std::{
     env,
     fs::File,
     path::{Path, PathBuf},
+    process::{Command, Stdio},
 };
 
 /// Where the programs under test are: `$NETSPLIT_BIN`, else beside this program, or beside its folder if it
@@ -26,4 +27,16 @@ pub fn programs() -> PathBuf {
         );
     }
     dir
+}
+
+/// CometBFT, which is built the first time.
+pub fn cometbft() -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cometbft.sh");
+    let built = Command::new(&script)
+        .stderr(Stdio::inherit())
+        .output()
+        .unwrap_or_else(|error| panic!("cannot run {}: {error}", script.display()));
+    let folder = String::from_utf8_lossy(&built.stdout);
+    assert!(built.status.success(), "\n*** WITHOUT COMETBFT NOTHING WAS PROVEN ***\n{}", script.display());
+    Path::new(folder.trim()).join("cometbft")
 }

@@ -108,6 +108,9 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
   resources: [testnets, experiments]
   verbs: [get, list, watch]
 - apiGroups: [netsplit.dev]
+  resources: [chains]
+  verbs: [get]
+- apiGroups: [netsplit.dev]
   resources: [testnets/status, experiments/status]
   verbs: [patch]
 # create, delete: faults made on the live page. delete: also after `ttlSecondsAfterFinished`.

@@ -101,7 +101,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [netsplit.dev]
-    resources: [testnets, experiments]
+    resources: [testnets, experiments, chains]
     verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -113,7 +113,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [netsplit.dev]
-    resources: [testnets, experiments]
+    resources: [testnets, experiments, chains]
     verbs: [get, list, watch]
 {{- end }}
 {{- end }}

@@ -116,7 +116,7 @@ fn refused() -> Vec<Refused> {
         (testnet("storage: 1GB"), "spec.storage in body should match"),
         (testnet("topology: torus"), "mesh|full|ring|star"),
         (testnet("ipFamily: IPv5"), "Unsupported value: \"IPv5\""),
-        (testnet("chain: other"), "Unsupported value: \"other\""),
+        (testnet("chain: other"), "should match '^netsplit$'"),
         (format!("{{{NODES}}}"), "spec.consensus: Required value"),
         (of_nodes(""), "should have at least 1 items"),
         (of_nodes("{name: a, role: archive}"), "Unsupported value: \"archive\""),

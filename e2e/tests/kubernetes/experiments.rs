@@ -65,7 +65,7 @@ fn the_examples_run_to_a_verdict() {
     here.namespace.apply(&other.replace("name: quickstart", "name: other"));
     here.wait_for("testnet/other", "condition=Accepted=false");
     let why = here.message("testnet/other", "Accepted");
-    assert!(why.contains("CometBFT runs on one machine only"), "{why}");
+    assert!(why.contains("pods need `image` in the Chain `cometbft`"), "{why}");
 
     // The chart's PodMonitor selects these labels and this port.
     let nodes = ["get", "pods", "--selector=app.kubernetes.io/name=netsplit-node"];

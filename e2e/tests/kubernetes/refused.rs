@@ -57,9 +57,9 @@ fn a_testnet_goes_on_as_it_was_also_under_another_operator() {
     here.namespace.ok(&["delete", "service/quickstart"]);
     here.until_event("Service quickstart was deleted");
 
-    // This spec is valid, but makes no pods.
+    // This spec is valid, but not for nodes that hold another chain.
     change(&here, &json!({ "nodes": [validators], "chain": { "cometbft": {} } }));
-    until_refused(&here, "CometBFT runs on one machine only");
+    until_refused(&here, "spec.chain: cannot be changed");
     change(&here, &json!({ "chain": null }));
     here.wait_for(OBJECT, "condition=Accepted");
     here.wait_for(OBJECT, "condition=Ready");

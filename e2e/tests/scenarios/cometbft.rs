@@ -79,7 +79,7 @@ fn a_missing_program_is_reported_with_a_hint() {
         assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
     }
     let doctor = lab.ok(&["doctor"]);
-    assert!(doctor.contains("absent; needed only for `chain: {cometbft: {}}`"), "{doctor}");
+    assert!(doctor.contains("absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
 }
 
 /// The longest round trip that the kernel measured on a node's connections, by the other node.

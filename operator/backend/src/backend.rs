@@ -9,6 +9,7 @@ pub use netsplit_links::{
     CutState, ProbeTotals, Proof,
     shape::{Counters, FASTEST_MEASURED, LinkState, Share},
 };
+use netsplit_node_shim::launch;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -61,6 +62,30 @@ pub struct NodeArtifacts {
     pub environment: Vec<(String, String)>,
     /// The Unix socket on which it serves `netsplit.admin.v1`, relative to its directory.
     pub admin_socket: Option<PathBuf>,
+    /// Its one file is a launch file, and the backend has the command that reads it.
+    pub is_launched: bool,
+}
+
+/// Where a launch file is, in its node's directory.
+pub(crate) const LAUNCH_FILE: &str = ".netsplit/launch";
+
+impl NodeArtifacts {
+    /// The same node, started by the launcher, which runs `init` in a new directory first.
+    #[must_use]
+    pub fn launched(self, init: Vec<Vec<String>>) -> Self {
+        let file = |file: NodeFile| launch::File {
+            path: file.path.to_string_lossy().into_owned(),
+            mode: file.mode,
+            contents: file.contents,
+        };
+        let mut environment = self.environment;
+        environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
+        let files = self.files.into_iter().map(file).collect();
+        let contents = launch::Launch { files, environment, init, command: self.command }.encode();
+        // It may hold keys, and is yet replaced when it changes.
+        let files = vec![NodeFile { path: LAUNCH_FILE.into(), contents, mode: 0o640 }];
+        Self { files, command: Vec::new(), environment: Vec::new(), is_launched: true, ..self }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +141,8 @@ pub struct NodeStatus {
 pub enum Hold {
     /// Stopped (SIGSTOP).
     Paused,
-    /// Ended by itself, because of the node's settings.
+    /// Ended by itself, because of the node's settings. A launched node has none: it is ended, and
+    /// forgets its data.
     Failed,
     /// Ended by SIGTERM, or by SIGKILL at the deadline.
     Ended,

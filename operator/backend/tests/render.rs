@@ -38,6 +38,7 @@ fn config() -> KubernetesConfig {
         },
         agent_requests: [("cpu".into(), "10m".into())].into(),
         ports: NodePorts { peer: 26600, api: 26601, http: 26602 },
+        own_image: None,
         tables: TablesAddress {
             service_dns: "netsplit-tables.netsplit.svc".into(),
             port: 26610,
@@ -71,7 +72,14 @@ fn node(name: &str) -> NodeArtifacts {
         files.push(file("validator.key", &format!("vote of {name}\n"), 0o600));
     }
     let command = ["netsplit-node", "--config", "node.toml"].map(String::from).to_vec();
-    NodeArtifacts { node: name.into(), files, command, environment: Vec::new(), admin_socket: None }
+    NodeArtifacts {
+        node: name.into(),
+        files,
+        command,
+        environment: Vec::new(),
+        admin_socket: None,
+        is_launched: false,
+    }
 }
 
 fn nodes(config: &KubernetesConfig) -> Vec<NodeArtifacts> {

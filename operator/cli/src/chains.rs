@@ -2,42 +2,75 @@
 
 use std::sync::Arc;
 
+use anyhow::Result;
 use netsplit_backend::local::{Check, CheckStatus, LocalConfig};
-use netsplit_builtin::{Netsplit, cometbft::Cometbft};
-use netsplit_chains::{ArtifactsError, Chain};
-use netsplit_plan::TestnetPlan;
-use netsplit_supervisor::programs::{find, try_start};
+use netsplit_builtin::Netsplit;
+use netsplit_chains::{ArtifactsError, Chain, Program};
+use netsplit_declared::Declared;
+use netsplit_plan::{TestnetPlan, plan_testnet};
+use netsplit_spec::{Declaration, Document, Testnet, bundled};
+use netsplit_supervisor::programs::find_and_try;
+
+use crate::problem::Usage;
 
 /// The [`netsplit_chains::Catalog`] of this program.
-#[expect(clippy::unnecessary_wraps, reason = "the type of a catalog")]
 pub fn of(plan: &TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError> {
-    Ok(of_kind(plan.chain))
+    Ok(match plan.chain {
+        netsplit_spec::Chain::Netsplit => Arc::new(Netsplit),
+        _ => Arc::new(Declared::new(plan, None)?),
+    })
 }
 
-pub fn of_kind(chain: netsplit_spec::Chain) -> Arc<dyn Chain> {
-    match chain {
-        netsplit_spec::Chain::Netsplit => Arc::new(Netsplit),
-        netsplit_spec::Chain::Cometbft {} => Arc::new(Cometbft),
+/// The programs that a testnet runs on one machine. Fails for a mistake in a template or an expression.
+pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
+    let plan = plan_testnet(testnet);
+    of(&plan)?.programs(&plan)
+}
+
+/// A small testnet of a chain that comes without one.
+pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
+    let text = serde_json::json!({
+        "apiVersion": netsplit_spec::API_VERSION,
+        "kind": "Testnet",
+        "metadata": { "name": "chain-check" },
+        "spec": {
+            "chain": { "name": chain.name },
+            "consensus": { "bft": { "blockTime": "500ms" } },
+            "nodes": [{ "name": "validator", "role": "validator", "count": 4 }],
+        },
+    });
+    let read =
+        netsplit_spec::parse_with(&text.to_string(), "", &netsplit_spec::Files::new(), &[Arc::clone(chain)]);
+    match read.map_err(|problems| Usage(problems.to_string()))?.pop() {
+        Some(Document::Testnet(testnet)) => Ok(testnet),
+        _ => unreachable!("the text has one testnet"),
     }
 }
 
-/// One check a chain: only the default one's program must be there.
-pub fn checks(config: &LocalConfig) -> Vec<Check> {
-    let check = |chain: netsplit_spec::Chain| {
-        let program = of_kind(chain).program();
-        let found = find(program, config).and_then(|file| try_start(&file).map(|()| file));
-        let (status, detail, fix) = match found {
-            Ok(file) => (CheckStatus::Ok, file.display().to_string(), String::new()),
-            Err(error) if chain == netsplit_spec::Chain::default() => {
-                (CheckStatus::Fail, "absent".to_owned(), format!("{error:#}"))
+/// One check a program: only that of the built-in chain must be there.
+pub fn checks(config: &LocalConfig) -> Result<Vec<Check>> {
+    let own = netsplit_builtin::program();
+    let mut checks = vec![match find_and_try(&own, config) {
+        Ok(file) => fine(&own, file.display().to_string()),
+        Err(error) => {
+            Check { status: CheckStatus::Fail, fix: format!("{error:#}"), ..fine(&own, "absent".to_owned()) }
+        }
+    }];
+    for chain in &bundled::ALL {
+        for program in programs(&trial(&chain.declaration())?)? {
+            if checks.iter().any(|check| check.name == program.name) {
+                continue;
             }
-            Err(error) => {
-                let detail =
-                    format!("absent; needed only for `chain: {{{}: {{}}}}`: {error:#}", chain.as_str());
-                (CheckStatus::Ok, detail, String::new())
-            }
-        };
-        Check { name: program.name.to_owned(), status, detail, fix }
-    };
-    netsplit_spec::Chain::ALL.into_iter().map(check).collect()
+            let detail = match find_and_try(&program, config) {
+                Ok(file) => file.display().to_string(),
+                Err(error) => format!("absent; needed only for `chain: {{name: {}}}`: {error:#}", chain.name),
+            };
+            checks.push(fine(&program, detail));
+        }
+    }
+    Ok(checks)
+}
+
+fn fine(program: &Program, detail: String) -> Check {
+    Check { name: program.name.clone(), status: CheckStatus::Ok, detail, fix: String::new() }
 }

@@ -55,6 +55,12 @@ pub enum Command {
         after_help = "Examples:\n  netsplit examples\n  netsplit examples crashes counter\n  netsplit examples --all --dir examples"
     )]
     Examples(ExamplesArgs),
+    /// List the chains that come with netsplit, print one, or try your own
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  netsplit chain list\n  netsplit chain show etcd > mine.yaml\n  netsplit chain check mine.yaml"
+    )]
+    Chain(ChainCommand),
     /// Check files for mistakes, and start nothing
     ///
     /// An experiment is also checked against its testnet: that of the same file, of another one that is given,
@@ -63,7 +69,7 @@ pub enum Command {
         after_help = "Exit codes: 0 all are valid, 2 not.\n\nExample:\n  netsplit validate quickstart.yaml split-brain.yaml"
     )]
     Validate(ValidateArgs),
-    /// Print the JSON Schema of testnets and experiments, for editors
+    /// Print the JSON Schema of testnets, experiments and chains, for editors
     #[command(after_help = "Example:\n  netsplit schema > netsplit.schema.json")]
     Schema,
     /// Check that testnets can run here; say what to enable where they cannot
@@ -186,6 +192,21 @@ pub enum Command {
     /// Resumes paused nodes when the sandbox hangs (started by `__inner`)
     #[command(name = netsplit_backend::local::WATCHDOG_COMMAND, hide = true)]
     Watchdog,
+    /// Ends what the nodes have left when the sandbox is gone (started by `__inner`)
+    #[command(name = netsplit_backend::local::SWEEPER_COMMAND, hide = true)]
+    Sweeper,
+    /// Writes a node's files, runs its `init` and becomes the node (started by `__inner`)
+    #[command(name = netsplit_backend::local::LAUNCH_COMMAND, hide = true)]
+    Launch,
+    /// Runs a command of `setup` without a network (started by `__outer`)
+    #[command(name = netsplit_backend::local::ISOLATED_COMMAND, hide = true)]
+    Isolated {
+        #[arg(last = true)]
+        words: Vec<String>,
+    },
+    /// Copies the launcher into a pod without a link agent (started by Kubernetes)
+    #[command(name = netsplit_backend::kubernetes::INSTALL_COMMAND, hide = true)]
+    InstallShim { folder: PathBuf },
     /// The link agent of a pod (started by Kubernetes)
     #[command(name = netsplit_backend::kubernetes::agent::COMMAND, hide = true)]
     PodAgent(crate::pod_agent::PodAgentArgs),

@@ -5,11 +5,13 @@ use std::{
     fs::File,
     io::{IsTerminal as _, Read},
     path::{Path, PathBuf},
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_spec::{Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Testnet, text::decode};
+use netsplit_spec::{
+    Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Testnet, text::decode,
+};
 
 use crate::problem::Usage;
 
@@ -64,12 +66,48 @@ pub fn parse_at(text: &str, path: &Path) -> Result<Vec<Document>> {
 
 /// The same, with the problems one by one.
 pub fn check_at(text: &str, path: &Path) -> Result<Vec<Document>, netsplit_spec::Problems> {
-    netsplit_spec::parse_with(text, &name(path), &named_files(text, path))
+    let mut documents =
+        netsplit_spec::parse_with(text, &name(path), &named_files(text, path), &chains_beside(text, path)?)?;
+    let declarations = documents.iter_mut().filter_map(|document| match document {
+        Document::Chain(declaration) => Some(declaration),
+        Document::Testnet(testnet) => testnet.declaration.as_mut(),
+        Document::Experiment(_) => None,
+    });
+    for declaration in declarations.filter(|declaration| declaration.runs_a_path()) {
+        Arc::make_mut(declaration).folder = std::path::absolute(folder(path)).ok();
+    }
+    Ok(documents)
 }
 
-/// The same for text that came without its folder: the files that it names are not read.
-pub fn parse(text: &str, file: &str) -> Result<Vec<Document>> {
-    netsplit_spec::parse(text, file).map_err(|problems| Usage(problems.to_string()).into())
+/// The chains that the text names and does not declare, from the files beside it. They come before the bundled
+/// ones. A file with mistakes that declares one is not passed over: another chain would run in its place.
+fn chains_beside(text: &str, file: &Path) -> Result<Vec<Arc<Declaration>>, netsplit_spec::Problems> {
+    let mut found = Vec::new();
+    for wanted in netsplit_spec::named_chains(text) {
+        // A folder that cannot be listed holds no chain, and the reader says that the chain is unknown.
+        for path in neighbours(file, &wanted).unwrap_or_default() {
+            let Ok(text) = self::text(&path) else { continue };
+            if !netsplit_spec::declared_chains(&text).contains(&wanted) {
+                continue;
+            }
+            let read = netsplit_spec::parse_with(&text, &name(&path), &named_files(&text, &path), &[])?;
+            found.extend(chains(read).filter(|chain| chain.name == wanted));
+            break;
+        }
+    }
+    Ok(found)
+}
+
+fn chains(documents: Vec<Document>) -> impl Iterator<Item = Arc<Declaration>> {
+    documents.into_iter().filter_map(|document| match document {
+        Document::Chain(declaration) => Some(declaration),
+        Document::Testnet(_) | Document::Experiment(_) => None,
+    })
+}
+
+/// The only chain of a file.
+pub fn chain(documents: Vec<Document>, file: &str) -> Result<Arc<Declaration>> {
+    pick(chains(documents).map(|chain| (chain.name.clone(), chain)).collect(), "chain", file, None)
 }
 
 /// The files that documents name, from beside the file that they stand in.
@@ -112,7 +150,7 @@ fn folder(file: &Path) -> &Path {
 pub fn testnet(documents: Vec<Document>, file: &str, name: Option<&str>) -> Result<Testnet> {
     let all = documents.into_iter().filter_map(|document| match document {
         Document::Testnet(testnet) => Some((testnet.name.clone(), testnet)),
-        Document::Experiment(_) => None,
+        Document::Experiment(_) | Document::Chain(_) => None,
     });
     pick(all.collect(), "testnet", file, name)
 }
@@ -121,7 +159,7 @@ pub fn testnet(documents: Vec<Document>, file: &str, name: Option<&str>) -> Resu
 pub fn experiment(documents: Vec<Document>, file: &str, name: Option<&str>) -> Result<Experiment> {
     let all = documents.into_iter().filter_map(|document| match document {
         Document::Experiment(experiment) => Some((experiment.name.clone(), experiment)),
-        Document::Testnet(_) => None,
+        Document::Testnet(_) | Document::Chain(_) => None,
     });
     pick(all.collect(), "experiment", file, name)
 }
@@ -143,9 +181,8 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     Ok(all.swap_remove(place).1)
 }
 
-/// Looks for a testnet in the YAML and JSON files beside `file`, first in one that has its name. Files that do
-/// not parse are passed over, since they may be anything; but not one that seems to be meant.
-pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
+/// The YAML and JSON files in the folder of `file`, first those that are called `name`.
+fn neighbours(file: &Path, name: &str) -> Result<Vec<PathBuf>> {
     let dir = folder(file);
     let entries = std::fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))?;
     let mut paths: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
@@ -157,8 +194,14 @@ pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
     let is_json =
         |path: &Path| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
     paths.sort_by_key(|path| (!has_its_name(path), is_json(path)));
+    Ok(paths)
+}
+
+/// Looks for a testnet in the YAML and JSON files beside `file`, first in one that has its name. Files that do
+/// not parse are passed over, since they may be anything; but not one that seems to be meant.
+pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
     let mut broken = None;
-    for path in paths {
+    for path in neighbours(file, name)? {
         let Ok(text) = text(&path) else { continue };
         match parse_at(&text, &path) {
             Ok(documents) => {
@@ -168,7 +211,7 @@ pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
             }
             Err(error) if text.contains("Testnet") && text.contains(name) => {
                 let error = error.context(format!("{} has mistakes", path.display()));
-                if has_its_name(&path) {
+                if path.file_stem().is_some_and(|stem| stem == name) {
                     return Err(error);
                 }
                 broken.get_or_insert(error);

@@ -28,7 +28,7 @@ use netsplit_backend::kubernetes::echo;
 use tracing_subscriber::EnvFilter;
 
 use crate::{
-    cli::{Cli, Command, Place, PlaceArgs},
+    cli::{ChainCommand, Cli, Command, Place, PlaceArgs},
     problem::Usage,
     targets::{Kubernetes, Local, Target},
 };
@@ -68,6 +68,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Sandbox => netsplit_backend::local::run_sandbox().context("the sandbox failed")?,
         Command::Agent => netsplit_backend::local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
+        Command::Sweeper => netsplit_backend::local::run_sweeper().context("the sweeper failed")?,
+        Command::Launch => return Err(netsplit_backend::local::run_launcher().into()),
+        Command::Isolated { words } => return Err(netsplit_backend::local::run_isolated(&words).into()),
+        Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {
             log_to_stderr();
             runtime()?.block_on(netsplit_controller::run(args, chains::of))?;
@@ -96,6 +100,8 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         // These need no target.
         Command::Init(args) => commands::init::run(&args)?,
         Command::Examples(args) => commands::examples::run(&args)?,
+        Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),
+        Command::Chain(ChainCommand::Show { name }) => commands::chain::show(&name)?,
         Command::Validate(args) => commands::validate::run(&args, place.on)?,
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
@@ -130,6 +136,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
             return commands::doctor::run(target, &args).await.map(|verdict| ExitCode::from(verdict as u8));
         }
         Command::Exec(args) => return commands::exec::run(target, &args).await,
+        Command::Chain(ChainCommand::Check(args)) => commands::chain::check(target, &args).await?,
         Command::Up(args) => commands::up::run(target, &args).await?,
         Command::Stop(args) => commands::stop::run(target, &args).await?,
         Command::Start(args) => commands::start::run(target, &args).await?,
@@ -148,7 +155,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Restart(args) => commands::restart::run(target, &args).await?,
         Command::Scale(args) => commands::scale::run(target, &args).await?,
         Command::Stake(args) => commands::stake::run(target, &args).await?,
-        Command::Wallet(args) => commands::wallet::run(target, &args).await?,
+        Command::Wallet(args) => Box::pin(commands::wallet::run(target, &args)).await?,
         Command::Files(args) => commands::files::run(target, &args).await?,
         Command::Logs(args) => commands::logs::run(target, &args).await?,
         Command::Down(args) => commands::down::run(target, &args).await?,
@@ -157,6 +164,11 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Examples(_)
         | Command::Validate(_)
         | Command::Schema
+        | Command::Chain(_)
+        | Command::Sweeper
+        | Command::Launch
+        | Command::Isolated { .. }
+        | Command::InstallShim { .. }
         | Command::Completions(_)
         | Command::PodAgent(_)
         | Command::PodEcho { .. }

@@ -28,6 +28,9 @@ pub struct PodAgentArgs {
     /// The nodes' peer port, which during a cut no unknown address reaches
     #[arg(long, value_name = "PORT", default_value_t = PeerPorts::default().peer)]
     peer_port: u16,
+    /// Faults also act on the ports of the built-in node's API
+    #[arg(long)]
+    spare_no_port: bool,
     /// The folder that the node's container mounts, too: its shim is put there
     #[arg(long = "keeper", value_name = "FOLDER")]
     shim: PathBuf,
@@ -57,6 +60,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         ca,
         token,
         peer_port,
+        spare_no_port,
         shim,
         admin,
         fault_lease_ms,
@@ -71,15 +75,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
             "this pod has no {ip_family} address, only {addresses:?}: give the testnet another `ipFamily`"
         )
     })?;
-    // The node cannot start without it.
-    let program = std::env::current_exe().context("cannot find this program")?.with_file_name(SHIM_PROGRAM);
-    agent::install_shim(&program, &shim).with_context(|| {
-        format!(
-            "cannot copy {} to {}: an image of netsplit holds both programs (see the Dockerfile)",
-            program.display(),
-            shim.display()
-        )
-    })?;
+    install_shim(&shim)?;
     let options = agent::AgentOptions {
         tables,
         ca,
@@ -87,7 +83,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         pod,
         uid,
         address,
-        ports: PeerPorts { peer: peer_port, ..PeerPorts::default() },
+        ports: PeerPorts { peer: peer_port, spares_api: !spare_no_port, ..PeerPorts::default() },
         shim: shim.join(SHIM_SOCKET),
         admin,
         fault_lease: Duration::from_millis(fault_lease_ms),
@@ -98,6 +94,18 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         ended = agent::run(options) => ended.context("the link agent failed"),
         _ = interrupt.asked() => Ok(()),
     }
+}
+
+/// Copies the program without which the node cannot start into the folder that the node's container mounts.
+pub fn install_shim(folder: &std::path::Path) -> Result<()> {
+    let program = std::env::current_exe().context("cannot find this program")?.with_file_name(SHIM_PROGRAM);
+    agent::install_shim(&program, folder).with_context(|| {
+        format!(
+            "cannot copy {} to {}: an image of netsplit holds both programs (see the Dockerfile)",
+            program.display(),
+            folder.display()
+        )
+    })
 }
 
 fn parse_family(word: &str) -> Result<Family, String> {

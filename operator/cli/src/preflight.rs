@@ -36,8 +36,8 @@ fn refused(testnet: &Testnet, problems: &[String]) -> Usage {
 
 fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
-    let found = programs::find(crate::chains::of_kind(testnet.chain).program(), &config)?;
-    programs::try_start(&found)
+    let wanted = crate::chains::programs(testnet)?;
+    wanted.iter().try_for_each(|program| programs::find_and_try(program, &config).map(drop))
 }
 
 /// Passes if the free space is unknown.

@@ -54,6 +54,7 @@ fn type_in(folder: &Folder, line: &str) -> bool {
     take(&mut words, "--namespace");
     if ["init", "examples", "validate", "schema", "completions", "help", "--version"]
         .contains(&words[0].as_str())
+        || words[0] == "chain" && words[1] != "check"
         || words.iter().any(|word| word == "--help" || word == "--dry-run")
     {
         folder.ok(&words);

@@ -309,8 +309,8 @@ mod tests {
             })
         };
         let mut newer = object(serde_json::json!({ "testnet": "t" }));
-        newer["metadata"]["labels"] = "of a later version".into();
         let answer = newer.to_string().into_bytes();
+        newer["status"]["reasons"] = "of a later version".into();
         let client = Client::new(
             tower::service_fn(move |_: Request<Body>| {
                 let answer = answer.clone();

@@ -155,21 +155,27 @@ pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     let (tables_at, http_at) = (args.listening(args.listen_tables), args.listening(args.listen_http));
     tracing::info!(tables = %tables_at, http = %http_at, "the operator runs");
     let _page = AbortOnDropHandle::new(tokio::spawn(page::serve(leadership.clone(), token)));
+    let means = Means { args: &args, catalog, client: once, hub: &hub, tables };
     tokio::select! {
         ended = http::serve(http_at, leadership.clone()) => ended,
         ended = serve_tables(tables_at, &hub, &tls) => ended,
-        () = lead_when_elected(&args, catalog, once, election, &hub, tables, &leadership, &shutdown) => Ok(()),
+        () = lead_when_elected(means, election, &leadership, &shutdown) => Ok(()),
     }
+}
+
+/// What the operator works with in each term.
+struct Means<'a> {
+    args: &'a OperatorArgs,
+    catalog: Catalog,
+    client: Client,
+    hub: &'a Arc<TableHub>,
+    tables: TablesAddress,
 }
 
 /// Stands for election, and leads whenever it has won, until it is asked to end.
 async fn lead_when_elected(
-    args: &OperatorArgs,
-    catalog: Catalog,
-    client: Client,
+    Means { args, catalog, client, hub, tables }: Means<'_>,
     mut election: Election,
-    hub: &Arc<TableHub>,
-    tables: TablesAddress,
     leadership: &Leadership,
     shutdown: &Shutdown,
 ) {

@@ -43,9 +43,11 @@ pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String
 /// The fields in which a wanted testnet differs from the current one. Names are not compared.
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     let (old, new) = (fields(current), fields(wanted));
+    // Every node has taken part in it.
+    let has_ceremony = current.declared().is_some_and(|chain| chain.setup.is_some());
     let validates = |group: &str| {
         let groups = current.nodes.iter().chain(&wanted.nodes);
-        groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
+        has_ceremony || groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
     };
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let mut differences: Vec<Difference> = names
@@ -114,8 +116,10 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         fields.insert("topology".to_owned(), "mesh".into());
     }
     fields.insert("seed".to_owned(), testnet.seed().into());
-    fields.retain(|field, _| !field.starts_with("chain"));
-    fields.insert("chain".to_owned(), testnet.chain.as_str().into());
+    fields.retain(|field, _| !field.starts_with("chain") && !field.starts_with("declaration"));
+    // A testnet of an earlier release has no copy of its chain, and takes the bundled one.
+    let digest = testnet.declared().map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
+    fields.insert("chain".to_owned(), format!("{}{digest}", testnet.chain.as_str()).into());
     fields.insert("faults".to_owned(), testnet.faults.into());
     let accounts = testnet.load.map_or(Load::DEFAULT_ACCOUNTS, |load| load.accounts);
     fields.insert("load.accounts".to_owned(), accounts.into());
@@ -165,7 +169,7 @@ mod tests {
         );
         match netsplit_spec::parse(&text, "t.yaml").unwrap().remove(0) {
             Document::Testnet(testnet) => testnet,
-            Document::Experiment(_) => panic!("it is a testnet"),
+            _ => panic!("it is a testnet"),
         }
     }
 

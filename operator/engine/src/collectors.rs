@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
-use netsplit_plan::experiment::{LoadObserved, Observed, OtherFault, Phase, State};
-use netsplit_spec::{ValidExpectation, ValidExperiment};
+use netsplit_plan::experiment::{LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State};
+use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
 use crate::{
     Session,
@@ -59,6 +59,7 @@ pub(crate) trait Collector: Send {
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
         Box::new(Load),
+        Box::new(UnusableAnswers),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
         Box::new(Aim::new(session, valid)),
@@ -83,6 +84,22 @@ impl Collector for Load {
             held_back: load.held_back(),
             waiting: load.waiting.clone(),
         });
+    }
+}
+
+/// An empty or missing value is never agreement.
+struct UnusableAnswers;
+
+impl Collector for UnusableAnswers {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        // A fault without expectations says nothing about the chain.
+        if look.valid.expect.is_empty() || observed.spoiled.is_some() {
+            return;
+        }
+        let mut complaints = look.session.complaints(&look.views).into_iter();
+        let first =
+            complaints.find(|complaint| complaint.is_unusable && complaint.at_ms >= state.started_ms());
+        observed.spoiled = first.map(|complaint| Problem::new(Reason::AnswerUnusable, complaint.text));
     }
 }
 
@@ -191,6 +208,7 @@ impl Collector for BeforeFaults {
     }
 
     fn report(&self, session: &Session, outcome: &mut RunOutcome) {
-        outcome.graph = self.0.as_ref().map(|views| Graph::of(&session.plan, views));
+        let are_told = session.spec.capabilities().has(Feature::Peers);
+        outcome.graph = self.0.as_ref().filter(|_| are_told).map(|views| Graph::of(&session.plan, views));
     }
 }

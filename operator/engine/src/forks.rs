@@ -196,7 +196,7 @@ impl Tree {
         (won, lost)
     }
 
-    /// `None` without miners.
+    /// `None` without miners and forks.
     pub fn outcome(&self, plan: &TestnetPlan, identities: &Identities) -> Option<Mining> {
         self.tip?;
         let (won, lost) = self.sorted();
@@ -232,7 +232,9 @@ impl Tree {
                 is_deeper: is_deeper(branch, &won),
             }
         };
-        Some(Mining { miners: miners.collect(), forks: lost.iter().take(MAX_LISTED).map(fork).collect() })
+        let mining =
+            Mining { miners: miners.collect(), forks: lost.iter().take(MAX_LISTED).map(fork).collect() };
+        Some(mining).filter(|mining| !mining.miners.is_empty() || !mining.forks.is_empty())
     }
 }
 

@@ -9,13 +9,18 @@ use netsplit_chains::Chain;
 use netsplit_observe::NodeView;
 use netsplit_plan::TestnetPlan;
 
-/// Each node's public key, by name.
+/// Each node's public key, by name, as far as its chain knows them beforehand.
 #[derive(Debug)]
 pub(super) struct Identities(BTreeMap<String, String>);
 
 impl Identities {
     pub(super) fn of(chain: &dyn Chain, plan: &TestnetPlan) -> Self {
-        Self(plan.nodes.iter().map(|node| (node.name.clone(), chain.identity(plan, node))).collect())
+        Self(
+            plan.nodes
+                .iter()
+                .filter_map(|node| Some((node.name.clone(), chain.identity(plan, node)?)))
+                .collect(),
+        )
     }
 
     pub(super) fn name_of(&self, identity: &str) -> Option<&String> {
@@ -26,7 +31,7 @@ impl Identities {
     pub(super) fn exchanged(&self, nodes: &[NodeView]) -> Option<String> {
         let answered = nodes.iter().filter(|node| !node.identity.is_empty());
         answered
-            .filter(|node| self.0.get(&node.name) != Some(&node.identity))
+            .filter(|node| self.0.get(&node.name).is_some_and(|expected| *expected != node.identity))
             .map(|node| self.words(node))
             .next()
     }

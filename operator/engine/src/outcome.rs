@@ -255,7 +255,9 @@ impl RunOutcome {
             out += "\n\n";
         }
         if let Some(mining) = &self.mining {
-            out += &table::render(&Mining::COLUMNS, &mining.rows());
+            if !mining.miners.is_empty() {
+                out += &table::render(&Mining::COLUMNS, &mining.rows());
+            }
             out.extend(mining.forks.iter().map(|fork| format!("{fork}\n")));
             out.push('\n');
         }

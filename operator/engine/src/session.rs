@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus};
-use netsplit_chains::{Chain, ChainClient, Connector, Extras, Network};
+use netsplit_chains::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
@@ -18,7 +18,7 @@ use netsplit_plan::{
 };
 use netsplit_spec::{IpFamily, Role, Testnet as Spec};
 use tokio::{
-    sync::{Mutex, MutexGuard, RwLock},
+    sync::{Mutex, MutexGuard, RwLock, watch},
     task::JoinSet,
 };
 
@@ -80,6 +80,8 @@ pub struct Session {
     restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
     /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
     refreshing: Mutex<()>,
+    /// By node, for the chain's attendant.
+    processes: watch::Sender<Vec<Option<Process>>>,
     tasks: SyncMutex<JoinSet<()>>,
 }
 
@@ -123,6 +125,7 @@ impl Session {
             last_run: SyncMutex::default(),
             restarts_by_hand: SyncMutex::default(),
             refreshing: Mutex::default(),
+            processes: watch::Sender::default(),
             tasks: SyncMutex::default(),
         }))
     }
@@ -150,6 +153,30 @@ impl Session {
         }
         tasks.spawn(Arc::clone(&self.faults).keep());
         Ok(())
+    }
+
+    /// Begins the calls that the chain needs to run; `is_new` if it has no block yet. Once per session.
+    pub fn attend(&self, is_new: bool) {
+        if let Some(attendant) = self.extras.attendant.clone() {
+            let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+            tasks.spawn(attendant.attend(self.processes.subscribe(), is_new));
+        }
+    }
+
+    /// The calls to a declared chain that have failed lately; those with useless answers stay.
+    pub(crate) fn complaints(&self, views: &[NodeView]) -> Vec<Complaint> {
+        let of_hooks = self.extras.attendant.iter().flat_map(|attendant| attendant.complaints());
+        views.iter().filter_map(|view| view.unusable.clone()).chain(of_hooks).collect()
+    }
+
+    /// What keeps a node of a declared chain from its first final block, as far as a call shows it.
+    pub fn obstacle(&self) -> Option<String> {
+        self.extras.attendant.as_ref()?;
+        let views = self.views();
+        let waiting: Vec<&NodeView> = views.iter().filter(|view| view.final_height == 0).collect();
+        waiting.first()?;
+        let complaint = self.complaints(&views).into_iter().next().map(|complaint| complaint.text);
+        complaint.or_else(|| waiting.iter().find_map(|view| view.error.clone()))
     }
 
     /// To be called once the nodes run: experiments may start.
@@ -188,6 +215,15 @@ impl Session {
     async fn read_nodes(&self) -> Result<()> {
         let _one_at_a_time = self.refreshing.lock().await;
         let nodes = self.backend.nodes().await?;
+        if self.extras.attendant.is_some() {
+            let process = |node: &netsplit_plan::PlannedNode| {
+                let status = nodes
+                    .iter()
+                    .find(|status| status.name == node.name && status.state == NodeState::Running)?;
+                Some(Process { address: status.address, restarts: status.restarts })
+            };
+            self.processes.send_replace(self.plan.nodes.iter().map(process).collect());
+        }
         self.state.write().await.nodes = nodes;
         Ok(())
     }
@@ -359,11 +395,16 @@ pub fn for_backend(node: netsplit_chains::NodeArtifacts) -> NodeArtifacts {
         contents: file.bytes.to_vec(),
         mode: file.mode,
     };
-    NodeArtifacts {
+    let direct = NodeArtifacts {
         node: node.node,
         files: node.files.into_iter().map(file).collect(),
         command: node.command,
         environment: node.environment,
         admin_socket: node.admin_socket,
+        is_launched: false,
+    };
+    match node.start {
+        Start::Direct => direct,
+        Start::Launched { init } => direct.launched(init),
     }
 }

@@ -55,11 +55,13 @@ pub struct PeerPorts {
     pub control: u16,
     /// UDP port that the probes of shaped links are sent to; shaped, and never cut.
     pub timed: u16,
+    /// Whether the ports of the built-in node's API are spared. Another chain might send its blocks there.
+    pub spares_api: bool,
 }
 
 impl Default for PeerPorts {
     fn default() -> Self {
-        Self { peer: 26600, probe: 26603, control: 26604, timed: 26605 }
+        Self { peer: 26600, probe: 26603, control: 26604, timed: 26605, spares_api: true }
     }
 }
 
@@ -69,13 +71,13 @@ impl PeerPorts {
 
     /// The TCP and UDP ports whose traffic is neither cut nor shaped, as source and as destination.
     pub fn spared(self) -> [u16; 4] {
-        let [api, metrics, dns] = Self::OF_NODES;
+        let [api, metrics, dns] = if self.spares_api { Self::OF_NODES } else { [self.control; 3] };
         [api, metrics, dns, self.control]
     }
 
     /// What to check when no probe at all arrives over a link. Only the peer port differs between chains.
     pub fn firewall_advice() -> String {
-        let Self { peer: _, probe, control, timed } = Self::default();
+        let Self { probe, control, timed, .. } = Self::default();
         format!("any firewall between the nodes has to let UDP pass to ports {probe}, {control} and {timed}")
     }
 }

@@ -36,9 +36,10 @@ pub(crate) async fn sample(session: &Session) -> Vec<Option<Sample>> {
 }
 
 async fn sample_node(session: &Session, node: usize) -> Option<Sample> {
-    let port = session.chain.ports().http;
-    let stream = session.backend.connect(&session.plan.nodes[node].name, port).await.ok()?;
-    let scrape = http::get(stream, "/metrics").await.ok()?;
+    let ports = session.chain.ports();
+    let path = ports.metrics_path?;
+    let stream = session.backend.connect(&session.plan.nodes[node].name, ports.http).await.ok()?;
+    let scrape = http::get(stream, &path).await.ok()?;
     Some(Sample {
         at: Instant::now(),
         cpu_seconds: value_in(&scrape, "process_cpu_seconds_total")?,

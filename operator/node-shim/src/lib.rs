@@ -9,6 +9,8 @@
 //!
 //! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
 
+pub mod launch;
+
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 /// Longest line, in either direction.
@@ -21,7 +23,7 @@ pub const MAX_LEASE: Duration = Duration::from_hours(1);
 pub enum Hold {
     /// Stopped by SIGSTOP.
     Paused,
-    /// Ended by itself, because of what is set in the node.
+    /// Ended by itself, because of what is set in the node. A launched node is ended, and forgets its data.
     Failed,
     /// Ended by SIGTERM, or by SIGKILL at the deadline.
     Ended,

@@ -28,6 +28,9 @@ use nix::{
 
 use self::{args::Args, node::Node, program::Program, socket::Socket};
 
+/// With this flag and a launch file, this program is the launcher of a node instead of its parent.
+const LAUNCH: &str = "--launch";
+
 /// Why the shim ends without its node, and its exit code.
 #[derive(Debug)]
 struct Failure {
@@ -68,6 +71,12 @@ fn say(what: impl fmt::Display) {
 
 /// Runs the node until it ends by itself; returns its exit code.
 fn run() -> Result<u8, Failure> {
+    if let [flag, file] = &std::env::args_os().skip(1).collect::<Vec<_>>()[..]
+        && flag == LAUNCH
+    {
+        let Err(why) = netsplit_node_shim::launch::run(file.as_ref());
+        return Err(Failure::new(Failure::NOT_STARTED, why));
+    }
     let Args { socket, program, arguments } = args::read(std::env::args_os().skip(1))?;
     let program = Program::find(&program, arguments)?;
     // Before the node starts, so that no signal is missed. The kernel drops signals that process 1 does not

@@ -43,6 +43,8 @@ pub(super) struct Node {
     held: Option<Held>,
     /// It must start once no hold keeps it down: for the first time, or after a hold has ended it.
     needs_start: bool,
+    /// Its next start is without its data.
+    forgets: bool,
     /// No request has come yet; at this time the node starts without one.
     first_request_by: Option<Instant>,
     /// A hold is ending the running process: later requests take effect when it has ended.
@@ -63,6 +65,7 @@ impl Node {
             restarts: 0,
             held: None,
             needs_start: true,
+            forgets: false,
             first_request_by: Some(now + FIRST_REQUEST),
             is_ending: false,
             kill_at: None,
@@ -101,6 +104,8 @@ impl Node {
         if self.child.is_none() {
             return;
         }
+        let forgets = self.program.is_launched() && self.hold() == Some(Hold::Failed);
+        self.forgets |= forgets;
         match self.hold() {
             Some(Hold::Killed) => {
                 (self.needs_start, self.is_ending, self.kill_at) = (true, true, None);
@@ -108,6 +113,7 @@ impl Node {
             }
             _ if self.is_ending => {}
             Some(Hold::Ended) => self.end(now),
+            _ if forgets => self.end(now),
             // It has not failed yet, or is about to.
             None if self.needs_start => self.end(now),
             Some(Hold::Failed) => {
@@ -132,6 +138,18 @@ impl Node {
         let may = self.child.is_none() && self.first_request_by.is_none() && self.terminated_by.is_none();
         if !may || !self.needs_start || self.hold().is_some_and(Hold::is_down) {
             return Ok(());
+        }
+        if std::mem::take(&mut self.forgets) {
+            let cannot = |error| {
+                Failure::new(Failure::SYSTEM, format!("cannot make the node forget its data: {error}"))
+            };
+            netsplit_node_shim::launch::forget(".".as_ref()).map_err(cannot)?;
+        }
+        // What a start script has left of the last process.
+        if let Some(Err(errno)) =
+            self.pid.map(|last| killpg(last, Signal::SIGKILL)).filter(|sent| *sent != Err(Errno::ESRCH))
+        {
+            say(format_args!("cannot end what is left of the node: {errno}"));
         }
         let pid = self.program.start()?;
         self.needs_start = false;

@@ -48,6 +48,11 @@ impl Program {
         Ok(Self { path: found.ok_or_else(missing)?, name: name.to_owned(), arguments })
     }
 
+    /// Whether it is the launcher.
+    pub(super) fn is_launched(&self) -> bool {
+        self.arguments.first().is_some_and(|first| first == super::LAUNCH)
+    }
+
     /// Starts it in a process group of its own, so that one signal reaches it and its children.
     #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
     pub(super) fn start(&self) -> Result<Pid, Failure> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use netsplit_chains::{BlocksQuery, ChainClient, ClientError, Id, StartAt};
+use netsplit_chains::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::clock::now_ms;
@@ -77,6 +77,11 @@ impl Follower {
         self.event(NodeEventKind::Connected { from: self.next_height });
         while let Some(block) = blocks.next().await {
             let block = block?;
+            // A client that polls passes a height on again when its block is another one.
+            if block.height < self.next_height {
+                self.see_replaced(&block);
+                continue;
+            }
             let final_at_ms = self.node.block(&block, now_ms());
             self.shared.chain().see(&block, final_at_ms);
             self.next_height = block.height + 1;
@@ -98,10 +103,10 @@ impl Follower {
             BlocksQuery { from: StartAt::Height(before.height), transaction_ids: false, state_roots: false };
         let read = async { client.blocks(query).await?.next().await.transpose() };
         match timeout(READ_AGAIN_WITHIN, read).await {
-            Ok(Ok(Some(block))) if block.height == before.height && block.id != before.id => {
-                self.node.replaced(&block, now_ms());
-                self.shared.chain().see(&block, now_ms());
-                self.shared.changed();
+            Ok(Ok(Some(block)))
+                if block.height < before.height || block.height == before.height && block.id != before.id =>
+            {
+                self.see_replaced(&block);
             }
             // The node may have pruned it, or have skipped it by a snapshot.
             Ok(Err(error)) => tracing::debug!(node = %self.name, %error, "cannot read a block again"),
@@ -109,13 +114,22 @@ impl Follower {
         }
     }
 
+    fn see_replaced(&self, block: &BlockSeen) {
+        self.node.replaced(block, now_ms());
+        self.shared.chain().see(block, now_ms());
+        self.shared.changed();
+    }
+
     /// After a stream has ended or did not open: reports it once, skips pruned blocks, waits.
     async fn pause(&mut self, client: &dyn ChainClient, ended: Result<(), ClientError>) {
         let reason = match &ended {
             Ok(()) => "the node ended the stream of blocks".to_owned(),
-            Err(error) => chain_of(error),
+            Err(error) => error.with_causes(),
         };
         self.node.disconnected(&reason);
+        if let Err(error) = &ended {
+            self.node.failed(error);
+        }
         if self.connected {
             self.connected = false;
             self.event(NodeEventKind::Disconnected { reason });
@@ -153,18 +167,6 @@ impl Follower {
     }
 }
 
-/// The error with its causes, as one line.
-fn chain_of(error: &ClientError) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
-}
-
 /// Polls one node's status for ever. A failed call changes nothing: the stream shows whether the node is up.
 pub(crate) async fn poll(shared: Arc<Shared>, node: Arc<Node>, client: Arc<dyn ChainClient>) {
     let mut ticks = interval(shared.config.status_every);
@@ -183,6 +185,9 @@ async fn ask(shared: &Shared, node: &Node, client: &dyn ChainClient) {
             node.status(state, requested_at_ms, now_ms());
             shared.changed();
         }
-        Err(error) => tracing::trace!(node = client.node(), %error, "no status"),
+        Err(error) => {
+            tracing::trace!(node = client.node(), %error, "no status");
+            node.failed(&error);
+        }
     }
 }

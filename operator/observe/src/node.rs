@@ -1,13 +1,18 @@
 //! The observed state of one node.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use netsplit_chains::{BlockSeen, ConsensusState, Id, NodeState};
+use netsplit_chains::{BlockSeen, ClientError, Complaint, ConsensusState, Id, NodeState};
 use netsplit_plan::experiment::limits::MUTE_MS;
 use serde::Serialize;
 
 use crate::offset::Offset;
 use crate::ring::{Cursor, Ring};
+
+/// How long after the node has told a height its block may arrive without a time of its own.
+const MAX_LAG_MS: u64 = 1_000;
+const MAX_UNREAD: usize = 256;
 
 /// A node as of now, for people and scripts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -19,6 +24,9 @@ pub struct NodeView {
     /// Why it is not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Its last answer that was of no use.
+    #[serde(skip)]
+    pub unusable: Option<Complaint>,
     /// The identity that its peers know; empty until it has answered.
     #[serde(skip)]
     pub identity: String,
@@ -111,6 +119,8 @@ struct Inner {
     offset: Option<Offset>,
     /// Its final height at its first answer. Until the stream has reached it, silence says nothing.
     backlog_height: Option<u64>,
+    /// The final heights that it has told and its stream has not reached, the oldest first.
+    unread: VecDeque<Awaited>,
     /// The height that its stream waits for, and since when.
     awaited: Awaited,
     /// What it holds, as far as it has answered since its stream was opened.
@@ -146,12 +156,20 @@ pub(crate) struct NodeCursor {
     skipped: u64,
 }
 
+impl Inner {
+    /// Blocks that are timed on arrival and read late would show progress where there is none.
+    fn lags(&self) -> bool {
+        let is_late = |told: &Awaited| self.view.answered_at_ms > Some(told.since_ms + MAX_LAG_MS);
+        self.view.block_clock.is_none() && self.unread.front().is_some_and(is_late)
+    }
+}
+
 /// The news about a node for one reader.
 pub(crate) struct News {
     pub view: NodeView,
     pub blocks: Vec<Final>,
     pub lost: u64,
-    /// The stream still delivers blocks from before the observer's start.
+    /// The stream still delivers blocks from before the observer's start, or lags.
     pub has_backlog: bool,
 }
 
@@ -173,6 +191,7 @@ impl Node {
                 doubted: false,
                 offset: None,
                 backlog_height: None,
+                unread: VecDeque::new(),
                 awaited: Awaited::default(),
                 holds: Holds::Followed,
             }),
@@ -207,7 +226,7 @@ impl Node {
             blocks: blocks.cloned().collect(),
             lost: overflown + (inner.skipped - cursor.skipped),
             view: inner.view.clone(),
-            has_backlog: inner.backlog_height > Some(inner.view.final_height),
+            has_backlog: inner.backlog_height > Some(inner.view.final_height) || inner.lags(),
         };
         cursor.skipped = inner.skipped;
         news
@@ -228,6 +247,7 @@ impl Node {
     /// Its blocks so far were of a chain that no node holds any more.
     pub fn forget_blocks(&self) {
         let inner = &mut *self.lock();
+        inner.unread.clear();
         inner.holds = Holds::Followed;
         inner.awaited = Awaited::default();
         inner.view.final_height = 0;
@@ -243,6 +263,12 @@ impl Node {
         view.dialled = Arc::default();
         view.peers = 0;
         view.error = Some(reason.to_owned());
+    }
+
+    pub fn failed(&self, error: &ClientError) {
+        if matches!(error, ClientError::Unusable { .. }) {
+            self.lock().view.unusable = Some(Complaint::of(error));
+        }
     }
 
     pub fn requested(&self, at_ms: u64) {
@@ -261,6 +287,10 @@ impl Node {
             inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
         }
         inner.backlog_height = Some(inner.backlog_height.unwrap_or(u64::MAX).min(state.final_height));
+        inner.unread.retain(|told| told.height <= state.final_height);
+        if state.final_height > inner.view.final_height && inner.unread.len() < MAX_UNREAD {
+            inner.unread.push_back(Awaited { height: state.final_height, since_ms: now_ms });
+        }
         // An older answer may be from before its newest block.
         if inner.view.following && requested_at_ms > inner.awaited.since_ms {
             inner.holds = match state.final_height {
@@ -295,6 +325,7 @@ impl Node {
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
         inner.blocks.push(Final::of(block, at_ms, claimed_ms.is_none()));
+        inner.unread.retain(|told| told.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
         inner.holds = Holds::Followed;
         let view = &mut inner.view;
@@ -318,5 +349,38 @@ impl Node {
 
     pub fn skipped(&self, blocks: u64) {
         self.lock().skipped += blocks;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_not_watched_while_blocks_without_a_time_arrive_late() {
+        let node = Node::new("a", 16);
+        let tell = |final_height, at_ms| {
+            node.status(NodeState { final_height, ..NodeState::default() }, at_ms, at_ms);
+        };
+        let block = |height| BlockSeen {
+            height,
+            id: Id([0; 32]),
+            time_ms: 0,
+            final_at_ms: None,
+            state_root: None,
+            transactions: 0,
+            transaction_ids: Vec::new(),
+            failed: Vec::new(),
+        };
+        let lags = || node.news(&mut node.cursor()).has_backlog;
+        tell(0, 0);
+        tell(9, 100);
+        node.block(&block(1), 200);
+        tell(9, 1_000);
+        assert!(!lags());
+        tell(9, 1_500);
+        assert!(lags());
+        node.block(&block(9), 1_600);
+        assert!(!lags());
     }
 }

@@ -1,10 +1,10 @@
 //! From a testnet's spec to its nodes.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use netsplit_spec::{
-    BaseLinks, Chain, Conduct, Consensus, Discovery, Load, NodeIndex, Retention, Role, Testnet, Timeouts,
-    Topology, units,
+    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, Retention, Role, Testnet,
+    Timeouts, Topology, units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 pub struct TestnetPlan {
     pub name: String,
     pub chain: Chain,
+    /// Unless the chain is built in.
+    #[serde(skip)]
+    pub declaration: Option<Arc<Declaration>>,
     /// The seed of all randomness, keys included.
     pub seed: u64,
     #[serde(with = "units::serde_duration")]
@@ -85,8 +88,20 @@ impl TestnetPlan {
     pub fn time_to_finality(&self) -> Duration {
         match self.consensus {
             Some(Consensus::Pow { final_depth, .. }) => self.block_time * (final_depth + 1),
-            _ => self.block_time,
+            _ => self.block_time * (self.declaration.as_ref().map_or(0, |chain| chain.finality.depth()) + 1),
         }
+    }
+
+    /// The longest that a packet takes from one node to another, as long as no fault slows it down.
+    pub fn farthest(&self) -> Duration {
+        let Some(base) = &self.links else { return Duration::ZERO };
+        let regions: std::collections::BTreeSet<&str> =
+            self.nodes.iter().filter_map(|node| node.region.as_deref()).collect();
+        let rows = base.rows();
+        let used =
+            rows.iter().filter(|row| [&row.from, &row.to].iter().all(|end| regions.contains(end.as_str())));
+        let latencies = used.map(|row| row.links.latency).chain([base.links.latency]);
+        latencies.flatten().max().unwrap_or_default() + base.links.jitter.unwrap_or_default()
     }
 
     /// The sessions that a node should have; with discovery, at least.
@@ -132,7 +147,8 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         .collect();
     TestnetPlan {
         name: testnet.name.clone(),
-        chain: testnet.chain,
+        chain: testnet.chain.clone(),
+        declaration: testnet.declared(),
         seed: testnet.seed(),
         block_time: testnet.consensus.block_time(),
         timeouts: testnet.consensus.timeouts(),

@@ -18,7 +18,7 @@ fn quickstart() -> Testnet {
     let text = include_str!("../../../examples/quickstart.yaml");
     match parse(text, "quickstart.yaml").expect("the example is valid").remove(0) {
         Document::Testnet(testnet) => testnet,
-        other @ Document::Experiment(_) => panic!("{other:?}"),
+        other => panic!("{other:?}"),
     }
 }
 

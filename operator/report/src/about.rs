@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use netsplit_host::shell::quoted;
 use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The folder beside the report that holds the spec. In a folder of its own, no search for the testnet of
 /// another experiment finds it.
@@ -54,9 +54,12 @@ impl About {
         let table = testnet.as_mut().and_then(take_long_matrix);
         let mut spec = String::new();
         if let Some(testnet) = &testnet {
-            spec = document("Testnet", testnet)? + "---\n";
+            if let Some(chain) = &testnet.declaration {
+                spec = document("Chain", &chain.name, chain)? + "---\n";
+            }
+            spec += &(document("Testnet", &testnet.name, testnet)? + "---\n");
         }
-        spec += &document("Experiment", experiment)?;
+        spec += &document("Experiment", &experiment.name, experiment)?;
         let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
         Ok(Self {
             version: format!("netsplit {}", netsplit_version::TEXT),
@@ -84,9 +87,8 @@ pub fn time_of_day(unix_ms: u64) -> String {
     timestamp(unix_ms).strftime("%H:%M:%S%.3f").to_string()
 }
 
-fn document(kind: &str, fields: &impl Serialize) -> Result<String> {
-    let mut spec = serde_json::to_value(fields).context("cannot write the spec")?;
-    let name = spec.as_object_mut().and_then(|fields| fields.remove("name")).unwrap_or(Value::Null);
+fn document(kind: &str, name: &str, fields: &impl Serialize) -> Result<String> {
+    let spec = netsplit_spec::spec_of(fields).context("cannot write the spec")?;
     let document =
         json!({ "apiVersion": API_VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec });
     serde_saphyr::to_string(&document).context("cannot write the spec as YAML")
@@ -147,7 +149,7 @@ pub mod tests {
             (name.clone(), netsplit_spec::NamedFile { path: name, text })
         };
         let files = netsplit_spec::named_files(&text).into_iter().map(named).collect();
-        netsplit_spec::parse_with(&text, "", &files).unwrap()
+        netsplit_spec::parse_with(&text, "", &files, &[]).unwrap()
     }
 
     /// Writes a report for each experiment of the file, and reads its spec.
@@ -162,7 +164,8 @@ pub mod tests {
             let about = About::of("netsplit", 1, experiment, testnet.as_ref()).unwrap();
             let dir = tempfile::tempdir().unwrap();
             crate::write(dir.path(), &sample::passed(), &about, &[]).unwrap();
-            let repeated = read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
+            let mut repeated = read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
+            repeated.retain(|document| !matches!(document, Document::Chain(_)));
             let expected: Vec<_> =
                 testnet.map(Document::Testnet).into_iter().chain([document.clone()]).collect();
             assert_eq!(repeated, expected, "{}", file.display());

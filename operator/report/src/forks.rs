@@ -11,8 +11,8 @@ const MARGIN: usize = 70;
 pub fn render(mining: &Mining) -> Markup {
     html! {
         section {
-            h2 { "Mining" }
-            (super::html::table(&Mining::COLUMNS, &mining.rows()))
+            h2 { @if mining.miners.is_empty() { "Forks" } @else { "Mining" } }
+            @if !mining.miners.is_empty() { (super::html::table(&Mining::COLUMNS, &mining.rows())) }
             @for fork in &mining.forks { (tree(fork)) }
             @if !mining.forks.is_empty() { small { "Each dot is a block, with the number of its transfers." } }
         }
@@ -30,7 +30,7 @@ fn tree(fork: &Fork) -> Markup {
                 @for (class, colour, word, blocks, y, label) in branches {
                     path fill="none" class=(class) stroke=(colour) stroke-width="2" d=(format!("M{} 50L{} {y}H{}", x(0), x(1), x(blocks.len()))) {}
                     @for (block, place) in blocks.iter().zip(1..) {
-                        circle cx=(x(place)) cy=(y) r=((step / 3).min(6)) { title { (block.miner) ", " (block.id) } }
+                        circle cx=(x(place)) cy=(y) r=((step / 3).min(6)) { title { @if !block.miner.is_empty() { (block.miner) ", " } (block.id) } }
                         @if step >= 24 { text.tick x=(x(place)) y=(label) text-anchor="middle" { (block.transfers) } }
                     }
                     text.tick x=(x(blocks.len()) + 14) y=(y + 4) { (word) }

@@ -94,14 +94,6 @@ impl Consensus {
             Self::Pow { .. } => Timeouts::default(),
         }
     }
-
-    /// How much longer than a vote the first final block may take: twice the mean.
-    pub fn first_final(&self) -> Duration {
-        match *self {
-            Self::Pow { block_time, final_depth, .. } => 2 * block_time * final_depth,
-            _ => Duration::ZERO,
-        }
-    }
 }
 
 /// Timeouts of a round's steps; the chain's own default where absent.

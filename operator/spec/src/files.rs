@@ -23,19 +23,47 @@ pub type Files = BTreeMap<String, NamedFile>;
 
 /// The files that the documents of `text` name, relative to the folder of that text.
 pub fn named_files(text: &str) -> BTreeSet<String> {
+    documents(text).iter().flat_map(nodes).flat_map(files_of).collect()
+}
+
+/// The names of the chains that `text` declares, with or without mistakes.
+pub fn declared_chains(text: &str) -> BTreeSet<String> {
+    let is_chain =
+        |document: &&Node| field(document, "kind").and_then(scalar).is_some_and(|kind| kind == "Chain");
+    let name = |document: &Node| scalar(field(field(document, "metadata")?, "name")?);
+    documents(text).iter().flat_map(nodes).filter(is_chain).filter_map(name).collect()
+}
+
+/// The chains that the testnets of `text` name, and that it does not declare itself.
+pub fn named_chains(text: &str) -> BTreeSet<String> {
+    let named = |document: &Node| {
+        let chain = field(field(document, "spec")?, "chain")?;
+        field(chain, "name").and_then(scalar).or(field(chain, "cometbft").map(|_| "cometbft".to_owned()))
+    };
+    let named: BTreeSet<String> = documents(text).iter().flat_map(nodes).filter_map(named).collect();
+    if named.is_empty() { named } else { &named - &declared_chains(text) }
+}
+
+fn documents(text: &str) -> Vec<Node> {
     // The parser may read the text again without its invisible characters, which changes names.
     let cleaned = characters::clean(text).map(|(cleaned, _)| cleaned);
-    let texts = std::iter::once(text).chain(cleaned.as_deref());
-    texts.flat_map(|text| tree::read(text).0).flat_map(|document| matrix_files(&document)).collect()
+    std::iter::once(text).chain(cleaned.as_deref()).flat_map(|text| tree::read(text).0).collect()
 }
 
-fn matrix_files(document: &Node) -> Vec<String> {
-    nodes(document).into_iter().filter_map(matrix_file).collect()
+/// A testnet's matrix, or the files that a chain takes `from` elsewhere.
+fn files_of(document: &Node) -> Vec<String> {
+    let Some(spec) = field(document, "spec") else { return Vec::new() };
+    let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
+    let files = match field(spec, "files").map(|files| &files.value) {
+        Some(Value::Map(entries)) => entries.as_slice(),
+        _ => &[],
+    };
+    let given = files.iter().filter_map(|file| field(&file.value, "from"));
+    matrix.into_iter().chain(given).filter_map(scalar).collect()
 }
 
-fn matrix_file(document: &Node) -> Option<String> {
-    let matrix = field(field(field(document, "spec")?, "links")?, "matrix")?;
-    match &matrix.value {
+fn scalar(node: &Node) -> Option<String> {
+    match &node.value {
         Value::Scalar { text, .. } => Some(text.clone()),
         Value::Null | Value::List(_) | Value::Map(_) => None,
     }

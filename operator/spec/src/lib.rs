@@ -1,4 +1,4 @@
-//! `Testnet` and `Experiment` as a user writes them.
+//! `Testnet`, `Experiment` and `Chain` as a user writes them.
 //!
 //! [`parse`] reads the YAML or JSON documents of a file and reports every problem at once, each with its
 //! line, its path, what is wrong and what to write instead. [`validate`] checks an experiment against its
@@ -6,11 +6,13 @@
 
 mod allowance;
 mod attack;
+pub mod bundled;
 mod capabilities;
 mod characters;
 mod check;
 mod consensus;
 pub mod crd;
+pub mod declaration;
 mod discovery;
 mod expectation;
 mod experiment;
@@ -37,10 +39,11 @@ pub use attack::{Attack, Conduct};
 pub use capabilities::{Capabilities, Feature};
 pub use check::{MAX_VALIDATORS, Standing, select};
 pub use consensus::{Consensus, Timeouts};
+pub use declaration::Declaration;
 pub use discovery::{Discovery, DiscoveryMethod};
 pub use expectation::{Expectation, ForkLimits, LatencyLimits};
 pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, Rest};
-pub use files::{Files, MAX_NAMED_BYTES, NamedFile, named_files};
+pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, named_chains, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
@@ -52,6 +55,8 @@ pub use units::{
     parse_share,
 };
 pub use valid::{Finality, LiveFault, NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -67,18 +72,34 @@ pub const API_VERSION: &str = "netsplit.dev/v1alpha1";
 pub enum Document {
     Testnet(Testnet),
     Experiment(Experiment),
+    Chain(Arc<Declaration>),
 }
 
 /// Reads and checks all documents of `text`, up to 1 MiB; `file` only appears in problems. An experiment is
 /// also checked against its testnet if that is in the same text; otherwise call [`validate`]. Files that the
-/// text names are not read ([`Matrix::File`]).
+/// text names are not read ([`Matrix::File`]), and chains that it does not declare stay unknown.
 pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, Problems> {
     parse::parse(text, file, None)
 }
 
-/// Like [`parse`], with the contents of the text's [`named_files`].
-pub fn parse_with(text: &str, file: &str, files: &Files) -> Result<Vec<Document>, Problems> {
-    parse::parse(text, file, Some(files))
+/// Like [`parse`], with the contents of the text's [`named_files`], and those of its [`named_chains`] that were
+/// found elsewhere. Any other chain must be [`bundled`].
+pub fn parse_with(
+    text: &str,
+    file: &str,
+    files: &Files,
+    chains: &[Arc<Declaration>],
+) -> Result<Vec<Document>, Problems> {
+    parse::parse(text, file, Some(parse::Beside { files, chains }))
+}
+
+/// The `spec` of a document as a user would write it.
+pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Value> {
+    let mut value = serde_json::to_value(document)?;
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|field, _| !["name", "declaration", "folder"].contains(&field.as_str()));
+    }
+    Ok(value)
 }
 
 /// Checks an experiment against its testnet and resolves the names of nodes. The testnet must have passed

@@ -1,6 +1,6 @@
 //! Reads and checks the documents of a file, and checks experiments against its testnets.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::Serialize;
 
@@ -15,20 +15,27 @@ use crate::read::tables::Tables;
 use crate::report::Report;
 use crate::testnet::Testnet;
 use crate::tree::{self, Node, Value};
-use crate::{API_VERSION, Document, characters};
+use crate::{API_VERSION, Chain, Declaration, Document, bundled, characters, suggest};
 
 /// Most documents in one file.
 const MAX_DOCUMENTS: usize = 200;
 
-pub(crate) fn parse(text: &str, file: &str, files: Option<&Files>) -> Result<Vec<Document>, Problems> {
-    let problems = match read(text, file, files) {
+/// What a text names, as its reader has found it.
+#[derive(Clone, Copy)]
+pub(crate) struct Beside<'a> {
+    pub files: &'a Files,
+    pub chains: &'a [Arc<Declaration>],
+}
+
+pub(crate) fn parse(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Document>, Problems> {
+    let problems = match read(text, file, beside) {
         Ok(documents) => return Ok(documents),
         Err(problems) => problems,
     };
     // Invisible characters cause misleading problems: report these characters, and what is wrong without
     // them.
     let Some((cleaned, removed)) = characters::clean(text) else { return Err(Problems::of(problems)) };
-    let others = read(&cleaned, file, files).err().unwrap_or_default();
+    let others = read(&cleaned, file, beside).err().unwrap_or_default();
     if others == problems {
         return Err(Problems::of(problems));
     }
@@ -38,18 +45,18 @@ pub(crate) fn parse(text: &str, file: &str, files: Option<&Files>) -> Result<Vec
     Err(Problems::of(report.problems))
 }
 
-fn read(text: &str, file: &str, files: Option<&Files>) -> Result<Vec<Document>, Vec<Problem>> {
+fn read(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Document>, Vec<Problem>> {
     let (nodes, problems) = tree::read(text);
     let mut report = Report::reading(file);
     report.text(problems);
-    documents_of(report, nodes, files)
+    documents_of(report, nodes, beside)
 }
 
 /// Reads the `spec` of a Kubernetes object.
 pub(crate) fn testnet_object(name: &str, spec: &impl Serialize) -> Result<Testnet, Problems> {
     match object("Testnet", name, spec)? {
         Document::Testnet(testnet) => Ok(testnet),
-        Document::Experiment(_) => unreachable!("it was read as the kind that was given"),
+        _ => unreachable!("it was read as the kind that was given"),
     }
 }
 
@@ -57,8 +64,20 @@ pub(crate) fn testnet_object(name: &str, spec: &impl Serialize) -> Result<Testne
 pub(crate) fn experiment_object(name: &str, spec: &impl Serialize) -> Result<Experiment, Problems> {
     match object("Experiment", name, spec)? {
         Document::Experiment(experiment) => Ok(experiment),
-        Document::Testnet(_) => unreachable!("it was read as the kind that was given"),
+        _ => unreachable!("it was read as the kind that was given"),
     }
+}
+
+/// Reads the `spec` of a Kubernetes object, which has no files beside it.
+pub(crate) fn chain_object(name: &str, spec: &impl Serialize) -> Result<Arc<Declaration>, Problems> {
+    let Document::Chain(chain) = object("Chain", name, spec)? else {
+        unreachable!("it was read as the kind that was given");
+    };
+    let mut report = Report::checking(&chain.origin, "Chain", name);
+    for (path, _) in chain.files.iter().filter(|(_, file)| file.from.is_some()) {
+        report.problem(&format!("spec.files.{path}.from"), "an object has no files beside it: write `text`");
+    }
+    if report.problems.is_empty() { Ok(chain) } else { Err(Problems::of(report.take_problems())) }
 }
 
 fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Problems> {
@@ -75,9 +94,9 @@ fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Pro
 fn documents_of(
     mut report: Report,
     nodes: Vec<Node>,
-    files: Option<&Files>,
+    beside: Option<Beside<'_>>,
 ) -> Result<Vec<Document>, Vec<Problem>> {
-    let tables = files.map(Tables::of);
+    let tables = beside.map(|beside| Tables::of(beside.files));
     let nodes: Vec<Node> = nodes.into_iter().filter(|node| !matches!(node.value, Value::Null)).collect();
     if nodes.is_empty() && report.problems.is_empty() {
         report.at(None, "", "has no document: write a Testnet, or run `netsplit init` for an example");
@@ -101,6 +120,7 @@ fn documents_of(
         }
     }
     unique_names(&mut drafts);
+    find_chains(&mut drafts, beside);
     let testnets = check_testnets(&mut drafts, tables.as_ref());
     let documents = finish(drafts, &testnets, &mut problems);
     if problems.is_empty() { Ok(documents) } else { Err(problems) }
@@ -111,6 +131,7 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
     for (report, draft) in drafts {
         let (kind, name) = match draft {
             Draft::Testnet(draft) => ("testnet", draft.testnet.name.clone()),
+            Draft::Chain(chain) => ("chain", chain.name.clone()),
             Draft::Experiment(draft) => ("experiment", draft.experiment.name.clone()),
         };
         if name.is_empty() {
@@ -125,6 +146,43 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
             );
         } else {
             seen.insert((kind, name), line);
+        }
+    }
+}
+
+/// Gives each testnet its copy of the chain that it names: from the same file, from beside it, or a bundled one.
+fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
+    let mut known = Vec::new();
+    // Against one with mistakes, a testnet would get mistakes that it does not have.
+    let mut broken = Vec::new();
+    for (report, draft) in drafts.iter_mut() {
+        let Draft::Chain(chain) = draft else { continue };
+        crate::check::declaration::check(report, chain);
+        if report.problems.is_empty() {
+            known.push(Arc::new((**chain).clone()));
+        } else {
+            broken.push(chain.name.clone());
+        }
+    }
+    if let Some(beside) = beside {
+        known.extend_from_slice(beside.chains);
+    }
+    for (report, draft) in drafts {
+        let Draft::Testnet(draft) = draft else { continue };
+        let testnet = &mut draft.testnet;
+        let name = testnet.chain.as_str();
+        if testnet.chain == Chain::Netsplit || broken.iter().any(|one| one == name) {
+            continue;
+        }
+        let bundled = || beside.and(bundled::find(name)).map(bundled::Bundled::declaration);
+        testnet.declaration = known.iter().find(|chain| chain.name == name).cloned().or_else(bundled);
+        if beside.is_some() && testnet.declaration.is_none() {
+            let names =
+                known.iter().map(|chain| chain.name.as_str()).chain(bundled::ALL.iter().map(|one| one.name));
+            let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
+            let message =
+                format!("{unknown} (a `kind: Chain` of your own stands in this file, or in one beside it)");
+            report.problem("spec.chain.name", message);
         }
     }
 }
@@ -151,7 +209,7 @@ fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -
             };
             let with_nodes = draft.nodes_known || !testnet.nodes.is_empty();
             let table = check_testnet::check(report, testnet, with_nodes, file.as_deref());
-            let table = table.filter(|_| draft.nodes_known);
+            let table = table.filter(|_| draft.nodes_known && !testnet.lacks_declaration());
             regions::keep_named(report, testnet, file.as_deref());
             let block_time = testnet.consensus.block_time();
             known.push(KnownTestnet {
@@ -175,6 +233,7 @@ fn finish(
     let mut documents = Vec::new();
     for (mut report, draft) in drafts {
         match draft {
+            Draft::Chain(chain) => documents.push(Document::Chain(chain.into())),
             Draft::Testnet(draft) => documents.push(Document::Testnet(draft.testnet)),
             Draft::Experiment(draft) => {
                 let known =

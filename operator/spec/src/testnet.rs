@@ -1,11 +1,15 @@
 //! The configuration of a test network.
 
+use std::{sync::Arc, time::Duration};
+
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::attack::Conduct;
+use crate::bundled::{self, Bundled};
 use crate::consensus::Consensus;
 use crate::crd::rules;
+use crate::declaration::Declaration;
 use crate::discovery::Discovery;
 use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, switch, text, words};
 use crate::links::BaseLinks;
@@ -23,10 +27,14 @@ pub struct Testnet {
     /// A DNS label of at most 40 characters: it becomes part of host, namespace and object names.
     #[field(skip)]
     pub name: String,
-    /// The chain whose nodes run; netsplit by default. `{cometbft: {}}` runs on one machine only.
+    /// The chain whose nodes run: `netsplit` by default, or `{name: NAME}` of a Chain.
     #[serde(default)]
     #[field(or = Chain::default())]
     pub chain: Chain,
+    /// Its own copy of the Chain that it names; see [`Self::declared`]. It is not written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(skip)]
+    pub declaration: Option<Arc<Declaration>>,
     /// How the nodes agree on blocks.
     #[field(need = "consensus: {bft: {blockTime: 500ms}}", or = Consensus::default())]
     pub consensus: Consensus,
@@ -95,6 +103,31 @@ impl Testnet {
         self.seed.unwrap_or_else(|| seed_of(&self.name))
     }
 
+    /// `None` for the built-in chain, and for one that was not looked up yet.
+    pub fn declared(&self) -> Option<Arc<Declaration>> {
+        // Testnets of earlier releases have no copy.
+        let bundled = || bundled::find(self.chain.as_str()).filter(|_| self.chain == Chain::Cometbft {});
+        self.declaration.clone().or_else(|| bundled().map(Bundled::declaration))
+    }
+
+    /// It names a chain whose declaration it lacks.
+    pub fn lacks_declaration(&self) -> bool {
+        self.chain != Chain::Netsplit && self.declared().is_none()
+    }
+
+    /// The blocks that must follow one before it is final.
+    pub fn final_depth(&self) -> u32 {
+        match self.consensus {
+            Consensus::Pow { final_depth, .. } => final_depth,
+            _ => self.capabilities().depth,
+        }
+    }
+
+    /// How much longer than a vote the first final block may take: twice the mean.
+    pub fn first_final(&self) -> Duration {
+        2 * self.consensus.block_time() * self.final_depth()
+    }
+
     /// The given topology, else one that suits the number of nodes.
     pub fn topology(&self) -> Topology {
         self.topology.clone().unwrap_or_else(|| Topology::default_for(self))
@@ -138,23 +171,24 @@ fn is_yes(value: &bool) -> bool {
     *value
 }
 
-/// Which chain's node is run: `netsplit`, or the name of another with its options.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Which chain's node is run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Chain {
     #[default]
     Netsplit,
-    /// CometBFT with the key-value store that it brings along.
+    /// The same as the name `cometbft`.
     Cometbft {},
+    /// That of a [`Declaration`].
+    Name(String),
 }
 
 impl Chain {
-    pub const ALL: [Self; 2] = [Self::Netsplit, Self::Cometbft {}];
-
-    pub fn as_str(self) -> &'static str {
+    pub fn as_str(&self) -> &str {
         match self {
             Self::Netsplit => "netsplit",
             Self::Cometbft {} => "cometbft",
+            Self::Name(name) => name,
         }
     }
 }

@@ -42,6 +42,9 @@ fn the_examples_mean_the_same_as_objects_and_as_files() {
                 Document::Testnet(_) => {
                     Document::Testnet(serde_json::from_value::<crd::Testnet>(object).unwrap().read().unwrap())
                 }
+                Document::Chain(_) => {
+                    Document::Chain(serde_json::from_value::<crd::Chain>(object).unwrap().read().unwrap())
+                }
                 Document::Experiment(_) => {
                     let object: crd::Experiment = serde_json::from_value(object).unwrap();
                     Document::Experiment(object.read().unwrap())
@@ -116,7 +119,7 @@ fn a_chain_is_a_name_or_a_map_with_its_options() {
 
 /// The pattern of a testnet's field.
 fn pattern(field: &str) -> regex::Regex {
-    let [(_, testnet), _] = crd::definitions();
+    let [(_, testnet), ..] = crd::definitions();
     let schema = serde_json::to_value(testnet.spec.versions[0].schema.clone()).unwrap();
     let path =
         format!("/openAPIV3Schema/properties/spec/properties/{}/pattern", field.replace('.', "/properties/"));
@@ -182,12 +185,17 @@ fn a_document_survives_conversion_to_an_object() {
         include_str!("../../../examples/cometbft.yaml"),
         include_str!("../../../examples/far-apart.yaml"),
     ];
-    for text in [full, off, regions, matrix].into_iter().chain(examples) {
+    for text in [full, off, regions, matrix]
+        .into_iter()
+        .chain(examples)
+        .chain(netsplit_spec::bundled::ALL.iter().map(|chain| chain.text))
+    {
         for document in parse(text, "file").unwrap() {
             let read = match &document {
-                Document::Testnet(testnet) => {
-                    Document::Testnet(crd::Testnet::of(testnet).unwrap().read().unwrap())
-                }
+                Document::Testnet(testnet) => Document::Testnet(
+                    crd::Testnet::of(testnet).unwrap().read_with(testnet.declaration.clone()).unwrap(),
+                ),
+                Document::Chain(chain) => Document::Chain(crd::Chain::of(chain).unwrap().read().unwrap()),
                 Document::Experiment(experiment) => {
                     Document::Experiment(crd::Experiment::of(experiment).unwrap().read().unwrap())
                 }

@@ -17,7 +17,7 @@ fn read(text: &str) -> Vec<Document> {
 fn testnet(text: &str) -> Testnet {
     match read(text).remove(0) {
         Document::Testnet(testnet) => testnet,
-        Document::Experiment(_) => panic!("an experiment"),
+        _ => panic!("an experiment"),
     }
 }
 
@@ -105,7 +105,7 @@ fn a_list_is_read_as_its_items() {
         problems(&list("List", &wrong)),
         [
             "a.yaml:8: Testnet/t: items[0].spec.nodes[0].count: expected a whole number, 0 or more, found `many`",
-            "a.yaml:10: items[1].kind: unknown kind `Pod`, valid are `Testnet`, `Experiment`",
+            "a.yaml:10: items[1].kind: unknown kind `Pod`, valid are `Testnet`, `Experiment`, `Chain`",
         ]
     );
     assert!(problems("kind: List\nitems: []\n")[0].contains("items: the list is empty"));

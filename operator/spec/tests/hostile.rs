@@ -114,6 +114,7 @@ fn check(text: &str) {
             for document in &documents {
                 match document {
                     Document::Testnet(testnet) => validate_testnet(testnet).expect("it was checked"),
+                    Document::Chain(_) => {}
                     Document::Experiment(experiment) => {
                         let testnet = documents.iter().find_map(|document| match document {
                             Document::Testnet(testnet) if testnet.name == experiment.testnet => Some(testnet),

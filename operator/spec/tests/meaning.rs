@@ -18,6 +18,7 @@ fn documents(text: &str) -> (Vec<Testnet>, Vec<Experiment>) {
         match document {
             Document::Testnet(testnet) => testnets.push(testnet),
             Document::Experiment(experiment) => experiments.push(experiment),
+            Document::Chain(_) => {}
         }
     }
     (testnets, experiments)
@@ -332,7 +333,7 @@ fn a_matrix_in_a_file_is_the_same_as_its_rows() {
     assert_eq!(netsplit_spec::named_files(QUICKSTART).len(), 0);
     let file = NamedFile { path: "/a/mine.csv".to_owned(), text: Ok(ROWS.to_owned()) };
     let files = Files::from([("../mine.csv".to_owned(), file)]);
-    let read = parse_with(&text, "t.yaml", &files).unwrap_or_else(|problems| panic!("{problems}"));
+    let read = parse_with(&text, "t.yaml", &files, &[]).unwrap_or_else(|problems| panic!("{problems}"));
     let rows = "[{from: eu, to: us, latency: 40ms, loss: 0.1%}, {from: us, to: eu, latency: 42.25ms, jitter: 1ms, rate: \
                 10mbit}, {from: eu, to: eu, latency: 1ms}, {from: ap, to: eu, latency: 4.5ms}]";
     let written = parse(&with_matrix(rows), "t.yaml").unwrap();

@@ -17,7 +17,7 @@ fn text(group: &str, more: &str) -> String {
 fn read(text: &str) -> Testnet {
     match parse(text, "a.yaml").unwrap_or_else(|problems| panic!("{text}\n{problems}")).remove(0) {
         Document::Testnet(testnet) => testnet,
-        Document::Experiment(_) => panic!("an experiment"),
+        _ => panic!("an experiment"),
     }
 }
 

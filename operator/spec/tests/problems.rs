@@ -122,7 +122,7 @@ fn each_kind_of_mistake_in_a_testnet() {
         (
             testnet(&format!("{ok}{nodes}  chain: cometbft\n")),
             "a.yaml:7: Testnet/t: spec.chain: ",
-            "write `{cometbft: {}}`",
+            "write `{name: cometbft}`",
         ),
         (
             testnet(&format!("{ok}{nodes}  chain: netspilt\n")),
@@ -132,17 +132,17 @@ fn each_kind_of_mistake_in_a_testnet() {
         (
             testnet(&format!("{ok}{nodes}  chain: {{comet: {{}}}}\n")),
             "a.yaml:7: Testnet/t: spec.chain: ",
-            "valid are `cometbft`",
+            "valid are `name`, `cometbft`",
         ),
         (
             testnet(&format!("{ok}{nodes}  chain: {{}}\n")),
-            "a.yaml:7: Testnet/t: spec.chain.cometbft: ",
+            "a.yaml:7: Testnet/t: spec.chain.name: ",
             "is missing",
         ),
         (
             testnet(&format!("{ok}{nodes}  chain: {{cometbft: {{app: noop}}}}\n")),
             "a.yaml:7: Testnet/t: spec.chain.cometbft: ",
-            "has no options yet",
+            "has no options",
         ),
         (
             testnet(&format!("{ok}{nodes}  chain: {{cometbft: {{}}}}\n  retention: {{blocks: 500}}\n")),
@@ -719,7 +719,7 @@ fn each_kind_of_mistake_in_links_by_region() {
 fn file_problems(text: Result<&str, &str>) -> Vec<String> {
     let text = text.map(str::to_owned).map_err(str::to_owned);
     let files = Files::from([("m.csv".to_owned(), NamedFile { path: "net/m.csv".to_owned(), text })]);
-    match parse_with(&linked("matrix: m.csv"), "a.yaml", &files) {
+    match parse_with(&linked("matrix: m.csv"), "a.yaml", &files, &[]) {
         Ok(_) => Vec::new(),
         Err(problems) => problems.iter().map(ToString::to_string).collect(),
     }

@@ -15,7 +15,7 @@ spec:
 fn read(table: &[u8]) -> Result<Vec<MatrixRow>, Vec<String>> {
     let text = netsplit_spec::text::decode(table).map(Into::into).map_err(|error| error.to_string());
     let files = Files::from([("m.csv".to_owned(), NamedFile { path: "m.csv".to_owned(), text })]);
-    match parse_with(TESTNET, "t.yaml", &files) {
+    match parse_with(TESTNET, "t.yaml", &files, &[]) {
         Ok(documents) => {
             let Some(Document::Testnet(testnet)) = documents.into_iter().next() else { panic!("a testnet") };
             let mut rows = testnet.links.expect("its links").rows();

@@ -7,6 +7,7 @@ mod control;
 mod exec;
 mod experiment;
 mod forward;
+pub mod launch;
 pub mod lease;
 mod members;
 mod memory;

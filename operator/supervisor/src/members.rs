@@ -2,17 +2,16 @@
 
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::Result;
 use netsplit_backend::{Backend, NodePlace, local::LocalConfig};
-use netsplit_chains::{Catalog, Ports};
-use netsplit_engine::{Session, for_backend};
+use netsplit_chains::Catalog;
+use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;
-use netsplit_links::PeerPorts;
 use netsplit_monitor::Monitor;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Testnet as Spec, node_names};
 
-use crate::{lease, programs};
+use crate::{launch, lease};
 
 /// Nodes with data are followed from this many blocks below the newest one. A node further behind is seen once
 /// it is that near.
@@ -47,17 +46,8 @@ impl Members {
 
     pub async fn start_nodes(&self, dir: &TestnetDir) -> Result<()> {
         let Session { plan, chain, backend, .. } = &*self.session;
-        let hosts: Vec<_> = self.places.iter().map(|place| place.address.into()).collect();
-        let program = chain.program();
-        let found = programs::find(program, &LocalConfig::new(dir.root.clone())?)?;
-        let found = found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?;
-        let mut artifacts: Vec<_> = chain.build(plan, &hosts)?.into_iter().map(for_backend).collect();
-        for first in artifacts.iter_mut().filter_map(|node| node.command.first_mut()) {
-            if first == program.name {
-                found.clone_into(first);
-            }
-        }
-        ensure_faults_reach(&chain.ports())?;
+        let artifacts =
+            launch::artifacts(&**chain, plan, &self.places, &LocalConfig::new(dir.root.clone())?).await?;
         // Before the nodes' first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;
@@ -67,18 +57,8 @@ impl Members {
     /// `newest` is the height that the chain has reached before.
     pub async fn follow(&self, newest: u64) -> Result<()> {
         self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
+        self.session.attend(newest == 0);
         self.session.run().await?;
         self.session.start_load().await
-    }
-}
-
-/// Refuses a chain with a peer port that faults spare: probes would prove cuts that its traffic passes.
-fn ensure_faults_reach(ports: &Ports) -> Result<()> {
-    let spared = PeerPorts::default().spared();
-    match ports.peer.iter().find(|port| spared.contains(&port.number)) {
-        Some(port) => {
-            bail!("the chain's nodes connect to each other at port {}, which no fault touches", port.number)
-        }
-        None => Ok(()),
     }
 }

@@ -16,12 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::programs;
 
-const PROMETHEUS: Program = Program {
-    name: "prometheus",
-    variable: Some("NETSPLIT_PROMETHEUS"),
-    remedy: "install it with `apt-get install prometheus`, or from https://prometheus.io/download. The live page and \
-             `netsplit top` need no `--observe`",
-};
+const REMEDY: &str = "install it with `apt-get install prometheus`, or from https://prometheus.io/download. The live page \
+                      and `netsplit top` need no `--observe`";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -92,5 +88,13 @@ impl Observe {
 }
 
 pub fn find_prometheus() -> Result<PathBuf> {
-    programs::find(PROMETHEUS, &LocalConfig::new(PathBuf::new())?)
+    let variable = Some("NETSPLIT_PROMETHEUS".to_owned());
+    let program = Program {
+        name: "prometheus".to_owned(),
+        path: None,
+        variable,
+        remedy: REMEDY.to_owned(),
+        knows_version: true,
+    };
+    programs::find(&program, &LocalConfig::new(PathBuf::new())?)
 }

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use netsplit_backend::local::LocalConfig;
 use netsplit_chains::Program;
 use nix::{
@@ -24,13 +24,28 @@ const TRIAL: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(2);
 
 /// The program that its environment variable names, else the one beside netsplit or on the PATH.
-pub fn find(program: Program, config: &LocalConfig) -> Result<PathBuf> {
-    let given = program.variable.and_then(|variable| Some((variable, std::env::var_os(variable)?)));
+pub fn find(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
+    let given =
+        program.variable.as_deref().and_then(|variable| Some((variable, std::env::var_os(variable)?)));
     find_given(program, given.filter(|(_, file)| !file.is_empty()), config)
 }
 
-fn find_given(program: Program, given: Option<(&str, OsString)>, config: &LocalConfig) -> Result<PathBuf> {
+/// The same, and checks that it starts, where a trial does no harm.
+pub fn find_and_try(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
+    let file = find(program, config)?;
+    if program.knows_version {
+        try_start(&file)?;
+    }
+    Ok(file)
+}
+
+fn find_given(program: &Program, given: Option<(&str, OsString)>, config: &LocalConfig) -> Result<PathBuf> {
     let Program { name, remedy, .. } = program;
+    if let Some(path) = &program.path {
+        ensure!(path.is_file(), "there is no program {}: {remedy}", path.display());
+        ensure!(may_run(path), "{0} may not be run by this user: `chmod +x {0}`", path.display());
+        return Ok(std::path::absolute(path)?);
+    }
     let Some((variable, file)) = given else {
         let found = config.program(name).filter(|file| may_run(file));
         return found.ok_or_else(|| {
@@ -58,7 +73,7 @@ fn may_run(file: &Path) -> bool {
 
 /// Checks that a program starts: a wrong processor, a missing library or a missing interpreter show at once.
 /// Its output and other exit codes do not matter.
-pub fn try_start(file: &Path) -> Result<()> {
+fn try_start(file: &Path) -> Result<()> {
     let mut trial = Command::new(file);
     // In a group of its own, so that a script's children end with it.
     trial.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
@@ -116,7 +131,16 @@ mod tests {
 
     use super::*;
 
-    const PROGRAM: Program = Program { name: "a-chain", variable: Some("A_CHAIN"), remedy: "build it" };
+    fn program() -> Program {
+        let variable = Some("A_CHAIN".to_owned());
+        Program {
+            name: "a-chain".to_owned(),
+            path: None,
+            variable,
+            remedy: "build it".to_owned(),
+            knows_version: true,
+        }
+    }
 
     #[test]
     fn the_program_that_the_environment_names_comes_first() {
@@ -127,24 +151,24 @@ mod tests {
             ..LocalConfig::new(dir.path().to_owned()).unwrap()
         };
         let given = || Some(("A_CHAIN", named.clone().into_os_string()));
-        let refused = find_given(PROGRAM, None, &config).unwrap_err().to_string();
+        let refused = find_given(&program(), None, &config).unwrap_err().to_string();
         assert_eq!(refused, "there is no program `a-chain` beside netsplit or on the PATH: build it");
 
         std::fs::write(&found, "").unwrap();
         std::fs::write(&named, "").unwrap();
         for given in [None, given()] {
-            let refused = find_given(PROGRAM, given, &config).unwrap_err().to_string();
+            let refused = find_given(&program(), given, &config).unwrap_err().to_string();
             assert!(refused.contains("may not be run by this user: `chmod +x /"), "{refused}");
         }
         let elsewhere = Some(("A_CHAIN", dir.path().join("nothing").into_os_string()));
-        let refused = find_given(PROGRAM, elsewhere, &config).unwrap_err().to_string();
+        let refused = find_given(&program(), elsewhere, &config).unwrap_err().to_string();
         assert!(refused.contains("which is no program: build it"), "{refused}");
 
         for file in [&found, &named] {
             std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
         }
-        assert_eq!(find_given(PROGRAM, None, &config).unwrap(), found);
-        assert_eq!(find_given(PROGRAM, given(), &config).unwrap(), named);
+        assert_eq!(find_given(&program(), None, &config).unwrap(), found);
+        assert_eq!(find_given(&program(), given(), &config).unwrap(), named);
     }
 
     #[test]

@@ -46,7 +46,7 @@ mod tests {
         let text = include_str!("../../../examples/quickstart.yaml");
         match netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0) {
             Document::Testnet(testnet) => testnet,
-            Document::Experiment(_) => panic!("quickstart.yaml starts with its testnet"),
+            _ => panic!("quickstart.yaml starts with its testnet"),
         }
     }
 

@@ -20,6 +20,7 @@ use netsplit_engine::{
     unix_ms,
 };
 use netsplit_host::{disk, paths::TestnetDir};
+use netsplit_links::PeerPorts;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
@@ -41,6 +42,8 @@ use crate::{options::Observe, progress, quality};
 /// How long a failed testnet stays, so that the reason can be read, before it removes itself.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
 
+/// For so long, nodes that do not answer are only starting.
+const SILENT_START_MS: u64 = 5_000;
 /// Longest wait for the heights of nodes that resume with their data.
 const HEIGHTS_DEADLINE: Duration = Duration::from_secs(5);
 const HEIGHTS_POLL: Duration = Duration::from_millis(50);
@@ -79,6 +82,7 @@ impl Testnet {
         let config = LocalConfig {
             family: spec.ip_family.map(family).unwrap_or_default(),
             block: addresses.block_of(&dir.name),
+            ports: PeerPorts { spares_api: catalog(&plan)?.ports().are_known, ..PeerPorts::default() },
             ..config
         };
         // Before the backend makes the nodes' folders.
@@ -198,7 +202,8 @@ impl Testnet {
     pub fn targets(&self, port: u16) -> serde_json::Value {
         let members = self.members();
         let addresses = members.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str());
-        targets::list(&self.dir.name, port, members.session.plan.nodes.iter().zip(addresses))
+        let path = members.session.chain.ports().metrics_path;
+        targets::list(&self.dir.name, port, path.as_deref(), members.session.plan.nodes.iter().zip(addresses))
     }
 
     /// The newest height of the nodes that report one in time.
@@ -297,12 +302,17 @@ impl Testnet {
         let links = (measured > 0).then_some(control::LinkCounts { measured, as_asked });
         let seen = self.session().faults.watch();
         let faults = seen.borrow().iter().filter(|f| f.healed_at_ms.is_none()).map(fault).collect();
+        let is_overdue = unix_ms() > self.started_ms + SILENT_START_MS;
+        let obstacle = || members.session.obstacle().filter(|_| is_overdue);
         control::Testnet {
             protocol: 1,
             // Two runs of one file have a testnet each, and a folder each.
             name: self.dir.name.clone(),
             state: state.phase.as_str().to_owned(),
-            problem: state.problem.clone(),
+            problem: Some(state.problem.clone())
+                .filter(|problem| !problem.is_empty())
+                .or_else(obstacle)
+                .unwrap_or_default(),
             nodes: plan.nodes.iter().enumerate().map(node).collect(),
             faults,
             experiment: state.experiment.clone(),

@@ -49,6 +49,8 @@ pub struct KubernetesConfig {
     /// agent.
     pub agent_requests: BTreeMap<String, String>,
     pub ports: NodePorts,
+    /// For nodes that are launched in an image of their user's; `images.node` is that image.
+    pub own_image: Option<OwnImage>,
     /// Where agents get their tables.
     pub tables: TablesAddress,
     /// Whether the Service asks Prometheus to scrape the nodes.
@@ -75,6 +77,20 @@ pub struct Addresses {
     pub cluster: Family,
 }
 
+impl NodePorts {
+    /// Name, protocol and number of each. Kubernetes refuses a port that is listed twice.
+    pub(super) fn listed(self) -> Vec<(&'static str, &'static str, u16)> {
+        let mut all = vec![
+            ("peer-tcp", "TCP", self.peer),
+            ("peer-udp", "UDP", self.peer),
+            ("api", "TCP", self.api),
+            ("http", "TCP", self.http),
+        ];
+        all.retain(|(name, ..)| *name != "api" || self.api != self.http);
+        all
+    }
+}
+
 impl Addresses {
     pub fn family(self) -> Family {
         self.asked.unwrap_or(self.cluster)
@@ -93,13 +109,26 @@ pub struct Images {
     pub pull_secrets: Vec<String>,
 }
 
+/// What differs for an image that knows nothing of netsplit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnImage {
+    /// Without one, the image's own.
+    pub user: Option<u32>,
+    pub metrics_path: Option<String>,
+}
+
+/// A node's folder in its container.
+pub const NODE_FOLDER: &str = "/netsplit";
+/// The subcommand that copies the shim into the folder that follows it, for a pod without an agent.
+pub const INSTALL_COMMAND: &str = "__install-shim";
+
 /// The ports that the nodes listen on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodePorts {
-    /// TCP and UDP; the only port that link faults affect.
+    /// TCP and UDP. During a cut no unknown address reaches it, the operator's included.
     pub peer: u16,
     pub api: u16,
-    /// Answers `/ready`.
+    /// Has the metrics; the built-in node also answers `/ready` there.
     pub http: u16,
 }
 

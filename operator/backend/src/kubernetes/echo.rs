@@ -34,7 +34,7 @@ pub enum EchoError {
 
 /// The UDP ports between the pods of a testnet: that of discovery, and those of the probes.
 pub fn ports() -> [u16; 4] {
-    let PeerPorts { peer, probe, control, timed } = PeerPorts::default();
+    let PeerPorts { peer, probe, control, timed, .. } = PeerPorts::default();
     [peer, probe, control, timed]
 }
 

@@ -27,8 +27,9 @@ pub use backend::{
     restarts as pod_restarts, state as pod_state,
 };
 pub use config::{
-    AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, Images, KubernetesConfig, NODE_CONTAINER,
-    NodePorts, SHIM_PROGRAM, SHIM_SOCKET, TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
+    AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, INSTALL_COMMAND, Images,
+    KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, NodePorts, OwnImage, SHIM_PROGRAM, SHIM_SOCKET,
+    TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
 };
 pub use dry_run::would_take;
 pub use render::{Objects, RenderError, render};

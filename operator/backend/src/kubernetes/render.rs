@@ -88,6 +88,7 @@ struct GroupFiles<'a> {
     shared: Vec<(&'a Path, String)>,
     /// In the group's Secret: path and key without the pod's name.
     own: Vec<(&'a Path, String)>,
+    /// Empty for launched nodes.
     program: &'a str,
     args: &'a [String],
     environment: &'a [(String, String)],
@@ -183,8 +184,10 @@ fn group_files<'a>(
         }
     }
     let (shared, own) = all.into_iter().partition(|(_, key)| shared.contains_key(key));
-    let Some((program, args)) = first.command.split_first() else {
-        return Err(RenderError::NoProgram { node: first.node.clone() });
+    let (program, args) = match first.command.split_first() {
+        Some((program, args)) => (program.as_str(), args),
+        None if first.is_launched => ("", &[][..]),
+        None => return Err(RenderError::NoProgram { node: first.node.clone() }),
     };
     // So that a change of the count alone replaces no pod.
     let digest = digest(if discovery { &members[..1] } else { members });
@@ -196,7 +199,7 @@ fn group_files<'a>(
 /// A node reads its files only when it starts, so a changed digest replaces the group's pods, one at a time.
 /// Private files are left out, since they never change alone.
 fn digest(members: &[&NodeArtifacts]) -> String {
-    let public = members.iter().flat_map(|node| &node.files).filter(|file| file.mode & PUBLIC != 0);
+    let public = members.iter().flat_map(|node| &node.files).filter(|file| file.mode & 0o044 != 0);
     let bytes = public.flat_map(|file| file.path.as_os_str().as_encoded_bytes().iter().chain(&file.contents));
     // FNV-1a: the same on every machine and in every release.
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -235,17 +238,18 @@ fn meta(config: &KubernetesConfig, name: String, group: Option<&GroupSpec>) -> O
 }
 
 fn service(config: &KubernetesConfig) -> Service {
-    let port = |name: &str, protocol: &str, port: u16| ServicePort {
+    let port = |(name, protocol, port): (&str, &str, u16)| ServicePort {
         name: Some(name.to_owned()),
         protocol: Some(protocol.to_owned()),
         port: port.into(),
         ..ServicePort::default()
     };
     // Not on the pods, which a change of their annotations would replace.
+    let path = config.own_image.as_ref().map_or(Some("/metrics/labelled"), |own| own.metrics_path.as_deref());
     let scrape =
-        [("scrape", "true"), ("port", &config.ports.http.to_string()), ("path", "/metrics/labelled")];
+        [("scrape", "true"), ("port", &config.ports.http.to_string()), ("path", path.unwrap_or_default())];
     let scrape = scrape.map(|(name, value)| (format!("prometheus.io/{name}"), value.to_owned()));
-    let annotations = config.scrape_annotations.then(|| scrape.into());
+    let annotations = (config.scrape_annotations && path.is_some()).then(|| scrape.into());
     Service {
         metadata: ObjectMeta { annotations, ..meta(config, config.testnet.clone(), None) },
         spec: Some(ServiceSpec {
@@ -257,12 +261,7 @@ fn service(config: &KubernetesConfig) -> Service {
             // Without a requested family the cluster decides.
             ip_families: config.addresses.asked.map(|family| vec![family.to_string()]),
             ip_family_policy: config.addresses.asked.map(|_| "SingleStack".to_owned()),
-            ports: Some(vec![
-                port("peer-tcp", "TCP", config.ports.peer),
-                port("peer-udp", "UDP", config.ports.peer),
-                port("api", "TCP", config.ports.api),
-                port("http", "TCP", config.ports.http),
-            ]),
+            ports: Some(config.ports.listed().into_iter().map(port).collect()),
             ..ServiceSpec::default()
         }),
         status: None,

@@ -13,7 +13,7 @@ use std::{
 };
 
 use netsplit_links::{
-    Cut, CutEvidence, CutState, Family, ProbeTotals, Proof,
+    Cut, CutEvidence, CutState, Family, PeerPorts, ProbeTotals, Proof,
     agent::{Options, Request, Response},
     emulator::LinksEvidence,
     frame,
@@ -67,10 +67,11 @@ pub(super) struct Agents {
 }
 
 impl Agents {
-    pub(super) fn start(family: Family) -> Self {
+    pub(super) fn start(family: Family, ports: PeerPorts) -> Self {
         let (commands, queue) = mpsc::channel(QUEUE);
         let task = AgentTask {
             family,
+            ports,
             nodes: Vec::new(),
             desired: Vec::new(),
             links: None,
@@ -139,6 +140,7 @@ struct DesiredLinks {
 
 struct AgentTask {
     family: Family,
+    ports: PeerPorts,
     nodes: Vec<(IpAddr, OwnedFd)>,
     desired: Vec<Desired>,
     /// `None` until links are set.
@@ -155,9 +157,9 @@ struct Running {
 }
 
 impl Running {
-    fn start(family: Family) -> io::Result<Self> {
+    fn start(family: Family, ports: PeerPorts) -> io::Result<Self> {
         let (ours, theirs) = frame::pair()?;
-        let options = Options { family, ..Options::default() };
+        let options = Options { family, ports, ..Options::default() };
         frame::send(ours.as_fd(), &frame::encode(&options)?, &[])?;
         // The running program, even if its file was replaced.
         let child = Command::new("/proc/self/exe")
@@ -215,8 +217,8 @@ impl AgentTask {
 
     /// Starts an agent with the nodes, the links, and the cuts whose leases have not expired.
     async fn start(&mut self) -> Result<Running, String> {
-        let mut agent =
-            Running::start(self.family).map_err(|error| format!("cannot start the link agent: {error}"))?;
+        let mut agent = Running::start(self.family, self.ports)
+            .map_err(|error| format!("cannot start the link agent: {error}"))?;
         for nodes in self.nodes.chunks(NODES_PER_MESSAGE) {
             let nodes: Vec<_> = nodes
                 .iter()

@@ -7,13 +7,15 @@
 //! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
 //! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
 //!   nodes when the sandbox hangs.
+//! - The *sweeper* ([`run_sweeper`]) outlives the sandbox by a moment, and kills what is left in the nodes'
+//!   namespaces.
 //!
 //! Namespaces have no name and no mount, so they end with the sandbox. Each process ends with its parent, by
 //! the parent-death signal, and with its control socket. Killing any of them, in any order,
 //! leaves no process and no namespace.
 //!
-//! The program must call these functions for three hidden subcommands, [`SANDBOX_COMMAND`], [`AGENT_COMMAND`]
-//! and [`WATCHDOG_COMMAND`], before it starts any thread. Each has its control socket as standard input.
+//! The program must call these functions for its hidden subcommands, such as [`SANDBOX_COMMAND`], before
+//! it starts any thread. Each has its control socket as standard input.
 
 mod agents;
 mod client;
@@ -33,6 +35,7 @@ mod sandbox;
 mod settings;
 mod spawn;
 mod supervisor;
+mod sweeper;
 mod topology;
 mod trials;
 mod uplink;
@@ -50,6 +53,7 @@ pub use preflight::{Demand, preflight};
 pub use refusal::Refusal;
 pub use sandbox::run_sandbox;
 pub use supervisor::{LocalBackend, LocalConfig, is_program};
+pub use sweeper::run_sweeper;
 pub use watchdog::run_watchdog;
 
 /// Subcommand that must call [`run_sandbox`].
@@ -58,6 +62,12 @@ pub const SANDBOX_COMMAND: &str = "__inner";
 pub const AGENT_COMMAND: &str = "agent";
 /// Subcommand that must call [`run_watchdog`].
 pub const WATCHDOG_COMMAND: &str = "__watchdog";
+/// Subcommand that must call [`run_sweeper`].
+pub const SWEEPER_COMMAND: &str = "__sweeper";
+/// Subcommand that must call [`run_launcher`].
+pub const LAUNCH_COMMAND: &str = "__launch";
+/// Subcommand that must call [`run_isolated`] with the words after `--`.
+pub const ISOLATED_COMMAND: &str = "__isolated";
 
 /// Why the sandbox, the link agent or the watchdog ended.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +80,8 @@ pub enum LocalError {
     },
     #[error("cannot decode the parent's message")]
     Message(#[source] std::io::Error),
+    #[error("{0}")]
+    Launch(String),
     #[error(transparent)]
     Agent(#[from] netsplit_links::agent::AgentError),
 }
@@ -89,6 +101,24 @@ pub fn run_agent() -> Result<(), LocalError> {
     let Some(options) = options else { return Ok(()) };
     let options = frame::decode(&options.bytes).map_err(LocalError::Message)?;
     Ok(netsplit_links::agent::run(&control, options)?)
+}
+
+/// Prepares the current directory and becomes its node; returns only if that fails.
+pub fn run_launcher() -> LocalError {
+    let Err(why) = netsplit_node_shim::launch::run(crate::backend::LAUNCH_FILE.as_ref());
+    LocalError::Launch(why)
+}
+
+/// Becomes a command in a network without any link; returns only if that fails.
+pub fn run_isolated(words: &[String]) -> LocalError {
+    let Some((program, arguments)) = words.split_first() else {
+        return LocalError::Launch("no command".to_owned());
+    };
+    if let Err(refusal) = namespaces::enter_hub() {
+        return LocalError::Launch(refusal.to_string());
+    }
+    let error = std::os::unix::process::CommandExt::exec(std::process::Command::new(program).args(arguments));
+    LocalError::Launch(format!("cannot start `{program}`: {error}"))
 }
 
 fn control_socket() -> Result<OwnedFd, LocalError> {

@@ -24,6 +24,7 @@ use crate::backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus};
 
 /// The longest time from SIGKILL to the end of a process.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
+const GROUP_POLL: Duration = Duration::from_millis(10);
 
 /// One node: its namespace, and its current process.
 #[derive(Debug)]
@@ -43,6 +44,10 @@ struct Current {
     held: Option<Hold>,
     /// A hold has ended its process, which starts again after the heal.
     is_owed: bool,
+    /// That start is without its data.
+    forgets: bool,
+    /// It was asked to end in order, and has time for that.
+    is_ending: bool,
     state: watch::Sender<NodeState>,
 }
 
@@ -115,9 +120,11 @@ impl Node {
             // Together with the new state, so that no status shows a restarted node with its old count.
             current.restarts += u32::from(current.pid.is_some());
             current.pid = child.id();
+            current.is_ending = false;
             current.state.send_replace(NodeState::Running);
         }
         let node = Arc::clone(self);
+        let pid = child.id();
         tokio::spawn(async move {
             let state = match child.wait().await {
                 Ok(status) => {
@@ -126,9 +133,20 @@ impl Node {
                 }
                 Err(error) => NodeState::Failed { reason: format!("cannot wait for the process: {error}") },
             };
+            node.end_group(pid).await;
             node.current().state.send_replace(state);
         });
         Ok(())
+    }
+
+    /// A node ends with its first process. Below a start script it may still be ending in order then.
+    async fn end_group(&self, leader: Option<u32>) {
+        let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
+        while self.current().is_ending && killpg(group, None).is_ok() {
+            tokio::time::sleep(GROUP_POLL).await;
+        }
+        // Usually the group is empty.
+        killpg(group, Signal::SIGKILL).ok();
     }
 
     /// A command with the node's directory and environment.
@@ -162,6 +180,7 @@ impl Node {
             return Ok(());
         }
         let ended = |state: &NodeState| *state != NodeState::Running;
+        self.current().is_ending = true;
         self.kill(Signal::SIGTERM)?;
         // A stopped process handles SIGTERM only after it resumes.
         self.kill(Signal::SIGCONT)?;
@@ -174,6 +193,7 @@ impl Node {
     /// Ends the process at once: SIGKILL.
     async fn crash(&self) -> Result<(), String> {
         let mut state = self.current().state.subscribe();
+        self.current().is_ending = false;
         if !self.kill(Signal::SIGKILL)? {
             return Ok(());
         }
@@ -224,6 +244,8 @@ impl Nodes {
                 restarts: 0,
                 held: None,
                 is_owed: false,
+                forgets: false,
+                is_ending: false,
                 state: watch::Sender::new(NodeState::Starting),
             }),
             changing: tokio::sync::Mutex::default(),
@@ -302,12 +324,14 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
     let hold = node.current().held;
     if hold.is_some_and(Hold::is_down) {
         if node.is_running() {
-            node.current().is_owed = true;
+            let mut current = node.current();
+            current.is_owed = true;
+            current.forgets |= node.spec.is_launched && hold == Some(Hold::Failed);
         }
         let ended = match hold {
             Some(Hold::Killed) => node.crash().await,
             // It ends by itself, because of its settings. For that it must not be stopped.
-            Some(Hold::Failed) => node.kill(Signal::SIGCONT).map(drop),
+            Some(Hold::Failed) if !node.spec.is_launched => node.kill(Signal::SIGCONT).map(drop),
             _ => node.end(grace).await,
         };
         return ended.map_err(Failure::Failed);
@@ -316,6 +340,11 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
     if std::mem::take(&mut node.current().is_owed) {
         // A process that was expected to fail may still run.
         node.end(grace).await.map_err(Failure::Failed)?;
+        if std::mem::take(&mut node.current().forgets) {
+            let cannot =
+                |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
+            netsplit_node_shim::launch::forget(&node.spec.directory).map_err(cannot)?;
+        }
         node.spawn().map_err(Failure::Failed)?;
     }
     let signal = if hold == Some(Hold::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };

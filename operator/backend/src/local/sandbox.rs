@@ -12,7 +12,7 @@ use std::{
 };
 
 use netsplit_links::{
-    Family,
+    Family, PeerPorts,
     frame::{self, Assembly, Frame},
 };
 use nix::sys::{prctl::set_pdeathsig, signal::Signal};
@@ -33,6 +33,7 @@ use super::{
     network::Network,
     process::{self, Nodes},
     rpc::Channel,
+    sweeper::Sweeper,
     topology, trials,
     wire::{Failure, FromSandbox, Hello, NodeSpec, Opening, Request, Response, ToSandbox},
 };
@@ -64,7 +65,7 @@ pub fn run_sandbox() -> Result<(), LocalError> {
         .build()
         .map_err(LocalError::system("start the runtime"))?;
     match opening {
-        Opening::Testnet { family } => runtime.block_on(serve(control, family)),
+        Opening::Testnet { family, ports } => runtime.block_on(serve(control, family, ports)),
         Opening::Trial(demand) => {
             let verdict = runtime.block_on(trials::all(demand));
             let answer = frame::encode(&verdict).map_err(LocalError::Message)?;
@@ -77,6 +78,8 @@ struct Sandbox {
     nodes: Mutex<Nodes>,
     hub: OnceCell<topology::Hub>,
     holds: Holds,
+    /// From the first node on.
+    sweeper: Mutex<Option<Sweeper>>,
     agents: Agents,
     channel: Channel,
     /// Running calls, which can be cancelled.
@@ -84,13 +87,14 @@ struct Sandbox {
     stopped: tokio::sync::Notify,
 }
 
-async fn serve(control: OwnedFd, family: Family) -> Result<(), LocalError> {
+async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(), LocalError> {
     let channel = Channel::new(control).map_err(LocalError::system("use the control socket"))?;
     let sandbox = Arc::new(Sandbox {
         nodes: Mutex::default(),
         hub: OnceCell::new(),
         holds: Holds::default(),
-        agents: Agents::start(family),
+        sweeper: Mutex::default(),
+        agents: Agents::start(family, ports),
         channel,
         running: StdMutex::default(),
         stopped: tokio::sync::Notify::new(),
@@ -198,12 +202,24 @@ impl Sandbox {
                 process::restart(&node, grace).await.map(|()| Response::Done)?
             }
             Request::Stop { grace } => {
-                self.nodes.lock().await.end_all(grace).await.map(|()| Response::Done)?
+                let ended = self.nodes.lock().await.end_all(grace).await;
+                if let Some(sweeper) = self.sweeper.lock().await.take()
+                    && let Err(error) = sweeper.finish().await
+                {
+                    warn!(%error, "the sweeper has not ended");
+                }
+                ended.map(|()| Response::Done)?
             }
             Request::Doctor => Response::Checks(doctor::checks_in_hub().await),
             Request::AgentPid => self.agents.pid().await.map(Response::Pid).map_err(Failure::Failed)?,
         };
         Ok((response, Vec::new()))
+    }
+
+    async fn sweep_later(&self, namespace: &OwnedFd) -> std::io::Result<()> {
+        let mut sweeper = self.sweeper.lock().await;
+        let running = sweeper.take().map_or_else(Sweeper::start, Ok)?;
+        sweeper.insert(running).add(namespace.as_fd())
     }
 
     async fn start(
@@ -233,6 +249,9 @@ impl Sandbox {
             let copy = namespace
                 .try_clone()
                 .map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
+            self.sweep_later(&namespace)
+                .await
+                .map_err(|error| Failure::Failed(format!("cannot tell the sweeper: {error}")))?;
             shared.push((spec.address, copy));
             new_logs.push(spec.log.clone());
             nodes.add(spec.clone(), namespace);

@@ -13,7 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_links::{
-    Family,
+    Family, PeerPorts,
     frame::{self, Assembly},
     shape::LinkEntry,
 };
@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    SANDBOX_COMMAND, chain,
+    LAUNCH_COMMAND, SANDBOX_COMMAND, chain,
     client::{Client, io_error, locked, unexpected},
     network::{MAX_NODES, Network},
     rpc::Channel,
@@ -60,6 +60,7 @@ pub struct LocalConfig {
     pub family: Family,
     /// The preferred block of addresses for a testnet of root, by number.
     pub block: u8,
+    pub ports: PeerPorts,
 }
 
 impl LocalConfig {
@@ -67,7 +68,15 @@ impl LocalConfig {
     pub fn new(state_dir: PathBuf) -> io::Result<Self> {
         let exe = std::env::current_exe()?;
         let program_dirs = exe.parent().map(Path::to_path_buf).into_iter().collect();
-        Ok(Self { state_dir, exe, program_dirs, grace: Duration::from_secs(5), family: Family::V4, block: 0 })
+        Ok(Self {
+            state_dir,
+            exe,
+            program_dirs,
+            grace: Duration::from_secs(5),
+            family: Family::V4,
+            block: 0,
+            ports: PeerPorts::default(),
+        })
     }
 
     /// Finds a program without `/` in the program directories, then on the `PATH`.
@@ -136,7 +145,8 @@ impl LocalBackend {
             Hello::Refused(refusal) => return Err(BackendError::Machine(refusal)),
         };
         let (family, block) = (config.family, config.block);
-        let opening = frame::encode(&Opening::Testnet { family }).map_err(io_error("write a message"))?;
+        let opening = frame::encode(&Opening::Testnet { family, ports: config.ports })
+            .map_err(io_error("write a message"))?;
         channel.send(&opening, &[]).await.map_err(io_error("write to the sandbox"))?;
         let uplink = join(sandbox_pid, rootless, family, block).await;
         let client = Arc::new(Client::new(channel, gone));
@@ -211,12 +221,12 @@ impl LocalBackend {
     /// Also writes its files.
     fn prepare(&self, artifacts: &NodeArtifacts) -> Result<NodeSpec, BackendError> {
         let name = &artifacts.node;
-        let (program, arguments) = artifacts
-            .command
-            .split_first()
-            .ok_or_else(|| BackendError::Invalid(format!("{name} has no command")))?;
-        let mut command = vec![self.find_program(program)?];
-        command.extend(arguments.iter().cloned());
+        let command = match artifacts.command.split_first() {
+            // The sandbox's own program, even if its file was replaced.
+            _ if artifacts.is_launched => vec!["/proc/self/exe".to_owned(), LAUNCH_COMMAND.to_owned()],
+            Some((program, arguments)) => [&[self.find_program(program)?], arguments].concat(),
+            None => return Err(BackendError::Invalid(format!("{name} has no command"))),
+        };
         let directory = self.directory(name)?;
         let environment = artifacts.environment.clone();
         let address = locked(&self.places).address(name)?;
@@ -229,6 +239,7 @@ impl LocalBackend {
             log: self.log_path(name),
             command,
             environment,
+            is_launched: artifacts.is_launched,
         })
     }
 

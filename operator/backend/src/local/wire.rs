@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, path::PathBuf, time::Duration};
 
-use netsplit_links::{Cut, CutEvidence, Family, emulator::LinksEvidence, shape::LinkUpdate};
+use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
 use serde::{Deserialize, Serialize};
 
 use super::{doctor::Check, network::Network, preflight::Demand, refusal::Refusal};
@@ -23,6 +23,7 @@ pub(super) enum Hello {
 pub(super) enum Opening {
     Testnet {
         family: Family,
+        ports: PeerPorts,
     },
     /// Only checks whether such a testnet can run. The sandbox answers a `Result<(), Refusal>` and ends.
     Trial(Demand),
@@ -40,6 +41,7 @@ pub(super) struct NodeSpec {
     pub(super) log: PathBuf,
     pub(super) command: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
+    pub(super) is_launched: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -21,6 +21,7 @@ pub(crate) fn run(arguments: &[String]) -> Option<ExitCode> {
         local::SANDBOX_COMMAND => local::run_sandbox().unwrap(),
         local::AGENT_COMMAND => local::run_agent().unwrap(),
         local::WATCHDOG_COMMAND => local::run_watchdog().unwrap(),
+        local::SWEEPER_COMMAND => local::run_sweeper().unwrap(),
         "node" => node(),
         "chatter" => chatter(),
         "exit" => return Some(ExitCode::from(word(2).parse::<u8>().unwrap())),

@@ -170,6 +170,7 @@ pub(crate) fn artifacts(name: &str, command: &[&str]) -> NodeArtifacts {
         command: argv,
         environment: Vec::new(),
         admin_socket: None,
+        is_launched: false,
     }
 }
 

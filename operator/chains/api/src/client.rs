@@ -21,7 +21,8 @@ pub type Connector = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn Io>>>
 /// The way to any port of any node of a testnet, by the node's name.
 pub type Network = Arc<dyn Fn(&str, u16) -> Connector + Send + Sync>;
 
-/// Blocks in ascending height without gaps; it ends after the first error.
+/// Blocks in ascending height without gaps; it ends after the first error. A block that the node has
+/// replaced may come a second time.
 pub type BlockStream = BoxStream<'static, Result<BlockSeen, ClientError>>;
 
 /// One node. Calls are independent of each other and may run at the same time; each has a deadline of its
@@ -177,12 +178,38 @@ pub enum ClientError {
     /// The requested blocks are no longer kept.
     #[error("node `{node}` no longer holds block {height}: {message}")]
     Pruned { node: String, height: u64, message: String },
+    /// An expression of a declared chain cannot use the answer.
+    #[error("the answer of node `{node}` is of no use for {call}: {what}")]
+    Unusable { node: String, call: &'static str, what: String },
     /// The answer breaks the API's own rules.
     #[error("node `{node}` gave a malformed answer to {call}: {what}")]
     Malformed { node: String, call: &'static str, what: String },
 }
 
 impl ClientError {
+    /// The call that has failed; of a declared chain, its field.
+    pub fn call(&self) -> &'static str {
+        match self {
+            Self::Unreachable { call, .. }
+            | Self::Refused { call, .. }
+            | Self::Unusable { call, .. }
+            | Self::Malformed { call, .. } => call,
+            Self::Pruned { .. } => "block",
+        }
+    }
+
+    /// The error with its causes, as one line.
+    pub fn with_causes(&self) -> String {
+        let mut text = self.to_string();
+        let mut source = std::error::Error::source(self);
+        while let Some(cause) = source {
+            text.push_str(": ");
+            text.push_str(&cause.to_string());
+            source = cause.source();
+        }
+        text
+    }
+
     /// No connection, a lost one, or no answer in time.
     pub fn unreachable(
         node: &str,

@@ -1,12 +1,13 @@
 //! What only some chains have.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, net::IpAddr, sync::Arc, time::SystemTime};
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use netsplit_plan::experiment::{Downloaded, Guesses};
 use netsplit_spec::Download;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use crate::{ClientError, LoadSource};
 
@@ -14,6 +15,7 @@ use crate::{ClientError, LoadSource};
 #[derive(Clone, Default)]
 pub struct Extras {
     pub load: Option<LoadSource>,
+    pub attendant: Option<Arc<dyn Attendant>>,
     pub spies: Option<Arc<dyn Spies>>,
     pub sharing: Option<Arc<dyn Sharing>>,
     pub explorer: Option<Arc<dyn Explorer>>,
@@ -22,6 +24,43 @@ pub struct Extras {
 impl fmt::Debug for Extras {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Extras").finish_non_exhaustive()
+    }
+}
+
+/// Makes the calls without which a chain does not run, such as those for blocks on demand.
+#[async_trait]
+pub trait Attendant: Send + Sync {
+    /// For as long as it is polled. `processes` is by node; `is_new` if the chain has no block yet.
+    async fn attend(self: Arc<Self>, processes: watch::Receiver<Vec<Option<Process>>>, is_new: bool);
+
+    /// Of the calls that have failed lately.
+    fn complaints(&self) -> Vec<Complaint>;
+}
+
+/// A node's running process. A later one differs from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Process {
+    pub address: IpAddr,
+    pub restarts: u32,
+}
+
+/// A call that has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Complaint {
+    /// Unix milliseconds.
+    pub at_ms: u64,
+    pub text: String,
+    /// Nothing that is observed with such answers proves anything.
+    pub is_unusable: bool,
+}
+
+impl Complaint {
+    pub fn of(error: &ClientError) -> Self {
+        Self {
+            at_ms: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
+            text: error.with_causes(),
+            is_unusable: matches!(error, ClientError::Unusable { .. }),
+        }
     }
 }
 

@@ -18,6 +18,8 @@ pub struct NodeHost {
     /// A DNS name of all nodes of the testnet, where the backend has one.
     pub all_nodes: Option<String>,
     pub admin: AdminPlace,
+    /// Where its command runs.
+    pub folder: PathBuf,
 }
 
 /// Where a node's admin socket is, if its chain's nodes have one.
@@ -31,20 +33,26 @@ pub enum AdminPlace {
     Shared(PathBuf),
 }
 
-impl From<IpAddr> for NodeHost {
+impl NodeHost {
     /// A node of this machine, that listens at the address by which it is known.
-    fn from(address: IpAddr) -> Self {
-        Self { bind: address, host: address.to_string(), all_nodes: None, admin: AdminPlace::OwnFolder }
+    pub fn local(address: IpAddr, folder: PathBuf) -> Self {
+        Self {
+            bind: address,
+            host: address.to_string(),
+            all_nodes: None,
+            admin: AdminPlace::OwnFolder,
+            folder,
+        }
     }
 }
 
 /// Turns a plan into what each node needs. Pure: the same plan and hosts give the same bytes.
 pub trait Launch: Send + Sync {
-    /// What its nodes run.
-    fn program(&self) -> Program;
+    /// What its commands run on one machine.
+    fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError>;
 
-    /// Why its nodes cannot run as pods, as a sentence; none if they can.
-    fn not_in_pods(&self) -> Option<&'static str>;
+    /// What its nodes run as pods, or why they cannot, as a sentence.
+    fn pods(&self) -> Result<Pods, String>;
 
     /// The ports that its nodes listen on.
     fn ports(&self) -> Ports;
@@ -53,9 +61,14 @@ pub trait Launch: Send + Sync {
     /// order.
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError>;
 
+    /// Commands that make the nodes' files together, if it has any.
+    fn ceremony(&self, _plan: &TestnetPlan, _hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
+        Ok(None)
+    }
+
     /// The name by which a node's peers know it, derived from its key: unlike names and addresses, keys
-    /// cannot be swapped.
-    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> String;
+    /// cannot be swapped. `None` if it is not known before the node runs.
+    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String>;
 
     /// A validator's address in [`ConsensusState`](crate::ConsensusState), if its chain reports that.
     fn voter(&self, _plan: &TestnetPlan, _node: &PlannedNode) -> Option<String> {
@@ -76,6 +89,52 @@ pub struct NodeArtifacts {
     pub environment: Vec<(String, String)>,
     /// The Unix socket of `netsplit.admin.v1`, relative to the node's folder; none if it does not serve that.
     pub admin_socket: Option<PathBuf>,
+    pub start: Start,
+}
+
+impl NodeArtifacts {
+    /// All commands, the node's own as the last.
+    pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
+        let init = match &mut self.start {
+            Start::Direct => &mut [],
+            Start::Launched { init } => init.as_mut_slice(),
+        };
+        init.iter_mut().chain([&mut self.command])
+    }
+}
+
+/// How a node comes to its files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Start {
+    /// The backend lays them out, and may make them read-only. The node writes below `data`.
+    Direct,
+    /// A launcher writes them into a folder that is all the node's own, and runs these commands if that is new.
+    Launched { init: Vec<Vec<String>> },
+}
+
+/// What a chain's pods run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Pods {
+    /// The node image of the operator's release.
+    BuiltIn,
+    /// `user` is a number; without it, the image's own.
+    OwnImage { image: String, user: Option<u32> },
+}
+
+/// Commands over all nodes' folders, once for a testnet. What they leave in a folder replaces the node's files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ceremony {
+    /// By node, relative to the ceremony's folder.
+    pub folders: Vec<PathBuf>,
+    pub steps: Vec<CeremonyStep>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CeremonyStep {
+    /// Where it runs, relative to the ceremony's folder.
+    pub folder: PathBuf,
+    pub command: Vec<String>,
+    pub environment: Vec<(String, String)>,
 }
 
 /// One file of a node.
@@ -105,10 +164,14 @@ impl fmt::Debug for ArtifactFile {
 pub struct Ports {
     /// Traffic between nodes: what faults act on.
     pub peer: Vec<Port>,
-    /// The port that [`ChainClient`](crate::ChainClient) speaks to; never cut.
+    /// The port that [`ChainClient`](crate::ChainClient) speaks to.
     pub api: u16,
-    /// HTTP with metrics and health; never cut.
+    /// HTTP with metrics and health.
     pub http: u16,
+    /// The path of its metrics there, if it has any.
+    pub metrics_path: Option<String>,
+    /// The nodes are known to exchange no blocks over `api` and `http`, so faults may spare those.
+    pub are_known: bool,
 }
 
 /// A transport port.
@@ -125,15 +188,19 @@ pub enum Protocol {
     Udp,
 }
 
-/// The program that nodes run, and how a user gets it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A program that commands run, and how a user gets it.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
-    /// The first word of nodes' commands.
-    pub name: &'static str,
+    /// The first word of those commands.
+    pub name: String,
+    /// Where it is, instead of a search.
+    pub path: Option<PathBuf>,
     /// The variable with its path, instead of a search.
-    pub variable: Option<&'static str>,
+    pub variable: Option<String>,
     /// What to do when it is missing.
-    pub remedy: &'static str,
+    pub remedy: String,
+    /// It may be tried with `--version`.
+    pub knows_version: bool,
 }
 
 /// Whether there is one host for each node of the plan.
@@ -172,6 +239,11 @@ pub fn at_port(host: &str, port: u16) -> String {
 pub enum ArtifactsError {
     #[error("testnet `{testnet}` has {nodes} nodes, but {hosts} hosts were given for them")]
     Hosts { testnet: String, nodes: usize, hosts: usize },
+    #[error("the chain `{0}` is not known here")]
+    UnknownChain(String),
+    /// A mistake in a template or an expression.
+    #[error("{place}: {problem}")]
+    Declared { place: String, problem: String },
     #[error("testnet `{testnet}` has no validator: no node could make a block")]
     NoValidator { testnet: String },
     #[error("node `{node}` lists neighbour number {peer}, but there are only {nodes} nodes")]

@@ -1,4 +1,5 @@
-//! What the operator needs of any chain. It names none: `netsplit-builtin` is one, and the command line picks.
+//! What the operator needs of any chain. It names none: the command line picks `netsplit-builtin` or
+//! `netsplit-declared`.
 //!
 //! Every [`Chain`] says how its nodes are [launched](Launch), and has a [client](ChainClient) that reads their
 //! blocks. The rest is optional, and [`Capabilities`] says as plain data what a spec may ask for.
@@ -15,12 +16,13 @@ pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, Id, Io,
     MinedBlock, Network, NodeState, PeerState, StartAt,
 };
-pub use extras::{Explorer, Extras, NotShown, SharedFile, Sharing, Spies};
+pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
 pub use launch::{
-    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Port, Ports, Program, Protocol,
+    AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
+    Port, Ports, Program, Protocol, Start,
 };
 pub use load::{
-    Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind,
+    Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind, Sender,
     SignedTransfer, Submission, Submitter, Wallet,
 };
 use netsplit_plan::TestnetPlan;

@@ -19,6 +19,7 @@ mod follower;
 mod gate;
 mod lane;
 mod report;
+mod sender;
 mod signer;
 mod submit;
 mod tracker;
@@ -31,14 +32,49 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 pub use report::{Bar, Latency, LoadReport};
+pub use sender::Sender;
 pub use submit::{Refusal, RefusalKind, Submission, Submitter};
 pub use wallet::{SignedTransfer, Wallet, account_count};
 
+use crate::client::ChainClient;
+
 /// Where a load comes from, and the nodes that it goes to.
 #[derive(Clone)]
-pub struct LoadSource {
-    pub wallet: Arc<dyn Wallet>,
-    pub nodes: Vec<Arc<dyn Submitter>>,
+pub enum LoadSource {
+    /// The wallet signs transfers, which may be sent again.
+    Signed { wallet: Arc<dyn Wallet>, nodes: Vec<Arc<dyn Submitter>> },
+    /// The senders make transactions themselves.
+    Sent {
+        senders: Vec<Arc<dyn Sender>>,
+        /// The nodes whose blocks show them.
+        followed: Vec<Arc<dyn ChainClient>>,
+        accounts: usize,
+        /// See [`Wallet::is_checked`].
+        is_checked: bool,
+    },
+}
+
+impl LoadSource {
+    fn lanes(&self) -> usize {
+        match self {
+            Self::Signed { nodes, .. } => nodes.len(),
+            Self::Sent { senders, .. } => senders.len(),
+        }
+    }
+
+    fn accounts(&self) -> usize {
+        match self {
+            Self::Signed { wallet, .. } => wallet.accounts(),
+            Self::Sent { accounts, .. } => *accounts,
+        }
+    }
+
+    fn is_checked(&self) -> bool {
+        match self {
+            Self::Signed { wallet, .. } => wallet.is_checked(),
+            Self::Sent { is_checked, .. } => *is_checked,
+        }
+    }
 }
 
 impl std::fmt::Debug for LoadSource {
@@ -111,20 +147,19 @@ impl LoadGenerator {
     ///
     /// The clock starts when the accounts' nonces are known and a block stream is open, or after 3 s without.
     pub fn start(config: LoadConfig, source: LoadSource) -> Result<Self, LoadError> {
-        let LoadSource { wallet, nodes: clients } = source;
         if config.rate == 0 || config.rate > MAX_RATE {
             return Err(LoadError::Rate { rate: config.rate });
         }
-        if clients.is_empty() {
+        if source.lanes() == 0 {
             return Err(LoadError::NoNodes);
         }
-        if wallet.accounts() < clients.len() {
-            return Err(LoadError::TooFewAccounts { accounts: wallet.accounts(), nodes: clients.len() });
+        if source.accounts() < source.lanes() {
+            return Err(LoadError::TooFewAccounts { accounts: source.accounts(), nodes: source.lanes() });
         }
         let (stop, stopped) = watch::channel(false);
-        let nothing = LoadReport { signatures_checked: wallet.is_checked(), ..LoadReport::default() };
+        let nothing = LoadReport { signatures_checked: source.is_checked(), ..LoadReport::default() };
         let (publish, live) = watch::channel(nothing);
-        let conductor = tokio::spawn(conductor::run(config, wallet, clients, stopped, publish));
+        let conductor = tokio::spawn(conductor::run(config, source, stopped, publish));
         Ok(Self { stop, live, conductor })
     }
 

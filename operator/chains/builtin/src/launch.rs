@@ -20,8 +20,8 @@ use crate::accounts::{BALANCE, LoadWallet};
 use crate::keys::{Purpose, delegator_key, derive, identity};
 use crate::{Netsplit, peers};
 use netsplit_chains::launch::{
-    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Port, Ports, Program,
-    Protocol, at_port, hosts_fit,
+    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports, Program,
+    Protocol, Start, at_port, hosts_fit,
 };
 use netsplit_chains::load::Wallet;
 
@@ -50,19 +50,31 @@ const HASHES_PER_SECOND: u64 = 20_000;
 const MINING_REWARD: u64 = 1 << 20;
 const STAKING_REWARD: u64 = 100;
 
+/// The program of its nodes.
+pub fn program() -> Program {
+    let remedy = "put it beside netsplit: `make install` does".to_owned();
+    Program { name: PROGRAM.to_owned(), path: None, variable: None, remedy, knows_version: true }
+}
+
 impl Launch for Netsplit {
-    fn program(&self) -> Program {
-        Program { name: PROGRAM, variable: None, remedy: "put it beside netsplit: `make install` does" }
+    fn programs(&self, _: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
+        Ok(vec![program()])
     }
 
-    fn not_in_pods(&self) -> Option<&'static str> {
-        None
+    fn pods(&self) -> Result<Pods, String> {
+        Ok(Pods::BuiltIn)
     }
 
     fn ports(&self) -> Ports {
         // Sessions are TCP; UDP on the same number belongs to discovery.
         let peer = |protocol| Port { protocol, number: PEER_PORT };
-        Ports { peer: vec![peer(Protocol::Tcp), peer(Protocol::Udp)], api: API_PORT, http: HTTP_PORT }
+        Ports {
+            peer: vec![peer(Protocol::Tcp), peer(Protocol::Udp)],
+            api: API_PORT,
+            http: HTTP_PORT,
+            metrics_path: Some("/metrics".to_owned()),
+            are_known: true,
+        }
     }
 
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
@@ -73,8 +85,8 @@ impl Launch for Netsplit {
         plan.nodes.iter().map(|node| node_artifacts(plan, hosts, node, &genesis)).collect()
     }
 
-    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> String {
-        identity(plan, node)
+    fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String> {
+        Some(identity(plan, node))
     }
 
     fn voter(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String> {
@@ -219,7 +231,14 @@ fn node_artifacts(
     }
     let command = [PROGRAM, "--config", CONFIG_FILE].map(String::from).to_vec();
     let admin_socket = config.admin.map(|admin| admin.socket);
-    Ok(NodeArtifacts { node: node.name.clone(), files, command, environment: Vec::new(), admin_socket })
+    Ok(NodeArtifacts {
+        node: node.name.clone(),
+        files,
+        command,
+        environment: Vec::new(),
+        admin_socket,
+        start: Start::Direct,
+    })
 }
 
 fn attack(plan: &TestnetPlan, hosts: &[NodeHost], conduct: &spec::Conduct) -> Option<Attack> {

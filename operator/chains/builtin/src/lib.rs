@@ -2,7 +2,6 @@
 
 mod accounts;
 mod client;
-pub mod cometbft;
 mod download;
 mod explorer;
 pub mod files;
@@ -27,7 +26,7 @@ use self::{client::NetsplitClient, download::Swarm, explorer::Explorer, spies::S
 pub use self::{
     client::channel,
     keys::{delegator_key, ready_key, validator_key},
-    launch::load_wallet,
+    launch::{load_wallet, program},
 };
 
 /// The chain of this project.
@@ -53,9 +52,10 @@ impl Chain for Netsplit {
         };
         let nodes = plan.nodes.iter().filter(|node| node.serves_honestly()).map(loaded).collect();
         Ok(Extras {
-            load: Some(LoadSource { wallet: load_wallet(plan)?, nodes }),
+            load: Some(LoadSource::Signed { wallet: load_wallet(plan)?, nodes }),
             spies: Some(spies),
             sharing: Some(Arc::new(Swarm::of(plan, network))),
+            attendant: None,
             explorer: Some(Arc::new(Explorer(Arc::clone(network)))),
         })
     }

@@ -80,7 +80,7 @@ impl netsplit_chains::Spies for Spies {
         while !self.clients.is_empty() {
             tokio::time::sleep(ASK_EVERY).await;
             let answers =
-                futures::future::join_all(self.clients.iter().map(|spy| spy.take_sightings())).await;
+                futures::future::join_all(self.clients.iter().map(NetsplitClient::take_sightings)).await;
             // A spy that is down has heard nothing.
             self.score().add(answers.into_iter().flatten().flatten(), Instant::now());
         }

@@ -99,6 +99,7 @@ fn nodes_may_listen_at_another_address_than_their_host() {
         host: host.to_owned(),
         all_nodes: None,
         admin,
+        folder: ".".into(),
     };
     let hosts = [
         host("golden-validator-0.golden.ns.svc", AdminPlace::Nowhere),

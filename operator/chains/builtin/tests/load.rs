@@ -22,6 +22,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         name: "load".to_owned(),
         seed: Some(1),
         chain: netsplit_spec::Chain::Netsplit,
+        declaration: None,
         consensus: Consensus::Bft { block_time: Duration::from_millis(500), timeouts: Timeouts::default() },
         nodes: vec![NodeGroup {
             name: "validator".to_owned(),
@@ -69,7 +70,7 @@ impl Net {
     fn load(&self, config: LoadConfig) -> LoadGenerator {
         LoadGenerator::start(
             config,
-            LoadSource { wallet: Arc::clone(&self.wallet), nodes: self.clients.clone() },
+            LoadSource::Signed { wallet: Arc::clone(&self.wallet), nodes: self.clients.clone() },
         )
         .unwrap()
     }
@@ -324,7 +325,10 @@ async fn a_stopped_load_ends_promptly() {
 async fn invalid_loads_are_refused() {
     let net = Net::start(2, 1);
     let start = |rate, nodes| {
-        LoadGenerator::start(LoadConfig::new(rate), LoadSource { wallet: Arc::clone(&net.wallet), nodes })
+        LoadGenerator::start(
+            LoadConfig::new(rate),
+            LoadSource::Signed { wallet: Arc::clone(&net.wallet), nodes },
+        )
     };
     let refused = |result: Result<LoadGenerator, LoadError>| result.unwrap_err();
     assert_eq!(refused(start(0, net.clients.clone())), LoadError::Rate { rate: 0 });
@@ -336,7 +340,9 @@ async fn invalid_loads_are_refused() {
 fn funded_accounts_do_not_depend_on_addresses() {
     let plan = plan(5);
     let build = |net: u8| {
-        let hosts: Vec<_> = (0..4).map(|n| IpAddr::V4(Ipv4Addr::new(10, net, 0, n)).into()).collect();
+        let hosts: Vec<_> = (0..4)
+            .map(|n| netsplit_chains::NodeHost::local(IpAddr::V4(Ipv4Addr::new(10, net, 0, n)), ".".into()))
+            .collect();
         Netsplit.build(&plan, &hosts).unwrap()[0].files[0].clone()
     };
     assert_eq!(build(1), build(2));

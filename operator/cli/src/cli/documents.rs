@@ -35,9 +35,38 @@ pub struct ExamplesArgs {
     pub json: bool,
 }
 
+#[derive(Debug, clap::Subcommand)]
+pub enum ChainCommand {
+    /// List the chains that come with netsplit
+    List(super::JsonArgs),
+    /// Print one of them, to be copied and edited
+    Show { name: String },
+    /// Start a chain's nodes, show each command, request and value, and say what is wrong
+    ///
+    /// It starts the testnet of the file, or four validators if the file has none.
+    #[command(
+        after_help = "Exit codes: 0 the chain works, 1 it does not, 2 a mistake that was found before the start.\n\n\
+                      Examples:\n  netsplit chain check mine.yaml\n  netsplit chain check etcd"
+    )]
+    Check(ChainCheckArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct ChainCheckArgs {
+    /// A file with a Chain, or the name of a chain that comes with netsplit
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// How long to wait for final blocks
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<crate::units::Duration>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
 #[derive(Debug, Args)]
 pub struct ValidateArgs {
-    /// Files of testnets and experiments; `-` reads standard input
+    /// Files of testnets, experiments and chains; `-` reads standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Print JSON

@@ -6,6 +6,7 @@ use anyhow::Result;
 use futures::TryStreamExt as _;
 use netsplit_engine::histogram;
 use netsplit_proto::control::{LatencyBar, LoadProgress, RunLoadRequest};
+use netsplit_spec::Feature;
 use netsplit_supervisor::progress::NOT_SENT;
 use serde_json::{Value, json};
 
@@ -13,12 +14,15 @@ use super::screen;
 use crate::{
     cli::LoadArgs,
     output,
-    problem::ChainFailed,
+    problem::{ChainFailed, Usage},
     targets::{self, Target},
 };
 
 pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
     let found = targets::find(target, args.name.name()).await?;
+    if let Some(lack) = found.handle.current_spec().await?.capabilities().lack_of(Feature::Load) {
+        return Err(Usage(format!("a load {lack}")).into());
+    }
     let request = RunLoadRequest { rate: args.rate.0, for_ms: args.duration.0.as_millis() as u64 };
     let mut updates = found.handle.load(request).await?;
     let live = !args.json && std::io::stderr().is_terminal();

@@ -1,6 +1,7 @@
 //! One file a command.
 
 mod agree;
+pub mod chain;
 pub mod completions;
 pub mod doctor;
 pub mod down;

@@ -16,6 +16,9 @@ use crate::{
     units,
 };
 
+/// A problem's text may change with each attempt.
+const BETWEEN_PROBLEMS: Duration = Duration::from_secs(3);
+
 /// Resumes a stopped testnet.
 pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
     let name = match args.name.name() {
@@ -32,7 +35,7 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
 
 /// How long a new testnet may take until its first final block.
 pub fn patience(target: &dyn Target, testnet: &Testnet) -> units::Duration {
-    units::Duration(target.patience() + testnet.consensus.first_final())
+    units::Duration(target.patience() + testnet.first_final())
 }
 
 /// Waits until every node holds a final block, a new one where it had some already. Shows progress on
@@ -41,13 +44,16 @@ pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<S
     let spinner = spinner();
     let deadline = tokio::time::Instant::now() + timeout;
     let mut last = String::from("no state was received");
+    let mut problem = String::new();
     let mut printed = String::new();
+    let mut quiet_until = tokio::time::Instant::now();
     loop {
         let next = tokio::time::timeout_at(deadline, launched.states.try_next()).await;
         let Ok(next) = next else {
             spinner.finish_and_clear();
+            let why = if problem.is_empty() { problem } else { format!("{problem}\n") };
             bail!(
-                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}",
+                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{why}{}",
                 timeout.as_secs(),
                 launched.handle.diagnosis().await
             );
@@ -60,9 +66,11 @@ pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<S
             spinner.finish_and_clear();
             bail!("testnet `{}` cannot start: {}", state.name, state.problem);
         }
-        if state.problem != printed {
-            printed.clone_from(&state.problem);
+        problem.clone_from(&state.problem);
+        if problem != printed && tokio::time::Instant::now() >= quiet_until {
+            printed.clone_from(&problem);
             if !printed.is_empty() {
+                quiet_until = tokio::time::Instant::now() + BETWEEN_PROBLEMS;
                 spinner.suspend(|| eprintln!("{} waits: {printed}", state.name));
             }
         }

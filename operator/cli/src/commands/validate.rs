@@ -64,12 +64,25 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked
         match document {
             Document::Testnet(testnet) => {
                 let name = format!("Testnet/{}", testnet.name);
-                let refusal =
-                    matches!(place, Place::Kubernetes).then(|| refusal_of_a_cluster(testnet)).flatten();
+                let is_for_a_cluster = matches!(place, Place::Kubernetes);
+                let refusal = mistake_in_chain(testnet)
+                    .or_else(|| is_for_a_cluster.then(|| refusal_of_a_cluster(testnet)).flatten());
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
                 checked.documents.push(name);
+            }
+            Document::Chain(chain) => {
+                checked.documents.push(format!("Chain/{}", chain.name));
+                // Its templates may need the nodes of its own testnet.
+                let is_its =
+                    |one: &&Document| matches!(one, Document::Testnet(it) if it.chain.as_str() == chain.name);
+                if !given.iter().any(is_its) {
+                    let trial = crate::chains::trial(chain);
+                    let mistake =
+                        trial.map_or_else(|error| Some(format!("{error:#}")), |it| mistake_in_chain(&it));
+                    checked.problems.extend(mistake.map(|why| of_file(path, why)));
+                }
             }
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
@@ -85,6 +98,12 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked
     checked
 }
 
+/// The first mistake in a template or an expression of the testnet's chain.
+fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
+    testnet.declaration.as_ref()?;
+    crate::chains::programs(testnet).err().map(|mistake| mistake.to_string())
+}
+
 /// What any cluster refuses of a testnet that one machine takes.
 fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
@@ -95,7 +114,7 @@ fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     if let Err(error) = netsplit_spec::crd::Testnet::of(testnet) {
         return Some(format!("it cannot be an object of Kubernetes: {error}"));
     }
-    crate::chains::of_kind(testnet.chain).not_in_pods().map(str::to_owned)
+    crate::chains::of(&netsplit_plan::plan_testnet(testnet)).ok()?.pods().err()
 }
 
 /// The testnet is the one that `run` would find beside the file, else the first of its name among the `known`

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use netsplit_backend::{
     NodeArtifacts,
-    kubernetes::{Addresses, GroupSpec, KubernetesConfig, NodePorts, Objects, render},
+    kubernetes::{Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render},
 };
-use netsplit_chains::{AdminPlace, Chain, NodeHost};
+use netsplit_chains::{AdminPlace, Chain, NodeHost, Pods};
 use netsplit_engine::{family, for_backend};
-use netsplit_links::Family;
+use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{NodeGroup, Role, Testnet};
 
@@ -41,19 +41,28 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
 pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
     let plan = plan_testnet(&valid.spec);
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
-    if let Some(reason) = chain.not_in_pods() {
-        return Err(reason.to_owned());
-    }
     let ports = chain.ports();
+    let mut images = context.args.images();
+    let own_image = match chain.pods()? {
+        Pods::BuiltIn => None,
+        Pods::OwnImage { image, user } => {
+            images.node = image;
+            Some(OwnImage { user, metrics_path: ports.metrics_path.clone() })
+        }
+    };
+    // The operator has to reach a node's API during a cut. The port of the probes is guarded anyway.
+    let guarded =
+        ports.peer.iter().map(|port| port.number).find(|port| ![ports.api, ports.http].contains(port));
     let (namespace, name) = valid.key.clone();
     let config = KubernetesConfig {
         namespace,
         testnet: name,
         owner: valid.owner.clone(),
-        images: context.args.images(),
+        images,
+        own_image,
         agent_requests: context.args.agent_requests.iter().cloned().collect(),
         ports: NodePorts {
-            peer: ports.peer.first().map(|port| port.number).unwrap_or_default(),
+            peer: guarded.unwrap_or(PeerPorts::default().probe),
             api: ports.api,
             http: ports.http,
         },
@@ -74,6 +83,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
         host: config.host(&name),
         all_nodes: Some(config.service_host()),
         admin: config.admin_socket().map_or(AdminPlace::Nowhere, AdminPlace::Shared),
+        folder: NODE_FOLDER.into(),
     };
     let hosts: Vec<NodeHost> = config.node_names().map(host).collect();
     let artifacts = chain.build(&plan, &hosts).map_err(|error| error.to_string())?;

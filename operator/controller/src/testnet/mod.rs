@@ -6,6 +6,7 @@
 
 mod apply;
 mod build;
+mod chain;
 mod conditions;
 mod facts;
 mod load;
@@ -53,6 +54,8 @@ pub enum Error {
     Backend(#[from] BackendError),
     #[error("{0:#}")]
     Session(#[from] anyhow::Error),
+    #[error("cannot read the Chain: {0}")]
+    Chain(#[source] kube::Error),
     #[error("cannot list the experiments: {0}")]
     Experiments(#[source] kube::Error),
     #[error("cannot read or write the status: {0}")]
@@ -79,22 +82,28 @@ async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result
         // Its objects are deleted with it; the sweep ends its session.
         return Ok(Action::await_change());
     }
-    let refusal = match validate::validate(&object) {
+    let newest = match validate::validate(&object) {
+        Ok(newest) => {
+            chain::resolve(context, newest, accepted_before(context, &object).await?.as_ref()).await?
+        }
+        Err(problems) => Err(Refusal::invalid(problems)),
+    };
+    let refusal = match newest {
         Ok(newest) => {
             // A new leader follows what runs, which a paused testnet's newest spec may not be.
             let is_held_back = newest.is_paused && followed(context, &object).is_none();
             let earlier = if is_held_back { accepted_before(context, &object).await? } else { None };
-            match attempt(context, &object, &earlier.unwrap_or(newest)).await? {
+            match Box::pin(attempt(context, &object, &earlier.unwrap_or(newest))).await? {
                 Attempt::Applied(action) => return Ok(action),
                 Attempt::Refused(refusal) => refusal,
             }
         }
-        Err(problems) => Refusal::invalid(problems),
+        Err(refusal) => refusal,
     };
     let again = refusal.again.map(Action::requeue);
     if let Some(earlier) = accepted_before(context, &object).await? {
         let earlier = Valid { refused: Some(refusal.clone()), ..earlier };
-        if let Attempt::Applied(action) = attempt(context, &object, &earlier).await? {
+        if let Attempt::Applied(action) = Box::pin(attempt(context, &object, &earlier)).await? {
             return Ok(again.unwrap_or(action));
         }
     }
@@ -112,6 +121,9 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
     // Keys for many accounts take seconds, in which the Lease has to be renewed.
     let built = match tokio::task::block_in_place(|| build::build(valid, context)) {
         Ok(built) => built,
+        Err(problem) if valid.spec.declaration.is_some() => {
+            return Ok(Attempt::Refused(chain::until_mended(vec![problem])));
+        }
         Err(problem) => return Ok(Attempt::Refused(Refusal::invalid(vec![problem]))),
     };
     // Before its nodes are followed: those of an earlier testnet have the same names.

@@ -254,7 +254,8 @@ async fn look(
             cannot_shape.map(as_trouble("ShapingUnsupported"))
         })
         .or(trouble)
-        .or_else(|| lost.map(as_trouble("PodsUnknown")));
+        .or_else(|| lost.map(as_trouble("PodsUnknown")))
+        .or_else(|| session.obstacle().map(as_trouble("NodesNotReady")));
     let was_ready = last.phase.as_deref().is_some_and(|phase| phase == "Running" || phase == "Degraded");
     let phase = match (nodes.awaited.is_empty(), was_ready) {
         (true, _) => "Running",

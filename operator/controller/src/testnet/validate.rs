@@ -7,7 +7,10 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use kube::{Resource as _, ResourceExt as _};
-use netsplit_spec::crd::{AcceptedSpec, Testnet, TestnetStatus};
+use netsplit_spec::{
+    Declaration, Problems,
+    crd::{AcceptedSpec, Testnet, TestnetStatus},
+};
 
 use super::refusal::Refusal;
 use crate::{
@@ -41,6 +44,20 @@ pub struct Valid {
     pub status: TestnetStatus,
 }
 
+impl Valid {
+    /// Gives the testnet its copy of the chain that it names. Fails with what does not fit that chain.
+    pub fn declare(&mut self, declaration: Arc<Declaration>) -> Result<(), Vec<String>> {
+        let chain = serde_json::to_string(&declaration).map_err(|error| vec![error.to_string()])?;
+        Arc::make_mut(&mut self.accepted).chain = Some(chain);
+        self.spec.declaration = Some(declaration);
+        netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
+    }
+}
+
+pub fn sentences(problems: &Problems) -> Vec<String> {
+    problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect()
+}
+
 /// Every problem, each a sentence.
 pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
     let testnet = object.0.as_ref().map_err(|error| vec![format!("the object cannot be read: {error}")])?;
@@ -49,21 +66,20 @@ pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
 
 /// The object with a spec that it [had before](Testnet::earlier), if this release accepts that.
 pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus) -> Option<Valid> {
+    let status = TestnetStatus { accepted: Some(accepted.clone()), ..status };
     let testnet = Testnet { status: Some(status), ..Testnet::earlier(meta, accepted)? };
     Some(Valid { asked: meta.generation, ..read(&testnet).ok()? })
 }
 
 fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
-    let sentences = |problems: netsplit_spec::Problems| {
-        problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect::<Vec<_>>()
-    };
-    let spec = testnet.read().map_err(sentences)?;
+    let spec = testnet.read().map_err(|problems| sentences(&problems))?;
     let unnamed = || vec!["the object has no namespace or UID".to_owned()];
     let accepted = AcceptedSpec {
         generation: testnet.metadata.generation.unwrap_or_default(),
         spec: serde_json::to_string(&testnet.spec).map_err(|error| vec![error.to_string()])?,
+        chain: None,
     };
-    Ok(Valid {
+    let mut valid = Valid {
         key: (testnet.namespace().ok_or_else(unnamed)?, testnet.name_any()),
         uid: testnet.uid().ok_or_else(unnamed)?,
         generation: testnet.metadata.generation,
@@ -76,7 +92,11 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
         is_paused: testnet.annotations().get(PAUSED).is_some_and(|value| value == "true"),
         mark: testnet.annotations().get(MARK).cloned(),
         status: testnet.status.clone().unwrap_or_default(),
-    })
+    };
+    if let Some(declaration) = valid.spec.declaration.clone() {
+        valid.declare(declaration)?;
+    }
+    Ok(valid)
 }
 
 #[cfg(test)]

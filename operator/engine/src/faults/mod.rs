@@ -438,7 +438,7 @@ impl FaultTable {
             .filter_map(|fault| fault.change.clone())
             .collect();
         let active = changes(&entries.active);
-        let settings = settings::settings(&entries.active);
+        let settings = self.settings(&entries.active);
         let concerned = settings::concerned(entries);
         // Before the clock is changed, so that no block is dated by it.
         self.doubt(entries.active.iter().filter_map(|fault| fault.effect.clock()))?;

@@ -52,7 +52,7 @@ fn add(setting: &mut Setting, effect: &Effect<String>) {
 }
 
 /// The desired settings of all nodes; nodes without any are left out.
-pub(super) fn settings(active: &[Fault]) -> Settings {
+fn settings(active: &[Fault]) -> Settings {
     let mut all = Settings::new();
     for fault in active {
         for node in fault.nodes() {
@@ -92,6 +92,11 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
 }
 
 impl FaultTable {
+    /// Without an admin socket the only such fault is `join`, and the backend does that.
+    pub(super) fn settings(&self, active: &[Fault]) -> Settings {
+        if self.book().has_admin { settings(active) } else { Settings::new() }
+    }
+
     /// Excludes the times of these faults' nodes from every verdict.
     pub(super) fn doubt<'a>(&self, clocks: impl Iterator<Item = &'a ClockFault<String>>) -> Result<()> {
         for node in clocks.flat_map(|clock| &clock.nodes) {
@@ -108,6 +113,9 @@ impl FaultTable {
         nodes: &[NodeStatus],
         views: &[NodeView],
     ) -> Vec<String> {
+        if !self.book().has_admin {
+            return Vec::new();
+        }
         let seen = Seen { read, nodes, views };
         let lost = seen.strays(&mut entries.given, self.lease);
         let mut expired = Vec::new();
@@ -136,7 +144,7 @@ impl FaultTable {
 
     /// Unsets what a failed fault left behind, and drops nodes without settings.
     pub(super) async fn settle_settings(&self, entries: &mut Entries) {
-        let desired = settings(&entries.active);
+        let desired = self.settings(&entries.active);
         let is_left = |(node, given): (&String, &Given)| {
             desired.get(node).copied().unwrap_or_default() != given.setting
         };

@@ -32,6 +32,8 @@ pub struct LinkBook {
     base_rows: Arc<[LinkRequest]>,
     expected: Expected,
     seed: u64,
+    /// Faults can be set in its nodes.
+    pub(crate) has_admin: bool,
 }
 
 type Pair = (NodeIndex, NodeIndex);
@@ -67,7 +69,15 @@ impl LinkBook {
         let indices = names.iter().cloned().enumerate().map(|(index, name)| (name, index)).collect();
         let (base, expected) = (Base::of(testnet), Expected::of(testnet));
         let base_rows = base_links(&base).into_iter().map(|row| entry(&names, row)).collect();
-        Self { names, indices, base, base_rows, expected, seed: testnet.seed() }
+        Self {
+            names,
+            indices,
+            base,
+            base_rows,
+            expected,
+            seed: testnet.seed(),
+            has_admin: testnet.capabilities().has(netsplit_spec::Feature::Admin),
+        }
     }
 
     /// Whether any link is shaped without faults.

@@ -12,7 +12,7 @@ fn testnet(fields: &str) -> Testnet {
     );
     match netsplit_spec::parse(&text, "t.yaml").unwrap().remove(0) {
         netsplit_spec::Document::Testnet(testnet) => testnet,
-        other @ netsplit_spec::Document::Experiment(_) => panic!("{other:?}"),
+        other => panic!("{other:?}"),
     }
 }
 

@@ -173,7 +173,7 @@ fn testnet(world: &World) -> Testnet {
     );
     match netsplit_spec::parse(&text, "t.yaml").expect("it is valid").remove(0) {
         Document::Testnet(testnet) => testnet,
-        Document::Experiment(_) => panic!("it is a testnet"),
+        _ => panic!("it is a testnet"),
     }
 }
 

@@ -59,6 +59,7 @@ pub enum Reason {
     OtherFault,
     NodeNotWatched,
     RunNotWatched,
+    AnswerUnusable,
     BlocksNotCompared,
     StatesNotCompared,
     StatesNotReported,

@@ -125,9 +125,10 @@ fn reading(field: &Field, parts: &mut Parts) -> Reading {
         let section = quote!(<#flattened as crate::form::Section>);
         parts.names.extend(quote!(#section::names(names);));
         parts.describe.extend(quote!(#section::describe(described);));
-        match &attributes.with {
-            Some(with) => quote!(given.flattened::<#flattened, _>(report, stringify!(#ident), #with)),
-            None => quote!(#section::read(report, given)),
+        if let Some(with) = &attributes.with {
+            quote!(given.flattened::<#flattened, _>(report, stringify!(#ident), #with))
+        } else {
+            quote!(#section::read(report, given))
         }
     } else {
         let inner = optional.as_ref().unwrap_or(ty);
@@ -136,9 +137,10 @@ fn reading(field: &Field, parts: &mut Parts) -> Reading {
         let is_needed = need.is_some();
         parts.names.extend(quote!(names.push(#name);));
         parts.describe.extend(quote!(described.field::<#inner>(#name, #about, #is_needed, &#form);));
-        match need {
-            Some(example) => quote!(given.needed::<#inner>(report, #name, #example, || #form)),
-            None => quote!(given.optional::<#inner>(report, #name, || #form)),
+        if let Some(example) = need {
+            quote!(given.needed::<#inner>(report, #name, #example, || #form))
+        } else {
+            quote!(given.optional::<#inner>(report, #name, || #form))
         }
     };
     match or {

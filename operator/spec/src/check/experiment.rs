@@ -245,6 +245,16 @@ fn expectation_of(
 ) -> Option<Vec<ValidExpectation>> {
     let path = format!("{path}.{}", draft.word);
     bounded(report, &format!("{path}.within"), draft.within, (Duration::from_millis(1), LONGEST_WATCH));
+    let needed = match draft.word {
+        "validity" => Some(Feature::States),
+        "honestPeer" => Some(Feature::Peers),
+        "latency" | "throughput" => Some(Feature::Load),
+        _ => None,
+    };
+    if let Some(lack) = context.zip(needed).and_then(|(context, needed)| context.chain.lack_of(needed)) {
+        report.problem(&path, lack);
+        return None;
+    }
     match draft.word {
         "agreement" => Some(vec![ValidExpectation::Agreement]),
         "validity" => Some(vec![ValidExpectation::Validity]),
@@ -304,8 +314,14 @@ fn expectation_of(
             Some(vec![ValidExpectation::Download(draft.download?)])
         }
         "forks" => {
-            if !context?.table.is_mined() {
-                report.problem(&path, "only miners make forks that heal: write `agreement: {}`");
+            let context = context?;
+            if !context.table.is_mined() {
+                let is_declared = !context.chain.has(Feature::OtherConsensus);
+                let other = if is_declared { ", or give the Chain a `finality` with a `depth`" } else { "" };
+                report.problem(
+                    &path,
+                    format!("only miners make forks that heal: write `agreement: {{}}`{other}"),
+                );
             }
             Some(vec![ValidExpectation::Forks(draft.forks)])
         }

@@ -58,12 +58,6 @@ pub(crate) fn check(
             .map(|leave| FaultKind::Leave { leave }),
         FaultKind::Join { join } => {
             let path = format!("{path}.join");
-            if !chain.has(Feature::Forgetting) {
-                report.problem(
-                    &path,
-                    format!("netsplit cannot make {} nodes forget their data: write `leave`", chain.name),
-                );
-            }
             let nodes = selected(report, &path, join, selection)?;
             let why = "a validator without its data could sign twice: name other nodes, or write `leave`";
             without_role(report, &path, nodes, (Role::Validator, why), selection.table)
@@ -100,7 +94,7 @@ fn disk_of(
         let message = format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.name);
         report.problem(&path, message);
     }
-    if selection.table.is_mined() {
+    if can_be_set && selection.table.is_mined() {
         report.problem(&path, "nodes of `pow` write no log, which this fault acts on: remove it");
     }
     let nodes = selected(report, &path, disk, selection).filter(|_| can_be_set)?;

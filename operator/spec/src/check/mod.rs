@@ -1,6 +1,7 @@
 //! Checks what was read against the rules. Missing parts are skipped, since the reader has reported them.
 
 mod consensus;
+pub(crate) mod declaration;
 pub(crate) mod experiment;
 pub(crate) mod fault;
 pub(crate) mod links;

@@ -31,11 +31,16 @@ pub(crate) struct NodeTable {
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
 const WORDS: [&str; 3] = ["role", "region", "random"];
 
-fn finality(consensus: Consensus, roles: &[Role]) -> Finality {
+fn finality(testnet: &Testnet, roles: &[Role]) -> Finality {
     let makes_blocks = |node: &NodeIndex| matches!(roles[*node], Role::Validator | Role::Miner);
     let makers: Vec<NodeIndex> = (0..roles.len()).filter(makes_blocks).collect();
-    match consensus {
-        Consensus::Bft { .. } => Finality { quorum: Some(makers.len() * 2 / 3 + 1), makers, depth: 0 },
+    let chain = testnet.capabilities();
+    match testnet.consensus {
+        Consensus::Bft { .. } => Finality {
+            quorum: chain.quorum.map(|quorum| quorum.of(makers.len())),
+            makers,
+            depth: chain.depth,
+        },
         Consensus::Dpos { .. } => Finality { makers, quorum: None, depth: 0 },
         Consensus::Pow { final_depth, .. } => Finality { makers, quorum: None, depth: final_depth },
     }
@@ -73,7 +78,7 @@ impl NodeTable {
             groups.insert(group.name.clone(), first..roles.len());
         }
         Self {
-            finality: finality(testnet.consensus, &roles),
+            finality: finality(testnet, &roles),
             nodes,
             by_name,
             groups,

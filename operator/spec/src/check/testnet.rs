@@ -58,6 +58,9 @@ pub(crate) fn check(
         between(report, "spec.load.transfersPerSecond", load.transfers_per_second.into(), 1, MAX_RATE.into());
         between(report, "spec.load.accounts", load.accounts.into(), 1, MAX_ACCOUNTS.into());
         mix(report, load, testnet);
+        if let Some(lack) = testnet.capabilities().lack_of(Feature::Load) {
+            report.problem("spec.load", lack);
+        }
     }
     if let Some(size) = &testnet.storage {
         storage(report, size);

@@ -7,9 +7,9 @@ use crate::API_VERSION;
 use crate::form::{TEXT, TEXT_OR_ZERO};
 use crate::read::{document::SERVED, fault::FAULT_KINDS, topology::KINDS};
 
-/// The schema of one Testnet or Experiment, by draft 7, which most editors know.
+/// The schema of one document, by draft 7, which most editors know.
 pub fn json_schema() -> Value {
-    let [mut testnet, mut experiment] = super::definitions().map(|(_, definition)| {
+    let [mut testnet, mut experiment, chain] = super::definitions().map(|(_, definition)| {
         let definition = serde_json::to_value(definition).expect("a definition is JSON");
         let mut spec =
             definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone();
@@ -18,6 +18,11 @@ pub fn json_schema() -> Value {
     });
     // What only a file may say, or what a structural schema cannot.
     testnet["properties"]["links"]["properties"]["matrix"]["type"] = json!(["array", "string", "null"]);
+    let by_name = json!({ "name": { "type": "string" }, "cometbft": { "const": {} } });
+    testnet["properties"]["chain"]["anyOf"] = json!([
+        { "enum": ["netsplit", null] },
+        { "type": "object", "additionalProperties": false, "maxProperties": 1, "properties": by_name },
+    ]);
     let description = testnet["properties"]["topology"]["description"].take();
     testnet["properties"]["topology"] = topology(&description);
     let one_kind = FAULT_KINDS.map(|kind| json!({ "required": [kind] }));
@@ -35,18 +40,18 @@ pub fn json_schema() -> Value {
     };
     json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
-        "title": "A Testnet or an Experiment of netsplit",
+        "title": "A Testnet, an Experiment or a Chain of netsplit",
         "type": "object",
         "required": ["apiVersion", "kind", "metadata", "spec"],
         "additionalProperties": false,
         "properties": {
             "apiVersion": { "const": API_VERSION },
-            "kind": { "enum": ["Testnet", "Experiment"] },
+            "kind": { "enum": ["Testnet", "Experiment", "Chain"] },
             "metadata": metadata(),
             "spec": { "type": "object" },
             "status": { "description": "Written by Kubernetes; ignored in a file." },
         },
-        "allOf": [spec_of("Testnet", testnet), spec_of("Experiment", experiment)],
+        "allOf": [spec_of("Testnet", testnet), spec_of("Experiment", experiment), spec_of("Chain", chain)],
     })
 }
 
@@ -139,7 +144,7 @@ fn translate(schema: &mut Value) {
                     }
                 }
             }
-            ("items", items) => translate(items),
+            ("items" | "additionalProperties", items) => translate(items),
             _ => {}
         }
     }

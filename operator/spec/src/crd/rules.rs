@@ -4,8 +4,13 @@ use serde_json::{Value, json};
 
 use super::schema::Rule;
 
+const SHORT_NAME: Rule =
+    ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed");
+
+pub(super) const CHAIN: &[Rule] = &[SHORT_NAME];
+
 pub(super) const TESTNET: &[Rule] = &[
-    ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
+    SHORT_NAME,
     (
         "self.spec.nodes.all(g, size(self.metadata.name) + size(g.name) <= 51)",
         "spec.nodes: the names of the testnet and of a group have at most 51 characters together",
@@ -13,7 +18,7 @@ pub(super) const TESTNET: &[Rule] = &[
 ];
 
 pub(super) const EXPERIMENT: &[Rule] = &[
-    ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed"),
+    SHORT_NAME,
     (
         "!has(oldSelf.status) || !has(oldSelf.status.startedAt) || (self.spec.testnet == oldSelf.spec.testnet \
          && has(self.spec.faults) == has(oldSelf.spec.faults) \

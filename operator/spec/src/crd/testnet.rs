@@ -1,5 +1,7 @@
 //! The `Testnet` resource.
 
+use std::sync::Arc;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_derive::CustomResource;
 use serde::{Deserialize, Serialize};
@@ -8,7 +10,7 @@ use serde_json::Value;
 use super::schema::schema_of;
 use super::status::{Condition, ConditionStatus};
 use super::testnet_status::{AcceptedSpec, TestnetStatus};
-use crate::problem::Problems;
+use crate::{Declaration, Problems};
 
 /// As it was written: [`Testnet::read`] gives it its meaning.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,10 +47,22 @@ impl Testnet {
         Ok(Self::new(&testnet.name, TestnetSpec(super::spec_of(testnet)?)))
     }
 
-    /// Reads the object with the reader of files, and reports every problem at once.
+    /// Reads the object with the reader of files, and reports every problem at once. A declared chain is the
+    /// one that the operator has kept, if it has.
     pub fn read(&self) -> Result<crate::Testnet, Problems> {
+        let accepted = self.status.as_ref().and_then(|status| status.accepted.as_ref());
+        self.read_with(accepted.and_then(AcceptedSpec::declaration))
+    }
+
+    /// The same with this declaration, if it is of the testnet's chain.
+    pub fn read_with(&self, declaration: Option<Arc<Declaration>>) -> Result<crate::Testnet, Problems> {
         let name = self.metadata.name.as_deref().unwrap_or_default();
-        crate::parse::testnet_object(name, &self.spec)
+        let mut testnet = crate::parse::testnet_object(name, &self.spec)?;
+        testnet.declaration = declaration.filter(|declaration| declaration.name == testnet.chain.as_str());
+        if testnet.declaration.is_some() {
+            crate::validate_testnet(&testnet)?;
+        }
+        Ok(testnet)
     }
 
     /// The testnet that runs: while the operator refuses the object's spec, the one that it accepted before.
@@ -58,14 +72,14 @@ impl Testnet {
         earlier.as_ref().unwrap_or(self).read()
     }
 
-    /// The object with a spec that it had before, and without a status. None if that spec is not of an earlier
+    /// The object with a spec that it had before, and no other status. None if that spec is not of an earlier
     /// generation, as in a status that was restored from a backup, or if this release cannot read it.
     pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec) -> Option<Self> {
         meta.generation.filter(|newest| accepted.generation < *newest)?;
         Some(Self {
             metadata: ObjectMeta { generation: Some(accepted.generation), ..meta.clone() },
             spec: serde_json::from_str(&accepted.spec).ok()?,
-            status: None,
+            status: Some(TestnetStatus { accepted: Some(accepted.clone()), ..TestnetStatus::default() }),
         })
     }
 

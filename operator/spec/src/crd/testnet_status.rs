@@ -50,6 +50,16 @@ pub struct AcceptedSpec {
     pub generation: i64,
     /// As JSON.
     pub spec: String,
+    /// The testnet's own copy of its Chain, as JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<String>,
+}
+
+impl AcceptedSpec {
+    /// `None` also if this release cannot read it.
+    pub fn declaration(&self) -> Option<std::sync::Arc<crate::Declaration>> {
+        serde_json::from_str(self.chain.as_ref()?).ok()
+    }
 }
 
 /// Links as configured and as measured: counts, and the worst ones.

@@ -2,20 +2,22 @@
 //! prints it.
 
 use super::tables::Tables;
-use super::{choice, experiment, fields, fields_beside, list, testnet, text};
-use crate::API_VERSION;
+use super::{choice, declaration, experiment, fields, fields_beside, list, testnet, text};
 use crate::report::Report;
 use crate::tree::{Node, Value};
+use crate::{API_VERSION, Declaration};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     Testnet,
     Experiment,
+    Chain,
 }
 
 pub(crate) enum Draft {
     Testnet(Box<testnet::Draft>),
     Experiment(Box<experiment::Draft>),
+    Chain(Box<Declaration>),
 }
 
 /// A document, and its path in the file.
@@ -49,10 +51,11 @@ struct List {
     of: Option<Kind>,
 }
 
-static LISTS: [List; 3] = [
+static LISTS: [List; 4] = [
     List { kind: "List", of: None },
     List { kind: "TestnetList", of: Some(Kind::Testnet) },
     List { kind: "ExperimentList", of: Some(Kind::Experiment) },
+    List { kind: "ChainList", of: Some(Kind::Chain) },
 ];
 
 /// The document itself, or the items of a list.
@@ -106,7 +109,8 @@ pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) 
     let kind = match item.kind {
         Some(kind) if root.get("kind").is_none() => Some(kind),
         _ => root.need(&mut report, "kind", "kind: Testnet").and_then(|node| {
-            let kinds = [("Testnet", Kind::Testnet), ("Experiment", Kind::Experiment)];
+            let kinds =
+                [("Testnet", Kind::Testnet), ("Experiment", Kind::Experiment), ("Chain", Kind::Chain)];
             choice(&mut report, node, "kind", "kind", &kinds)
         }),
     };
@@ -141,6 +145,10 @@ pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) 
                 report.set_document("Testnet", &name);
                 Draft::Testnet(Box::new(testnet::read(&mut report, spec, name.clone(), tables)))
             }
+            Kind::Chain => {
+                report.set_document("Chain", &name);
+                Draft::Chain(Box::new(declaration::read(&mut report, spec, name.clone(), tables)))
+            }
             Kind::Experiment => {
                 report.set_document("Experiment", &name);
                 Draft::Experiment(Box::new(experiment::read(&mut report, spec, name.clone())))
@@ -158,6 +166,7 @@ pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) 
             draft.testnet.origin = origin;
             Draft::Testnet(draft)
         }
+        Draft::Chain(chain) => Draft::Chain(Box::new(Declaration { origin, ..*chain })),
         experiment @ Draft::Experiment(_) => experiment,
     });
     (report, draft)

@@ -3,6 +3,7 @@
 //! of values that can be written in several ways.
 
 mod consensus;
+pub(crate) mod declaration;
 pub(crate) mod document;
 pub(crate) mod expectation;
 pub(crate) mod experiment;

@@ -31,6 +31,11 @@ impl<'f> Tables<'f> {
         self.read.borrow().get(name).cloned().flatten()
     }
 
+    /// The contents of a file that is no table, or why there are none.
+    pub fn text(&self, name: &str) -> Result<&'f str, &'f str> {
+        self.files.get(name).ok_or("it was not loaded")?.text.as_deref().map_err(String::as_str)
+    }
+
     /// Reads the table that the field at `path` names, and reports its problems.
     pub fn read(&self, report: &mut Report, line: u32, path: &str, name: &str) {
         if self.read.borrow().contains_key(name) {

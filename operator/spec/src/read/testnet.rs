@@ -3,13 +3,15 @@
 use serde_json::json;
 
 use super::tables::Tables;
-use super::{Fields, choice, fields};
+use super::{Fields, fields};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
-use crate::form::{Form, HasForm, Written, list, some_name};
+use crate::form::{Form, HasForm, Written, label, list, some_name};
 use crate::links::Matrix;
 use crate::report::Report;
+use crate::suggest;
 use crate::testnet::{Chain, NodeGroup, Testnet};
 use crate::tree::{Node, Value};
+use crate::units::clip;
 
 /// A testnet with valid values in place of unreadable ones, so that the rest can still be checked.
 pub(crate) struct Draft {
@@ -43,33 +45,45 @@ pub(crate) fn read(
 
 impl HasForm for Chain {
     fn form() -> Form<Self> {
-        // A structural schema has no type for text or a map, so the values are listed.
-        let values = || json!(["netsplit", { "cometbft": {} }]);
-        Form::new(
-            read_chain,
-            move || json!({ "x-kubernetes-preserve-unknown-fields": true, "enum": values() }),
-        )
+        // A structural schema has no type for text or a map.
+        Form::new(chain, || json!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^netsplit$" }))
     }
 }
 
-/// `netsplit`, or a map with another chain and its options. No chain has options yet.
-fn read_chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
-    if let Value::Scalar { .. } = node.value {
-        let chain = choice(report, node, path, "chain", &Chain::ALL.map(|chain| (chain.as_str(), chain)))?;
-        if chain != Chain::default() {
-            let message = format!("`{0}` takes options: write `{{{0}: {{}}}}`", chain.as_str());
-            report.at(Some(node.line), path, message);
+/// `netsplit`, `{name: NAME}`, or `{cometbft: {}}`.
+fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
+    const KEYS: [&str; 2] = ["name", "cometbft"];
+    if let Value::Scalar { text, .. } = &node.value {
+        if text == Chain::Netsplit.as_str() {
+            return Some(Chain::Netsplit);
         }
-        return Some(chain);
+        let message = match suggest::nearest(text, [Chain::Netsplit.as_str()]) {
+            Some(near) => format!("unknown chain `{}`, did you mean `{near}`?", clip(text)),
+            None => format!("a Chain is named so: write `{{name: {}}}`", clip(text)),
+        };
+        report.at(Some(node.line), path, message);
+        return None;
     }
-    let cometbft = Chain::Cometbft {};
-    let named = fields(report, node, path, &[cometbft.as_str()])?;
-    let options = named.need(report, cometbft.as_str(), "chain: {cometbft: {}}")?;
-    if !matches!(&options.value, Value::Map(entries) if entries.is_empty()) {
-        let path = named.path(cometbft.as_str());
-        report.at(Some(options.line), &path, "has no options yet: write `{cometbft: {}}`");
+    let given = fields(report, node, path, &KEYS)?;
+    match (given.get("name"), given.get("cometbft")) {
+        (None, Some(options)) => {
+            if !matches!(&options.value, Value::Map(entries) if entries.is_empty()) {
+                let message = "has no options: write `{cometbft: {}}`, or edit what `netsplit chain show cometbft` prints";
+                report.at(Some(options.line), &given.path("cometbft"), message);
+            }
+            Some(Chain::Cometbft {})
+        }
+        (Some(_), Some(_)) => {
+            report.problem(path, "names two chains: remove `cometbft`");
+            None
+        }
+        // Reported as an unknown field.
+        _ if given.entries.iter().any(|entry| !KEYS.contains(&entry.key.as_str())) => None,
+        _ => {
+            let name = given.needed(report, "name", "name: litecoin", label)?;
+            Some(if name == Chain::Netsplit.as_str() { Chain::Netsplit } else { Chain::Name(name) })
+        }
     }
-    Some(cometbft)
 }
 
 pub(crate) fn groups() -> Form<Vec<NodeGroup>> {

@@ -5,12 +5,20 @@ use netsplit_host::paths::TestnetDir;
 use netsplit_plan::PlannedNode;
 use serde_json::{Value, json};
 
-/// The supervisor at its loopback port, and each node at its address.
-pub fn list<'a>(testnet: &str, port: u16, nodes: impl Iterator<Item = (&'a PlannedNode, &'a str)>) -> Value {
+/// The supervisor at its loopback port, and each node at its address, if nodes have metrics at a `path`.
+pub fn list<'a>(
+    testnet: &str,
+    port: u16,
+    path: Option<&str>,
+    nodes: impl Iterator<Item = (&'a PlannedNode, &'a str)>,
+) -> Value {
     let whole = json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "testnet": testnet } });
-    let nodes = nodes.map(|(node, address)| {
+    let nodes = nodes.filter(|_| path.is_some()).map(|(node, address)| {
         let region = node.region.as_deref().unwrap_or_default();
-        let labels = json!({ "testnet": testnet, "node": node.name, "group": node.group, "role": node.role.as_str(), "region": region });
+        let mut labels = json!({ "testnet": testnet, "node": node.name, "group": node.group, "role": node.role.as_str(), "region": region });
+        if let Some(path) = path.filter(|path| *path != "/metrics") {
+            labels["__metrics_path__"] = path.into();
+        }
         json!({ "targets": [address], "labels": labels })
     });
     std::iter::once(whole).chain(nodes).collect()

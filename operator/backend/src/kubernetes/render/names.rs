@@ -30,11 +30,10 @@ pub(super) fn key_of(node: &NodeArtifacts, file: &NodeFile) -> Result<String, Re
     let path = file.path.to_str().ok_or_else(refused)?;
     let good = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'/');
     let escapes = path.split('/').any(|part| part.is_empty() || part == "." || part == "..");
-    let key = path.replace('/', ".");
-    let same = node
-        .files
-        .iter()
-        .filter(|other| other.path.to_str().is_some_and(|other| other.replace('/', ".") == key));
+    let key = path.trim_start_matches('.').replace('/', ".");
+    let same = node.files.iter().filter(|other| {
+        other.path.to_str().is_some_and(|other| other.trim_start_matches('.').replace('/', ".") == key)
+    });
     if escapes || !path.bytes().all(good) || same.count() != 1 {
         return Err(refused());
     }

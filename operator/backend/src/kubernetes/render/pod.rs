@@ -2,6 +2,7 @@
 //! shim starts. Files that come in parts are joined before both.
 
 mod joining;
+mod own_image;
 
 use std::collections::BTreeMap;
 
@@ -27,8 +28,8 @@ use super::{
     labels, selector,
 };
 use crate::kubernetes::config::{
-    AGENT_CONTAINER, AGENT_PORT, GroupSpec, KubernetesConfig, NODE_CONTAINER, SHIM_FOLDER, SHIM_PROGRAM,
-    SHIM_SOCKET, TOKEN_AUDIENCE,
+    AGENT_CONTAINER, AGENT_PORT, GroupSpec, KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, SHIM_FOLDER,
+    SHIM_PROGRAM, SHIM_SOCKET, TOKEN_AUDIENCE,
 };
 
 /// The digest of a pod's files: a change replaces the pod.
@@ -38,8 +39,6 @@ const SHARED_VOLUME: &str = "shared";
 const OWN_VOLUME: &str = "own";
 const TABLES_VOLUME: &str = "tables";
 const SHIM_VOLUME: &str = "keeper";
-/// A node's folder; it writes only below `data`.
-const NODE_FOLDER: &str = "/netsplit";
 const TABLES_FOLDER: &str = "/var/run/netsplit";
 const CA_FILE: &str = "ca.pem";
 const TOKEN_FILE: &str = "token";
@@ -94,6 +93,12 @@ pub(super) fn template(
         first.push(joining.container(config, group));
     }
     first.extend(config.faults.then(|| agent(config, group, files)));
+    let mut node = node(config, group, files);
+    if let Some(own) = &config.own_image {
+        node = own_image::adapt(node, config, own, files);
+        volumes.extend(own_image::volumes(config));
+        first.extend((!config.faults).then(|| own_image::installer(config, group)));
+    }
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(all_labels),
@@ -102,7 +107,7 @@ pub(super) fn template(
         }),
         spec: Some(PodSpec {
             init_containers: (!first.is_empty()).then_some(first),
-            containers: vec![node(config, group, files)],
+            containers: vec![node],
             volumes: Some(volumes),
             // An empty list would change the template, and replace all pods.
             image_pull_secrets: (!pull_secrets.is_empty()).then_some(pull_secrets),
@@ -208,7 +213,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
         read_only: Some(true),
         ..mount(OWN_VOLUME, at(path))
     });
-    let port = |name: &str, protocol: &str, port: u16| ContainerPort {
+    let port = |(name, protocol, port): (&str, &str, u16)| ContainerPort {
         name: Some(name.to_owned()),
         protocol: Some(protocol.to_owned()),
         container_port: port.into(),
@@ -229,12 +234,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
         args: Some(files.args.to_vec()),
         working_dir: Some(NODE_FOLDER.to_owned()),
         env: Some([field("POD_NAME", "metadata.name")].into_iter().chain(environment).collect()),
-        ports: Some(vec![
-            port("peer-tcp", "TCP", config.ports.peer),
-            port("peer-udp", "UDP", config.ports.peer),
-            port("api", "TCP", config.ports.api),
-            port("http", "TCP", config.ports.http),
-        ]),
+        ports: Some(config.ports.listed().into_iter().map(port).collect()),
         volume_mounts: Some(
             shared
                 .chain(own)
@@ -300,7 +300,12 @@ fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -
         image: Some(config.images.agent.clone()),
         image_pull_policy: Some(config.images.pull_policy.clone()),
         restart_policy: Some("Always".to_owned()),
-        args: Some(args.into_iter().chain(admin.into_iter().flatten()).collect()),
+        args: Some(
+            args.into_iter()
+                .chain(admin.into_iter().flatten())
+                .chain(config.own_image.as_ref().map(|_| text("--spare-no-port")))
+                .collect(),
+        ),
         env: Some(vec![
             field("POD_NAME", "metadata.name"),
             field("POD_UID", "metadata.uid"),

@@ -12,8 +12,9 @@ use super::follower::follow;
 use super::gate::Gate;
 use super::lane::Lane;
 use super::report::{Dropped, LoadReport};
+use super::sender::SenderLane;
 use super::tracker::Tracker;
-use super::{LoadConfig, Submitter, Wallet};
+use super::{LoadConfig, LoadSource};
 use crate::client::ChainClient;
 
 /// How often lanes get credit; a batch covers about this much time.
@@ -33,16 +34,15 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 /// Runs until the duration is over or `stopped` turns true, then returns the final report.
 pub(super) async fn run(
     config: LoadConfig,
-    wallet: Arc<dyn Wallet>,
-    clients: Vec<Arc<dyn Submitter>>,
+    source: LoadSource,
     mut stopped: watch::Receiver<bool>,
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
-    let tracker = Arc::new(Tracker::new(&wallet));
+    let tracker = Arc::new(Tracker::new(&source));
     let patience =
         config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT.max(PREPARE_SETTLES * config.settle));
     tokio::select! {
-        prepared = timeout(patience, prepare(wallet.as_ref(), &clients)) => if prepared.is_err() {
+        prepared = timeout(patience, prepare(&source)) => if prepared.is_err() {
             let offered = due(config.rate, config.duration.unwrap_or_default());
             tracker.count(|counters| counters.drop_credit(Dropped::NotSetUp, offered));
             return tracker.report(offered, Duration::ZERO);
@@ -52,28 +52,15 @@ pub(super) async fn run(
     // Both sets end their tasks when they go out of scope, and so when this future is dropped.
     let mut follower = JoinSet::new();
     let (open, mut opened) = watch::channel(false);
-    let followed = clients.iter().map(|client| Arc::clone(client) as Arc<dyn ChainClient>).collect();
+    let followed = match &source {
+        LoadSource::Signed { nodes, .. } => {
+            nodes.iter().map(|node| Arc::clone(node) as Arc<dyn ChainClient>).collect()
+        }
+        LoadSource::Sent { followed, .. } => followed.clone(),
+    };
     follower.spawn(follow(Arc::clone(&tracker), followed, open));
-
-    let mut lanes = JoinSet::new();
-    let mut gates = Vec::with_capacity(clients.len());
-    let lane_count = clients.len();
-    for (number, client) in clients.into_iter().enumerate() {
-        let gate = Arc::new(Gate::default());
-        let accounts = (number..wallet.accounts()).step_by(lane_count);
-        let rate = f64::from(config.rate) / lane_count as f64;
-        let lane = Lane::new(
-            client,
-            Arc::clone(&wallet),
-            Arc::clone(&tracker),
-            Arc::clone(&gate),
-            accounts,
-            rate,
-            config.max_in_flight,
-        );
-        lanes.spawn(lane.run());
-        gates.push(gate);
-    }
+    let gates: Vec<Arc<Gate>> = (0..source.lanes()).map(|_| Arc::default()).collect();
+    let mut lanes = start_lanes(&config, &source, &tracker, &gates);
 
     let ready = async {
         // The follower only ends with this function, so the channel cannot close.
@@ -90,12 +77,10 @@ pub(super) async fn run(
         _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
     }
 
-    tracker
-        .signer
-        .sign_ahead(due(config.rate, config.duration.unwrap_or_default()), |account| {
-            tracker.confirmed(account)
-        })
-        .await;
+    let ahead = due(config.rate, config.duration.unwrap_or_default());
+    if let Some(signer) = &tracker.signer {
+        signer.sign_ahead(ahead, |account| tracker.confirmed(account)).await;
+    }
     let (offered, ran) = pace(&config, &tracker, &gates, &mut stopped, &publish).await;
 
     for gate in &gates {
@@ -129,7 +114,40 @@ pub(super) async fn run(
     report
 }
 
-async fn prepare(wallet: &dyn Wallet, clients: &[Arc<dyn Submitter>]) {
+fn start_lanes(
+    config: &LoadConfig,
+    source: &LoadSource,
+    tracker: &Arc<Tracker>,
+    gates: &[Arc<Gate>],
+) -> JoinSet<()> {
+    let mut lanes = JoinSet::new();
+    let rate = f64::from(config.rate) / gates.len() as f64;
+    for (number, gate) in gates.iter().cloned().enumerate() {
+        let accounts = (number..source.accounts()).step_by(gates.len());
+        let tracker = Arc::clone(tracker);
+        match source {
+            LoadSource::Signed { wallet, nodes } => {
+                let node = Arc::clone(&nodes[number]);
+                lanes.spawn(
+                    Lane::new(node, Arc::clone(wallet), tracker, gate, accounts, rate, config.max_in_flight)
+                        .run(),
+                )
+            }
+            LoadSource::Sent { senders, .. } => {
+                let sender = Arc::clone(&senders[number]);
+                let max_in_flight = source.accounts() * config.max_in_flight as usize;
+                lanes.spawn(
+                    SenderLane { sender, tracker, gate, accounts: accounts.collect(), rate, max_in_flight }
+                        .run(),
+                )
+            }
+        };
+    }
+    lanes
+}
+
+async fn prepare(source: &LoadSource) {
+    let LoadSource::Signed { wallet, nodes: clients } = source else { return };
     for client in clients.iter().cycle() {
         match wallet.prepare(client.as_ref()).await {
             Ok(true) => return,

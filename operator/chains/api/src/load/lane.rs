@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use super::account::{Account, Nonce};
 use super::gate::Gate;
 use super::report::Dropped;
+use super::signer::Signer;
 use super::tracker::Tracker;
 use super::{Refusal, RefusalKind, SignedTransfer, Submission, Submitter, Wallet};
 use crate::client::ClientError;
@@ -55,6 +56,7 @@ enum Done {
 pub(super) struct Lane {
     client: Arc<dyn Submitter>,
     wallet: Arc<dyn Wallet>,
+    signer: Arc<Signer>,
     tracker: Arc<Tracker>,
     gate: Arc<Gate>,
     accounts: Vec<Account>,
@@ -86,6 +88,7 @@ impl Lane {
     ) -> Self {
         Self {
             client,
+            signer: tracker.signer.clone().expect("a load with a wallet has a signer"),
             wallet,
             tracker,
             gate,
@@ -177,7 +180,7 @@ impl Lane {
             return;
         }
         self.signing = pieces.len();
-        let signer = Arc::clone(&self.tracker.signer);
+        let signer = Arc::clone(&self.signer);
         let sign = move || {
             let transfers = signer.sign(pieces.iter().map(|&(_, _, number, nonce)| (number, nonce)));
             pieces
@@ -243,7 +246,7 @@ impl Lane {
             if signed.epoch == account.epoch {
                 batch.push(signed);
             } else if signed.nonce >= account.next {
-                self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
+                self.signer.keep((account.number, signed.nonce), &signed.transfer);
             }
         }
         if batch.is_empty() {
@@ -337,7 +340,7 @@ impl Lane {
     fn refused(&mut self, signed: &Signed, refusal: &Refusal) {
         let account = &mut self.accounts[signed.slot];
         if refusal.kind == RefusalKind::Full {
-            self.tracker.signer.keep((account.number, signed.nonce), &signed.transfer);
+            self.signer.keep((account.number, signed.nonce), &signed.transfer);
         }
         // The account has started over already.
         if account.epoch != signed.epoch {

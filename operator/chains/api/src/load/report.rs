@@ -28,6 +28,12 @@ pub struct LoadReport {
     pub unanswered: u64,
     /// Never sent, by reason: the load could not keep its rate.
     pub dropped: BTreeMap<String, u64>,
+    /// Refused, unanswered or lost, and not sent again: a node that makes transactions itself might pay twice.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub given_up: u64,
+    /// Why the last call for one of those has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
     /// Seen in a final block, where it has succeeded.
     pub committed: u64,
     /// Seen in a final block, where it has failed.
@@ -56,6 +62,11 @@ pub struct LoadReport {
     pub waiting: Spread,
 }
 
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 impl LoadReport {
     /// All refusals, whatever the reason.
     pub fn refused_total(&self) -> u64 {
@@ -67,9 +78,9 @@ impl LoadReport {
         self.dropped.values().sum()
     }
 
-    /// What was never sent for a reason that is not the chain's backlog.
+    /// What was never sent for a reason that is not the chain's backlog, or was given up.
     pub fn not_sent(&self) -> u64 {
-        self.dropped_total() - self.held_back()
+        self.dropped_total() - self.held_back() + self.given_up
     }
 
     /// What was never sent because too many earlier transfers were not final.
@@ -168,6 +179,8 @@ pub(super) struct Counters {
     pub submitted: u64,
     pub accepted: u64,
     pub unanswered: u64,
+    pub given_up: u64,
+    pub last_error: Option<String>,
     pub committed: u64,
     pub failed: u64,
     refused: BTreeMap<RefusalKind, u64>,
@@ -186,6 +199,8 @@ impl Counters {
             submitted: 0,
             accepted: 0,
             unanswered: 0,
+            given_up: 0,
+            last_error: None,
             committed: 0,
             failed: 0,
             refused: BTreeMap::new(),
@@ -231,6 +246,8 @@ impl Counters {
             accepted: self.accepted,
             refused: self.refused.iter().map(|(kind, count)| (kind.label().to_owned(), *count)).collect(),
             unanswered: self.unanswered,
+            given_up: self.given_up,
+            last_error: self.last_error.clone(),
             dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
             committed: self.committed,
             failed: self.failed,

@@ -10,30 +10,49 @@ use tokio::time::Instant;
 
 use super::report::{Counters, LoadReport};
 use super::signer::Signer;
-use super::{SignedTransfer, Wallet};
+use super::{LoadSource, SignedTransfer};
 use crate::client::{BlockSeen, Id};
 
 /// A transfer whose nonce the chain has passed may still appear on a stream that lags; after this time it is
 /// forgotten.
 const LATE: Duration = Duration::from_mins(1);
 
+/// How long the answer with a transaction's id may come after its block, and how many such ids are kept.
+const UNCLAIMED_FOR: Duration = Duration::from_secs(6);
+const MAX_UNCLAIMED: usize = 500_000;
+/// One that a node has made is given up when it is [`LATE`], and so many later blocks lack it.
+const LOST_AFTER_BLOCKS: u64 = 300;
+
+/// What tells that a transfer will not come any more.
+#[derive(Clone, Copy)]
+enum Place {
+    Nonce {
+        account: usize,
+        nonce: u64,
+    },
+    /// The final height when a node made it.
+    After(u64),
+}
+
 /// A transfer in flight.
 struct Flight {
-    account: usize,
-    nonce: u64,
+    place: Place,
     sent: Instant,
     kind: Option<&'static str>,
 }
 
 struct State {
     flights: HashMap<Id, Flight>,
+    /// Final transactions that no sender has answered with yet, and when each became final.
+    unclaimed: HashMap<Id, Instant>,
     counters: Counters,
 }
 
 /// Shared by the lanes, which report what they send, and the follower, which reports blocks. Locked once a
 /// batch and once a block.
 pub(super) struct Tracker {
-    pub signer: Arc<Signer>,
+    /// `None` where nodes make the transactions.
+    pub signer: Option<Arc<Signer>>,
     state: Mutex<State>,
     /// For each account the lowest nonce that is not known to be final.
     confirmed: Vec<AtomicU64>,
@@ -44,14 +63,22 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub fn new(wallet: &Arc<dyn Wallet>) -> Self {
+    pub fn new(source: &LoadSource) -> Self {
+        let signer = match source {
+            LoadSource::Signed { wallet, .. } => Some(Signer::new(Arc::clone(wallet))),
+            LoadSource::Sent { .. } => None,
+        };
         Self {
-            signer: Signer::new(Arc::clone(wallet)),
-            state: Mutex::new(State { flights: HashMap::new(), counters: Counters::new() }),
-            confirmed: (0..wallet.accounts()).map(|_| AtomicU64::new(0)).collect(),
+            signer,
+            state: Mutex::new(State {
+                flights: HashMap::new(),
+                unclaimed: HashMap::new(),
+                counters: Counters::new(),
+            }),
+            confirmed: (0..source.accounts()).map(|_| AtomicU64::new(0)).collect(),
             height: AtomicU64::new(0),
             started: OnceLock::new(),
-            signatures_checked: wallet.is_checked(),
+            signatures_checked: source.is_checked(),
         }
     }
 
@@ -70,12 +97,13 @@ impl Tracker {
     }
 
     pub fn report(&self, offered: u64, ran: Duration) -> LoadReport {
-        let [signing_ahead_seconds, signing_seconds] = self.signer.seconds();
+        let [signing_ahead_seconds, signing_seconds] =
+            self.signer.as_ref().map(|signer| signer.seconds()).unwrap_or_default();
         let now = Instant::now();
         let state = self.lock();
         let mut waiting = Spread::default();
         // One whose nonce the chain has passed is final, though this load's stream has not shown it.
-        for flight in state.flights.values().filter(|flight| flight.nonce >= self.confirmed(flight.account)) {
+        for flight in state.flights.values().filter(|flight| !self.is_passed(flight)) {
             waiting.record(now.saturating_duration_since(flight.sent).as_micros() as u64, 1);
         }
         LoadReport {
@@ -111,9 +139,33 @@ impl Tracker {
         let sent = Instant::now();
         let mut state = self.lock();
         for (transfer, account, nonce) in transfers {
-            state.flights.entry(transfer.id).or_insert(Flight { account, nonce, sent, kind: transfer.kind });
+            state.flights.entry(transfer.id).or_insert(Flight {
+                place: Place::Nonce { account, nonce },
+                sent,
+                kind: transfer.kind,
+            });
             state.counters.submitted += 1;
         }
+    }
+
+    /// A node has made this transaction, when it was asked at that time. Its block may be known already.
+    pub fn sent(&self, id: Id, sent: Instant) {
+        let mut state = self.lock();
+        state.counters.accepted += 1;
+        if let Some(final_at) = state.unclaimed.remove(&id) {
+            let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
+            state.counters.commit(final_at - sent, since_start);
+        } else {
+            state.flights.entry(id).or_insert(Flight {
+                place: Place::After(self.height()),
+                sent,
+                kind: None,
+            });
+        }
+    }
+
+    fn is_passed(&self, flight: &Flight) -> bool {
+        matches!(flight.place, Place::Nonce { account, nonce } if nonce < self.confirmed(account))
     }
 
     /// The node refused these.
@@ -129,8 +181,15 @@ impl Tracker {
         let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
         let mut state = self.lock();
         for (place, id) in (0..).zip(&block.transaction_ids) {
-            let Some(flight) = state.flights.remove(id) else { continue };
-            self.confirm(flight.account, flight.nonce + 1);
+            let Some(flight) = state.flights.remove(id) else {
+                if self.signer.is_none() && state.unclaimed.len() < MAX_UNCLAIMED {
+                    state.unclaimed.insert(*id, final_at);
+                }
+                continue;
+            };
+            if let Place::Nonce { account, nonce } = flight.place {
+                self.confirm(account, nonce + 1);
+            }
             if block.failed.binary_search(&place).is_ok() {
                 state.counters.failed += 1;
                 continue;
@@ -148,8 +207,14 @@ impl Tracker {
     /// the number of accounts and the transfers that each may have in flight.
     pub fn forget_late(&self) {
         let now = Instant::now();
-        self.lock()
-            .flights
-            .retain(|_, flight| flight.nonce >= self.confirmed(flight.account) || now - flight.sent < LATE);
+        let State { flights, unclaimed, counters } = &mut *self.lock();
+        unclaimed.retain(|_, final_at| now - *final_at < UNCLAIMED_FOR);
+        flights.retain(|_, flight| {
+            let is_late = now - flight.sent >= LATE;
+            let is_lost = is_late
+                && matches!(flight.place, Place::After(height) if self.height() > height + LOST_AFTER_BLOCKS);
+            counters.given_up += u64::from(is_lost);
+            !(is_lost || is_late && self.is_passed(flight))
+        });
     }
 }

@@ -27,6 +27,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         name: "golden".to_owned(),
         seed: Some(7),
         chain,
+        declaration: None,
         consensus: Consensus::Bft {
             block_time: Duration::from_millis(500),
             timeouts: Timeouts { propose: Some(Duration::from_millis(1500)), ..Timeouts::default() },
@@ -52,7 +53,9 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
 }
 
 pub fn hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
-    (1..=plan.nodes.len()).map(|n| IpAddr::V4(Ipv4Addr::new(10, 77, 0, n as u8)).into()).collect()
+    (1..=plan.nodes.len())
+        .map(|n| NodeHost::local(IpAddr::V4(Ipv4Addr::new(10, 77, 0, n as u8)), ".".into()))
+        .collect()
 }
 
 pub fn text<'a>(node: &'a NodeArtifacts, path: &str) -> &'a str {

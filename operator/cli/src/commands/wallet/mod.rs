@@ -36,10 +36,12 @@ pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
     let accounts = Accounts::read(args.wallet.clone())?;
     let open = async || -> Result<User<'_>> {
         let found = targets::find(target, args.testnet.as_deref()).await?;
-        let plan = plan_testnet(&found.handle.current_spec().await?);
+        let spec = found.handle.current_spec().await?;
+        let plan = plan_testnet(&spec);
         Ok(User {
             ledger: ledger(&found, &plan, args.node.as_deref()).await?,
             plan,
+            first_final: spec.first_final(),
             accounts: &accounts,
             args,
             target,
@@ -117,6 +119,8 @@ struct User<'a> {
     args: &'a WalletArgs,
     accounts: &'a Accounts,
     plan: TestnetPlan,
+    /// How long its first final block takes.
+    first_final: Duration,
     ledger: Ledger,
 }
 
@@ -134,8 +138,7 @@ impl User<'_> {
     fn sender(&self) -> Result<Sender> {
         let WalletArgs { from, nonce, fuel, timeout, .. } = self.args;
         let key = if from == READY { ready_key(&self.plan) } else { self.accounts.key(from)? };
-        let patience = self.target.patience()
-            + self.plan.consensus.map(|consensus| consensus.first_final()).unwrap_or_default();
+        let patience = self.target.patience() + self.first_final;
         Ok(Sender { key, patience: timeout.map_or(patience, |given| given.0), nonce: *nonce, fuel: *fuel })
     }
 

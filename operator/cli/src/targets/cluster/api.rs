@@ -187,6 +187,14 @@ impl Cluster {
             && let Some(uid) = &found.metadata.uid
         {
             self.delete(&self.testnets(), name, uid).await?;
+            if let Some(chain) = found
+                .read()
+                .ok()
+                .map(|testnet| testnet.chain)
+                .filter(|it| *it != netsplit_spec::Chain::default())
+            {
+                self.withdraw(chain.as_str()).await?;
+            }
         }
         // A testnet of the same name must not find them.
         let deadline = Instant::now() + GONE_DEADLINE;

@@ -48,7 +48,7 @@ pub async fn begin(
         return Err(Usage("a load needs a duration above zero".to_owned()).into());
     }
     let plan = plan_testnet(testnet);
-    let chain = crate::chains::of_kind(plan.chain);
+    let chain = crate::chains::of(&plan)?;
     let port = chain.ports().api;
     let first = plan.nodes.iter().find(|node| node.serves_honestly());
     may_forward(cluster, &pod_name(&testnet.name, first.map_or("", |node| &node.name)), port).await?;

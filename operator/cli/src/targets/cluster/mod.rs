@@ -1,6 +1,7 @@
 //! A Kubernetes cluster: testnets and experiments are objects of one namespace; an operator reconciles them.
 
 mod api;
+mod chain;
 mod crash;
 mod doctor;
 mod exec;
@@ -119,6 +120,11 @@ impl Target for Kubernetes {
     async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
         let since = Instant::now();
         let name = testnet.name.clone();
+        if testnet.declaration.is_some() {
+            crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
+            let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
+            pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
+        }
         let there = interrupt.unless_asked(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             bail!(runs_already(&self.command(), &name));
@@ -129,13 +135,19 @@ impl Target for Kubernetes {
         }
         let object = crd::Testnet::of(testnet)
             .map_err(|error| Usage(format!("testnet `{name}` cannot be an object of Kubernetes: {error}")))?;
+        if let Some(declaration) = &testnet.declaration {
+            self.0.provide(declaration).await?;
+        }
         let object = self.0.create(&self.0.testnets(), &object).await?;
-        let handle = Box::new(Applied::of(&self.0, &object)?);
+        let handle = Box::new(Applied {
+            spec: object.read_with(testnet.declaration.clone()),
+            ..Applied::of(&self.0, &object)?
+        });
         Ok(Launched {
             name: name.clone(),
             resumes: false,
             handle,
-            states: states(self.0.clone(), name),
+            states: states(self.0.clone(), testnet.clone()),
             since,
         })
     }
@@ -200,31 +212,42 @@ impl Target for Kubernetes {
 
 /// The testnet's states for as long as they are read. Dropping them does not end it: no command owns a
 /// testnet of a cluster.
-fn states(cluster: Cluster, name: String) -> Updates<State> {
+fn states(cluster: Cluster, testnet: Testnet) -> Updates<State> {
     let first_reconcile = FirstReconcile::begin();
     stream::unfold(
-        (cluster, name, None::<bool>, first_reconcile),
-        |(cluster, name, ran, mut first_reconcile)| async move {
+        (cluster, testnet, None::<bool>, first_reconcile),
+        |(cluster, testnet, ran, mut first_reconcile)| async move {
             match ran {
                 None => {}
                 Some(false) => tokio::time::sleep(LOOK_EVERY.0).await,
                 Some(true) => tokio::time::sleep(LOOK_EVERY.1).await,
             }
-            let state = state_of(&cluster, &name, &mut first_reconcile).await;
+            let state = state_of(&cluster, &testnet, &mut first_reconcile).await;
             let runs = state.as_ref().is_ok_and(|state| state.state == "running");
-            Some((state, (cluster, name, Some(runs), first_reconcile)))
+            Some((state, (cluster, testnet, Some(runs), first_reconcile)))
         },
     )
     .boxed()
 }
 
 /// Retries while the API server does not answer: the testnet runs on meanwhile.
-async fn state_of(cluster: &Cluster, name: &str, first_reconcile: &mut FirstReconcile) -> Result<State> {
+async fn state_of(
+    cluster: &Cluster,
+    testnet: &Testnet,
+    first_reconcile: &mut FirstReconcile,
+) -> Result<State> {
+    let name = &testnet.name;
     let deadline = Instant::now() + AWAY_FOR;
     loop {
         let failed = match cluster.testnets().get_opt(name).await {
             Ok(None) => bail!("testnet `{name}` was deleted"),
             Ok(Some(object)) => {
+                if object.running().is_ok_and(|running| has_another_chain(&running, testnet)) {
+                    bail!(
+                        "the Chain `{}` was replaced while testnet `{name}` started",
+                        testnet.chain.as_str()
+                    );
+                }
                 let is_seen = object.status.as_ref().is_some_and(|status| status.phase.is_some());
                 if !is_seen {
                     first_reconcile.wait(cluster).await?;
@@ -242,6 +265,11 @@ async fn state_of(cluster: &Cluster, name: &str, first_reconcile: &mut FirstReco
         }
         tokio::time::sleep(LOOK_EVERY.0).await;
     }
+}
+
+fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
+    let both = running.declaration.as_ref().zip(wanted.declaration.as_ref());
+    both.is_some_and(|(running, wanted)| running.digest() != wanted.digest())
 }
 
 /// A testnet whose object exists.
@@ -293,6 +321,13 @@ impl Handle for Applied {
     }
 
     async fn change(&self, _file: &str, wanted: &Testnet, _differences: &[Difference]) -> Result<()> {
+        if has_another_chain(self.spec()?, wanted) {
+            let name = &self.name;
+            let why = format!(
+                "testnet `{name}` runs with another Chain: `up --fresh` replaces it, and deletes its data"
+            );
+            return Err(Usage(why).into());
+        }
         // What cannot be changed is refused by the API server, in the words of the schema.
         self.cluster.change(wanted).await
     }

@@ -57,7 +57,9 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let Ok(spec) = object.running() else { return Ok(state) };
     let plan = plan_testnet(&spec);
     let ip_family = spec.ip_family.map(family);
-    let ports = crate::chains::of_kind(plan.chain).ports();
+    // A declared chain is unknown until the operator has accepted the testnet.
+    let Ok(chain) = crate::chains::of(&plan) else { return Ok(state) };
+    let ports = chain.ports();
     let pods: HashMap<String, Pod> = cluster
         .pods_of(&name)
         .await?
@@ -69,14 +71,22 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     // Nodes are queried once the testnet is up. One that a fault kills or pauses would not answer.
     let is_up = matches!(phase, "running" | "degraded");
     let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name);
-    let queried: Vec<Option<String>> = plan
-        .nodes
-        .iter()
-        .map(|node| Some(pod_name(&name, &node.name)).filter(|pod| answers(node) && pods.contains_key(pod)))
-        .collect();
-    let query = |pod: Option<String>| async move { metrics(cluster, &pod?, ports.http).await };
-    let reported: Vec<Option<Metrics>> =
-        stream::iter(queried).map(query).buffered(QUERIED_AT_ONCE).collect().await;
+    let network = cluster.network(&name);
+    let query = async |node: &PlannedNode| {
+        let pod = Some(pod_name(&name, &node.name)).filter(|pod| answers(node) && pods.contains_key(pod))?;
+        if spec.declaration.is_none() {
+            return metrics(cluster, &pod, ports.http).await;
+        }
+        let client = chain.client(&node.name, &network);
+        let status = tokio::time::timeout(ANSWER_TIMEOUT, client.status()).await.ok()?.ok()?;
+        Some(Metrics {
+            height: status.height,
+            final_height: status.final_height,
+            peers: status.peers.len() as u32,
+        })
+    };
+    let queries: Vec<_> = plan.nodes.iter().map(|node| query(node)).collect();
+    let reported: Vec<Option<Metrics>> = stream::iter(queries).buffered(QUERIED_AT_ONCE).collect().await;
     // A caller that may not query nodes still knows from the status that each of them holds a final block.
     let floor = if phase == "running" { status.final_height.unsigned_abs() } else { 0 };
     let node_state = |name: &str, pod: Option<&Pod>| match pod.map(pod_state) {

@@ -63,7 +63,7 @@ impl Target for Local {
         let scratch = std::env::temp_dir().join(format!("netsplit-doctor-{}", std::process::id()));
         let config = LocalConfig::new(scratch.clone())?;
         let mut checks = netsplit_backend::local::doctor(config.clone()).await;
-        checks.extend(crate::chains::checks(&config));
+        checks.extend(crate::chains::checks(&config)?);
         match std::fs::remove_dir_all(&scratch) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
             _ => Ok(checks),

@@ -49,29 +49,32 @@ impl netsplit_chains::Chain for Nodes {
 
     fn extras(&self, plan: &TestnetPlan, _: &Network) -> Result<Extras, ArtifactsError> {
         let nodes = plan.nodes.iter().map(|node| self.node(&node.name)).collect();
-        Ok(Extras { load: Some(LoadSource { wallet: Arc::new(Accounts), nodes }), ..Extras::default() })
+        Ok(Extras {
+            load: Some(LoadSource::Signed { wallet: Arc::new(Accounts), nodes }),
+            ..Extras::default()
+        })
     }
 }
 
 impl Launch for Nodes {
-    fn program(&self) -> Program {
-        Program { name: "model", variable: None, remedy: "" }
+    fn programs(&self, _: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
+        Ok(Vec::new())
     }
 
-    fn not_in_pods(&self) -> Option<&'static str> {
-        None
+    fn pods(&self) -> Result<netsplit_chains::Pods, String> {
+        Err("a model has no pods".to_owned())
     }
 
     fn ports(&self) -> Ports {
-        Ports { peer: Vec::new(), api: 0, http: 0 }
+        Ports { peer: Vec::new(), api: 0, http: 0, metrics_path: None, are_known: true }
     }
 
     fn build(&self, _: &TestnetPlan, _: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         Ok(Vec::new())
     }
 
-    fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> String {
-        node.name.clone()
+    fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
+        Some(node.name.clone())
     }
 }
 

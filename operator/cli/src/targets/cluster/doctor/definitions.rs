@@ -78,7 +78,7 @@ fn compare(known: &[Kind], document: &Value) -> Comparison {
             continue;
         };
         for part in ["spec", "status"] {
-            let known = &kind.schema["properties"][part];
+            let Some(known) = kind.schema["properties"].get(part) else { continue };
             comparison.missing_fields.extend(missing_of_field(&kind.name, part, known, published));
         }
     }
@@ -136,7 +136,7 @@ impl Comparison {
         if !self.unpublished.is_empty() {
             let detail = format!(
                 "their fields cannot be checked: the cluster publishes no schema of {}, or not yet",
-                self.unpublished.join(" and ")
+                self.unpublished.join(", ")
             );
             return check(NAME, CheckStatus::Warn, detail, "try again in a few seconds".to_owned());
         }
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(examined(200, document().to_string()).await.status, CheckStatus::Ok);
         let absent = examined(404, "404 page not found".to_owned()).await;
         assert_eq!(absent.status, CheckStatus::Warn);
-        assert!(absent.detail.ends_with("no schema of Testnet and Experiment, or not yet"), "{absent:?}");
+        assert!(absent.detail.ends_with("no schema of Testnet, Experiment, Chain, or not yet"), "{absent:?}");
         for code in [200, 403] {
             let unread = examined(code, "no JSON".to_owned()).await;
             assert_eq!(unread.status, CheckStatus::Warn);

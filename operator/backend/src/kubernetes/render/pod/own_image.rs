@@ -1,0 +1,84 @@
+//! What differs in the pod of an image that knows nothing of netsplit. The shim's program launches its node, so
+//! the image needs no shell, and all pods of a group have one template though their commands differ.
+
+use k8s_openapi::{
+    api::core::v1::{
+        Container, EmptyDirVolumeSource, Probe, SecurityContext, TCPSocketAction, Volume, VolumeMount,
+    },
+    apimachinery::pkg::util::intstr::IntOrString,
+};
+
+use super::{
+    DATA_VOLUME, GroupFiles, OWN_VOLUME, SHIM_VOLUME, confined, helper_resources, restricted, shim_command,
+};
+use crate::kubernetes::config::{
+    GroupSpec, INSTALL_COMMAND, KubernetesConfig, NODE_FOLDER, OwnImage, SHIM_FOLDER, SHIM_PROGRAM,
+};
+
+const TMP_VOLUME: &str = "tmp";
+/// Outside the node's folder, all of which is the node's own.
+const LAUNCH_PATH: &str = "/netsplit-launch";
+
+fn mount(volume: &str, path: &str) -> VolumeMount {
+    VolumeMount { name: volume.to_owned(), mount_path: path.to_owned(), ..VolumeMount::default() }
+}
+
+/// Turns the container of a built-in node into that of a launched one.
+pub(super) fn adapt(
+    node: Container,
+    config: &KubernetesConfig,
+    own: &OwnImage,
+    files: &GroupFiles<'_>,
+) -> Container {
+    let launcher = format!("{SHIM_FOLDER}/{SHIM_PROGRAM}");
+    let launch_file = files.own.iter().map(|(_, key)| VolumeMount {
+        sub_path_expr: Some(format!("$(POD_NAME).{key}")),
+        read_only: Some(true),
+        ..mount(OWN_VOLUME, LAUNCH_PATH)
+    });
+    let folders =
+        [mount(DATA_VOLUME, NODE_FOLDER), mount(TMP_VOLUME, "/tmp"), mount(SHIM_VOLUME, SHIM_FOLDER)];
+    let listens = TCPSocketAction { port: IntOrString::Int(config.ports.api.into()), host: None };
+    Container {
+        command: Some(if config.faults { shim_command(&launcher) } else { vec![launcher] }),
+        args: Some(vec!["--launch".to_owned(), LAUNCH_PATH.to_owned()]),
+        volume_mounts: Some(launch_file.chain(folders).collect()),
+        readiness_probe: node.readiness_probe.map(|probe| Probe {
+            http_get: None,
+            tcp_socket: Some(listens),
+            ..probe
+        }),
+        security_context: Some(SecurityContext {
+            run_as_user: own.user.map(i64::from),
+            run_as_non_root: own.user.filter(|user| *user > 0).map(|_| true),
+            // The image may expect to write anywhere.
+            read_only_root_filesystem: None,
+            ..confined(&[])
+        }),
+        ..node
+    }
+}
+
+/// Beside those of a built-in node.
+pub(super) fn volumes(config: &KubernetesConfig) -> impl Iterator<Item = Volume> {
+    let empty = |name: &str| Volume {
+        name: name.to_owned(),
+        empty_dir: Some(EmptyDirVolumeSource::default()),
+        ..Volume::default()
+    };
+    [TMP_VOLUME].into_iter().chain((!config.faults).then_some(SHIM_VOLUME)).map(empty)
+}
+
+/// Copies the launcher into a pod that has no agent to do so.
+pub(super) fn installer(config: &KubernetesConfig, group: &GroupSpec) -> Container {
+    Container {
+        name: "install-launcher".to_owned(),
+        image: Some(config.images.agent.clone()),
+        image_pull_policy: Some(config.images.pull_policy.clone()),
+        args: Some(vec![INSTALL_COMMAND.to_owned(), SHIM_FOLDER.to_owned()]),
+        volume_mounts: Some(vec![mount(SHIM_VOLUME, SHIM_FOLDER)]),
+        resources: Some(helper_resources(config, group)),
+        security_context: Some(restricted()),
+        ..Container::default()
+    }
+}

@@ -1,0 +1,91 @@
+//! Ends whatever is left in the nodes' networks when the sandbox is gone.
+//!
+//! The parent-death signal reaches no grandchild, such as a node below a start script. So the sweeper does not
+//! die with the sandbox: it waits for the end of its socket, and then kills every process in a namespace that it
+//! was given. It holds those namespaces, so that no other one can have their numbers.
+
+use std::{
+    fs, io,
+    os::{
+        fd::{AsFd as _, BorrowedFd, OwnedFd},
+        unix::{fs::MetadataExt as _, process::CommandExt as _},
+    },
+    process::Stdio,
+    time::{Duration, Instant},
+};
+
+use netsplit_links::frame;
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+use tokio::process::{Child, Command};
+
+use super::{LocalError, SWEEPER_COMMAND, control_socket};
+
+/// A process may start another one while it is killed, so the sweep is repeated for this long at most.
+const SWEEP_LIMIT: Duration = Duration::from_secs(5);
+const AGAIN: Duration = Duration::from_millis(5);
+
+/// The sandbox's handle of the sweeper.
+#[derive(Debug)]
+pub(super) struct Sweeper {
+    socket: OwnedFd,
+    child: Child,
+}
+
+impl Sweeper {
+    pub(super) fn start() -> io::Result<Self> {
+        let (ours, theirs) = frame::pair()?;
+        let mut command = std::process::Command::new("/proc/self/exe");
+        // In a group of its own, so that Ctrl-C does not end it before its work.
+        command.arg0("netsplit").arg(SWEEPER_COMMAND).stdin(Stdio::from(theirs)).process_group(0);
+        Ok(Self { socket: ours, child: Command::from(command).spawn()? })
+    }
+
+    /// To be called before a process starts in the namespace.
+    pub(super) fn add(&self, namespace: BorrowedFd<'_>) -> io::Result<()> {
+        frame::send(self.socket.as_fd(), b"namespace", &[namespace])
+    }
+
+    /// Sweeps now, and waits for that.
+    pub(super) async fn finish(self) -> io::Result<()> {
+        let Self { socket, mut child } = self;
+        drop(socket);
+        // One that hangs sweeps when it runs again.
+        tokio::time::timeout(SWEEP_LIMIT, child.wait()).await?.map(drop)
+    }
+}
+
+/// Runs the sweeper on standard input until the sandbox is gone, and sweeps.
+pub fn run_sweeper() -> Result<(), LocalError> {
+    let control = control_socket()?;
+    let mut held = Vec::new();
+    // An error, too, means that the sandbox is gone.
+    while let Ok(Some(frame)) = frame::receive(&control) {
+        held.extend(frame.fds.into_iter().map(fs::File::from));
+    }
+    let numbers = held.iter().map(|namespace| Ok(namespace.metadata()?.ino()));
+    let numbers: Vec<u64> =
+        numbers.collect::<io::Result<_>>().map_err(LocalError::system("read a namespace"))?;
+    let until = Instant::now() + SWEEP_LIMIT;
+    while sweep(&numbers).map_err(LocalError::system("list processes"))? > 0 && Instant::now() < until {
+        std::thread::sleep(AGAIN);
+    }
+    Ok(())
+}
+
+/// Returns how many processes were killed. One that has ended has no namespace.
+fn sweep(namespaces: &[u64]) -> io::Result<usize> {
+    let pids =
+        fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
+    let is_inside = |pid: &i32| {
+        fs::metadata(format!("/proc/{pid}/ns/net")).is_ok_and(|found| namespaces.contains(&found.ino()))
+    };
+    // In a process namespace without a /proc of its own, the numbers there are not ours to signal.
+    let is_ours = fs::read_link("/proc/self")
+        .is_ok_and(|own| own.as_os_str() == std::process::id().to_string().as_str());
+    Ok(pids
+        .filter(|pid| is_ours && is_inside(pid) && kill(Pid::from_raw(*pid), Signal::SIGKILL).is_ok())
+        .count())
+}

@@ -1,0 +1,220 @@
+//! The calls that a chain needs to run: after a node's start, to connect nodes, and for blocks on demand.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use minijinja::Value;
+use netsplit_chains::{Attendant, ClientError, Complaint, NodeHost, Process};
+use tokio::{
+    sync::watch,
+    time::{MissedTickBehavior, interval, sleep},
+};
+
+use crate::{
+    Shared,
+    language::Expression,
+    locked,
+    node::{Node, With, unique},
+    variables::Variables,
+};
+
+/// How soon a call that has failed is made again, and a new process is noticed.
+const AGAIN: Duration = Duration::from_millis(100);
+/// For `afterStart` and `prepare`.
+const SETUP_LIMIT: Duration = Duration::from_mins(1);
+/// For `connect` and `produce`.
+const CALL_LIMIT: Duration = Duration::from_secs(5);
+
+type Processes = watch::Receiver<Vec<Option<Process>>>;
+
+pub(crate) struct Hooks {
+    chain: Arc<Shared>,
+    nodes: Vec<Arc<Node>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By node, the process that has answered, and has had `afterStart`.
+    started: BTreeMap<usize, Process>,
+    /// The variables with the nodes' addresses, and those addresses.
+    located: Option<(Vec<IpAddr>, Variables)>,
+    /// By field, of its last call if that has failed.
+    complaints: BTreeMap<&'static str, Complaint>,
+}
+
+impl Hooks {
+    pub fn new(chain: Arc<Shared>, nodes: Vec<Arc<Node>>) -> Self {
+        Self { chain, nodes, state: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        locked(&self.state)
+    }
+
+    /// The node's process, if it takes calls.
+    fn started(&self, processes: &Processes, node: usize) -> Option<Process> {
+        let now = processes.borrow().get(node).copied().flatten();
+        now.filter(|now| self.state().started.get(&node) == Some(now))
+    }
+
+    /// Here `host` is a node's address also in a pod, where it changes with the pod.
+    fn variables(&self, processes: &Processes) -> Variables {
+        let unknown = IpAddr::from([0, 0, 0, 0]);
+        let address =
+            |node| processes.borrow().get(node).copied().flatten().map_or(unknown, |it: Process| it.address);
+        let addresses: Vec<IpAddr> = (0..self.nodes.len()).map(address).collect();
+        let mut state = self.state();
+        if let Some((_, variables)) = state.located.as_ref().filter(|(known, _)| *known == addresses) {
+            return variables.clone();
+        }
+        let hosts: Vec<NodeHost> =
+            addresses.iter().map(|address| NodeHost::local(*address, PathBuf::from("."))).collect();
+        let variables = Variables::of(&self.chain.declaration, &self.chain.plan, Some(&hosts));
+        state.located = Some((addresses, variables.clone()));
+        variables
+    }
+
+    /// Whether it has succeeded.
+    async fn call(&self, node: usize, expression: &Expression, with: With<'_>) -> bool {
+        let ended = self.nodes[node].run(expression, with).await;
+        let mut state = self.state();
+        match &ended {
+            Ok(_) => drop(state.complaints.remove(expression.field)),
+            Err(error) => {
+                tracing::debug!(%error, "a call of the chain has failed");
+                let complaint = Complaint::of(error);
+                let complaint =
+                    Complaint { text: format!("{}: {}", expression.place(), complaint.text), ..complaint };
+                if matches!(error, ClientError::Unusable { .. }) {
+                    *locked(&self.chain.unusable) = Some(complaint.clone());
+                }
+                state.complaints.insert(expression.field, complaint);
+            }
+        }
+        ended.is_ok()
+    }
+
+    /// Starts each process of one node, and keeps it connected to those that it dials.
+    async fn look_after(&self, processes: &Processes, node: usize) {
+        let expressions = &self.chain.expressions;
+        let dials = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
+        // By peer, the two processes that were connected.
+        let mut connected: BTreeMap<usize, [Process; 2]> = BTreeMap::new();
+        loop {
+            match (self.started(processes, node), &expressions.connect) {
+                (None, _) => self.start(processes, node).await,
+                (Some(_), None) => {}
+                (Some(own), Some(connect)) => {
+                    for peer in dials.clone() {
+                        let pair = self.started(processes, *peer).map(|other| [own, other]);
+                        let Some(pair) = pair.filter(|pair| connected.get(peer) != Some(pair)) else {
+                            continue;
+                        };
+                        let variables = self.variables(processes);
+                        let own = [("peer", variables.node(*peer))];
+                        let with =
+                            With { own: &own, variables: Some(&variables), source: None, limit: CALL_LIMIT };
+                        if self.call(node, connect, with).await {
+                            connected.insert(*peer, pair);
+                        }
+                    }
+                }
+            }
+            sleep(AGAIN).await;
+        }
+    }
+
+    async fn start(&self, processes: &Processes, node: usize) {
+        let Some(process) = processes.borrow().get(node).copied().flatten() else { return };
+        if self.nodes[node].heights().await.is_err() {
+            return;
+        }
+        if self.set_up(processes, node, self.chain.expressions.after_start.as_ref()).await {
+            self.state().started.insert(node, process);
+        }
+    }
+
+    async fn set_up(&self, processes: &Processes, node: usize, expression: Option<&Expression>) -> bool {
+        let Some(expression) = expression else { return true };
+        let variables = self.variables(processes);
+        self.call(
+            node,
+            expression,
+            With { variables: Some(&variables), limit: SETUP_LIMIT, ..With::default() },
+        )
+        .await
+    }
+
+    async fn prepare_and_produce(&self, processes: &Processes, is_new: bool) {
+        if let Some(prepare) = self.chain.expressions.prepare.as_ref().filter(|_| is_new) {
+            while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
+                sleep(AGAIN).await;
+            }
+        }
+        if let Some(produce) = &self.chain.expressions.produce {
+            self.produce(processes, produce).await;
+        }
+    }
+
+    /// Each validator has one turn in a round, so every side of a split gets its share. One that is down or
+    /// still at its last block gives its turn to the next.
+    async fn produce(&self, processes: &Processes, produce: &Expression) {
+        let plan = &self.chain.plan;
+        let validators: Vec<usize> = plan.validators().map(|node| node.index).collect();
+        let mut turns = (0_u64..).flat_map(|round| drawn(plan.seed, round, &validators));
+        let mut ticks = interval(plan.block_time);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut is_busy = vec![false; self.nodes.len()];
+        let mut calls = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                Some(node) = calls.next() => is_busy[node] = false,
+                _ = ticks.tick() => {
+                    let is_free = |node: &usize| !is_busy[*node] && self.started(processes, *node).is_some();
+                    let Some(node) = turns.by_ref().take(2 * validators.len()).find(is_free) else { continue };
+                    is_busy[node] = true;
+                    calls.push(async move {
+                        let own: [(&str, Value); 1] = [("unique", unique())];
+                        self.call(node, produce, With { own: &own, limit: CALL_LIMIT, ..With::default() }).await;
+                        node
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// The order of one round.
+fn drawn(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
+    let lot = |node: &usize| {
+        *blake3::hash([seed, round, *node as u64].map(u64::to_le_bytes).as_flattened()).as_bytes()
+    };
+    let mut order = validators.to_vec();
+    order.sort_by_cached_key(lot);
+    order
+}
+
+#[async_trait]
+impl Attendant for Hooks {
+    async fn attend(self: Arc<Self>, processes: Processes, is_new: bool) {
+        let all = &self.chain.expressions;
+        if [&all.after_start, &all.prepare, &all.connect, &all.produce].iter().all(|hook| hook.is_none()) {
+            return;
+        }
+        let nodes = join_all((0..self.nodes.len()).map(|node| self.look_after(&processes, node)));
+        tokio::join!(nodes, self.prepare_and_produce(&processes, is_new));
+    }
+
+    fn complaints(&self) -> Vec<Complaint> {
+        let unusable = locked(&self.chain.unusable).clone();
+        unusable.into_iter().chain(self.state().complaints.values().cloned()).collect()
+    }
+}

@@ -1,0 +1,148 @@
+//! The functions by which an expression calls its node.
+//!
+//! MiniJinja cannot wait. So a call whose answer is not there yet ends the evaluation; the caller gets the
+//! answer, and evaluates again. That needs no thread, and can be given up at any time.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hyper::Method;
+use minijinja::{
+    Environment, Error, ErrorKind, State, Value,
+    value::{Kwargs, Object, Rest, ValueKind, ValueOrKwargs},
+};
+use serde_json::{Map, Value as Json};
+
+/// No variable of a user can have this name.
+const ANSWERS: &str = "the answers";
+
+/// The functions that ask the node.
+pub(super) const CALLS: [&str; 5] = ["rpc", "get", "post", "put", "metric"];
+
+/// What an expression asks its node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    Rpc { method: String, params: Json },
+    Get { path: String },
+    Write { method: Method, path: String, body: Json },
+    Metric { name: String },
+}
+
+impl std::fmt::Display for Request {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Rpc { method, params } => write!(f, "rpc {method} {params}"),
+            Self::Get { path } => write!(f, "GET {path}"),
+            Self::Write { method, path, body } => write!(f, "{method} {path} {body}"),
+            Self::Metric { name } => write!(f, "metric {name}"),
+        }
+    }
+}
+
+/// The answers that one expression has had so far, in the order of its calls.
+#[derive(Debug, Default)]
+pub(crate) struct Answers(Mutex<Replay>);
+
+#[derive(Debug, Default)]
+struct Replay {
+    known: Vec<Value>,
+    /// How many of them this evaluation has taken.
+    taken: usize,
+    wanted: Option<Request>,
+}
+
+impl Object for Answers {}
+
+impl Answers {
+    fn lock(&self) -> MutexGuard<'_, Replay> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// To be put among the variables of an evaluation.
+    pub fn variable(self: &Arc<Self>) -> (&'static str, Value) {
+        (ANSWERS, Value::from_dyn_object(Arc::clone(self)))
+    }
+
+    /// The call at which the last evaluation has ended, if it has.
+    pub fn wanted(&self) -> Option<Request> {
+        self.lock().wanted.take()
+    }
+
+    /// Adds the answer to that call, for the next evaluation.
+    pub fn add(&self, answer: Value) {
+        let mut replay = self.lock();
+        replay.known.push(answer);
+        replay.taken = 0;
+    }
+}
+
+fn refused(why: impl Into<String>) -> Error {
+    Error::new(ErrorKind::InvalidOperation, why.into())
+}
+
+fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>) -> Result<Value, Error> {
+    let answers = state.lookup(ANSWERS).and_then(|answers| answers.downcast_object::<Answers>());
+    let answers =
+        answers.ok_or_else(|| refused("no node runs yet when this is needed, so it cannot call one"))?;
+    let mut replay = answers.lock();
+    if let Some(known) = replay.known.get(replay.taken).cloned() {
+        replay.taken += 1;
+        return Ok(known);
+    }
+    replay.wanted = Some(request()?);
+    Err(refused("it waits for an answer"))
+}
+
+/// Refuses what is undefined, which would be sent as `null`.
+fn json(value: &Value) -> Result<Json, Error> {
+    match value.kind() {
+        ValueKind::Undefined => {
+            Err(Error::new(ErrorKind::UndefinedError, "an argument of the call has no value"))
+        }
+        ValueKind::Seq | ValueKind::Iterable => value.try_iter()?.map(|item| json(&item)).collect(),
+        ValueKind::Map => {
+            let field = |key: Value| Ok((key.to_string(), json(&value.get_item(&key)?)?));
+            value.try_iter()?.map(field).collect::<Result<Map<_, _>, Error>>().map(Json::Object)
+        }
+        _ => serde_json::to_value(value).map_err(|error| refused(error.to_string())),
+    }
+}
+
+fn path(path: &str) -> Result<String, Error> {
+    if path.starts_with('/') {
+        return Ok(path.to_owned());
+    }
+    Err(refused(format!("`{path}` is no path: a call reaches only the node itself, so begin it with `/`")))
+}
+
+/// By position, or by name.
+fn params(arguments: Vec<Value>) -> Result<Json, Error> {
+    match arguments.as_slice() {
+        [named] if named.is_kwargs() => {
+            let named = Kwargs::try_from(named.clone())?;
+            let field = |name: &str| Ok((name.to_owned(), json(&named.peek::<Value>(name)?)?));
+            named.args().map(field).collect::<Result<Map<_, _>, Error>>().map(Json::Object)
+        }
+        all if all.iter().any(Value::is_kwargs) => {
+            Err(refused("JSON-RPC takes parameters by position or by name, not both"))
+        }
+        _ => json(&arguments.into()),
+    }
+}
+
+pub(super) fn add_to(environment: &mut Environment<'static>) {
+    environment.add_function("rpc", |state: &State<'_, '_>, method: String, rest: Rest<ValueOrKwargs>| {
+        call(state, || Ok(Request::Rpc { method, params: params(rest.into_values())? }))
+    });
+    environment.add_function("get", |state: &State<'_, '_>, to: &str| {
+        call(state, || Ok(Request::Get { path: path(to)? }))
+    });
+    for (name, method) in [("post", Method::POST), ("put", Method::PUT)] {
+        environment.add_function(name, move |state: &State<'_, '_>, to: &str, body: Option<Value>| {
+            let body = || body.as_ref().map_or_else(|| Ok(Json::Object(Map::new())), json);
+            call(state, || Ok(Request::Write { method: method.clone(), path: path(to)?, body: body()? }))
+        });
+    }
+    environment.add_function("metric", |state: &State<'_, '_>, name: String| {
+        call(state, || Ok(Request::Metric { name }))
+    });
+}

@@ -1,0 +1,171 @@
+//! MiniJinja, as a Chain has it: strict about what is undefined, and with limited fuel.
+
+mod calls;
+mod filters;
+mod templates;
+
+use std::sync::LazyLock;
+
+use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, Value, syntax::SyntaxConfig};
+use netsplit_chains::ArtifactsError;
+use netsplit_spec::Declaration;
+
+pub(crate) use self::{
+    calls::{Answers, Request},
+    templates::Templates,
+};
+use crate::variables::{GLOBALS, Variables};
+
+/// Instructions of one evaluation: some 20 ms. A template has room for 1,000 for each of 1,000 nodes.
+const FUEL: u64 = 1_000_000;
+
+/// The fields whose values a verdict compares, or that give `it` to those.
+const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
+
+static EXPRESSIONS: LazyLock<Environment<'static>> = LazyLock::new(environment);
+
+fn environment() -> Environment<'static> {
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.set_fuel(Some(FUEL));
+    // Errors then name what is undefined.
+    environment.set_debug(true);
+    environment.set_syntax(
+        SyntaxConfig::builder().keep_trailing_newline(true).build().expect("the default delimiters"),
+    );
+    filters::add_to(&mut environment);
+    calls::add_to(&mut environment);
+    environment
+}
+
+/// An error without MiniJinja's name for the place, which a user does not know.
+fn explain(error: &Error) -> String {
+    match error.detail() {
+        Some(detail) => format!("{}: {detail}", error.kind()),
+        None => error.kind().to_string(),
+    }
+}
+
+/// One field of a Chain that is an expression.
+pub(crate) struct Expression {
+    /// Below `spec`: `block.id`.
+    pub field: &'static str,
+    pub text: String,
+    /// How a problem with it begins.
+    place: String,
+    compiled: minijinja::Expression<'static, 'static>,
+}
+
+impl Expression {
+    /// `own` are its variables beside `node` and those of the testnet.
+    fn new(
+        chain: &Declaration,
+        field: &'static str,
+        text: &str,
+        own: &[&str],
+    ) -> Result<Self, ArtifactsError> {
+        let place = chain.place_of(field);
+        let mistake = |problem| ArtifactsError::Declared { place: place.clone(), problem };
+        if text.trim_start().starts_with("{{") {
+            return Err(mistake("is an expression, not a template: write it without `{{ }}`".to_owned()));
+        }
+        let compiled = EXPRESSIONS
+            .compile_expression_owned(text.to_owned())
+            .map_err(|error| mistake(explain(&error)))?;
+        let known: Vec<&str> = own.iter().copied().chain(["node"]).chain(GLOBALS).collect();
+        let is_known = |name: &String| {
+            known.contains(&name.as_str()) || EXPRESSIONS.globals().any(|(one, _)| one == name)
+        };
+        if let Some(unknown) =
+            compiled.undeclared_variables(false).into_iter().filter(|name| !is_known(name)).min()
+        {
+            let known = known.join(", ");
+            let calls = calls::CALLS.join(", ");
+            return Err(mistake(format!(
+                "`{unknown}` is not known here: there are {known}, and the calls {calls}"
+            )));
+        }
+        let asks = |name: &String| name == "it" || calls::CALLS.contains(&name.as_str());
+        if COMPARED.contains(&field) && !compiled.undeclared_variables(false).iter().any(asks) {
+            return Err(mistake("uses neither `it` nor a call, so all nodes would seem to agree".to_owned()));
+        }
+        Ok(Self { field, text: text.trim().to_owned(), place, compiled })
+    }
+
+    /// The error is a sentence.
+    pub fn evaluate(&self, scope: Value) -> Result<Value, String> {
+        self.compiled.eval(scope).map_err(|error| explain(&error))
+    }
+
+    /// For one that is needed before any node runs.
+    pub fn without_calls(&self, variables: &Variables, node: usize) -> Result<Value, ArtifactsError> {
+        let value = self.evaluate(variables.scope(Some(node), &[]));
+        let value = value
+            .and_then(|value| if value.is_undefined() { Err("gives nothing".to_owned()) } else { Ok(value) });
+        value.map_err(|problem| ArtifactsError::Declared { place: self.place.clone(), problem })
+    }
+
+    /// `chain.yaml:12: Chain/mine: spec.height`.
+    pub fn place(&self) -> &str {
+        &self.place
+    }
+}
+
+/// All of a Chain.
+pub(crate) struct Expressions {
+    pub height: Expression,
+    pub final_height: Option<Expression>,
+    pub get: Option<Expression>,
+    pub id: Expression,
+    pub parent: Option<Expression>,
+    pub transactions: Option<Expression>,
+    pub count: Option<Expression>,
+    pub state: Option<Expression>,
+    pub after_start: Option<Expression>,
+    pub prepare: Option<Expression>,
+    pub connect: Option<Expression>,
+    pub produce: Option<Expression>,
+    pub identity: Option<Expression>,
+    pub expected_identity: Option<Expression>,
+    pub peers: Option<Expression>,
+    pub version: Option<Expression>,
+    pub mempool: Option<Expression>,
+    pub send: Option<Expression>,
+    pub senders: Option<Expression>,
+}
+
+impl Expressions {
+    pub fn of(chain: &Declaration) -> Result<Self, ArtifactsError> {
+        let optional = |field, text: &Option<String>, own: &[&str]| {
+            text.as_ref().map(|text| Expression::new(chain, field, text, own)).transpose()
+        };
+        let block = &chain.block;
+        let of_block: &[&str] = if block.get.is_some() { &["it", "height"] } else { &["height"] };
+        let told = match &chain.finality {
+            netsplit_spec::declaration::FinalityRule::Told(text) => Some(text.clone()),
+            _ => None,
+        };
+        Ok(Self {
+            height: Expression::new(chain, "height", &chain.height, &[])?,
+            final_height: optional("finality", &told, &[])?,
+            get: optional("block.get", &block.get, &["height"])?,
+            id: Expression::new(chain, "block.id", &block.id, of_block)?,
+            parent: optional("block.parent", &block.parent, of_block)?,
+            transactions: optional("block.transactions", &block.transactions, of_block)?,
+            count: optional("block.count", &block.count, of_block)?,
+            state: optional("block.state", &block.state, of_block)?,
+            after_start: optional("afterStart", &chain.after_start, &[])?,
+            prepare: optional("prepare", &chain.prepare, &[])?,
+            connect: optional("connect", &chain.connect, &["peer"])?,
+            produce: optional("produce", &chain.produce, &["unique"])?,
+            identity: optional("identity", &chain.identity, &[])?,
+            expected_identity: optional("expectedIdentity", &chain.expected_identity, &[])?,
+            peers: optional("peers", &chain.peers, &[])?,
+            version: optional("version", &chain.version, &[])?,
+            mempool: optional("mempool", &chain.mempool, &[])?,
+            send: optional("send", &chain.send, &["unique", "account"])?,
+            senders: optional("senders", &chain.senders, &[])?,
+        })
+    }
+}

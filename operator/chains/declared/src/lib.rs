@@ -1,0 +1,121 @@
+//! A chain that its user declares in YAML: any node that answers over HTTP.
+//!
+//! Templates become a node's files and commands, and expressions read its blocks. Both are MiniJinja. This crate
+//! runs no command: it hands them to a backend, and an expression reaches nothing but the node that it is about.
+
+mod attend;
+mod keys;
+mod language;
+mod launch;
+mod node;
+mod variables;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use netsplit_chains::{ArtifactsError, Chain, ChainClient, Complaint, Extras, LoadSource, Network, Sender};
+use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_spec::Declaration;
+
+pub use self::node::{Exchange, Step, Trace};
+use self::{
+    attend::Hooks,
+    language::Expressions,
+    node::{Client, Node},
+    variables::Variables,
+};
+
+/// A declared chain, for one testnet.
+#[derive(Clone)]
+pub struct Declared(Arc<Shared>);
+
+struct Shared {
+    declaration: Arc<Declaration>,
+    plan: TestnetPlan,
+    expressions: Expressions,
+    /// Without addresses, which are not known yet.
+    variables: Variables,
+    /// By node, what its `identity` must be.
+    expected: Vec<Option<String>>,
+    /// The names of the nodes that have told their identities.
+    names: Mutex<HashMap<String, String>>,
+    /// The newest call that proves `send` or a hook wrong.
+    unusable: Mutex<Option<Complaint>>,
+    trace: Option<Trace>,
+}
+
+impl std::fmt::Debug for Declared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Declared").field(&self.0.declaration.name).finish()
+    }
+}
+
+impl Declared {
+    /// Fails for an expression that cannot be right. `trace` is told of each evaluation.
+    pub fn new(plan: &TestnetPlan, trace: Option<Trace>) -> Result<Self, ArtifactsError> {
+        let unknown = || ArtifactsError::UnknownChain(plan.chain.as_str().to_owned());
+        let declaration = plan.declaration.clone().ok_or_else(unknown)?;
+        let expressions = Expressions::of(&declaration)?;
+        let variables = Variables::of(&declaration, plan, None);
+        let expected = |node: &PlannedNode| {
+            let Some(expression) = &expressions.expected_identity else { return Ok(None) };
+            Ok(Some(expression.without_calls(&variables, node.index)?.to_string()))
+        };
+        let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
+        let names = Mutex::default();
+        Ok(Self(Arc::new(Shared {
+            declaration,
+            plan: plan.clone(),
+            expressions,
+            variables,
+            expected,
+            names,
+            unusable: Mutex::default(),
+            trace,
+        })))
+    }
+
+    fn node(&self, index: usize, network: &Network) -> Arc<Node> {
+        Arc::new(Node::new(Arc::clone(&self.0), index, network))
+    }
+
+    fn load(&self, network: &Network) -> Result<Option<LoadSource>, ArtifactsError> {
+        let Shared { declaration, plan, expressions, variables, .. } = &*self.0;
+        if expressions.send.is_none() {
+            return Ok(None);
+        }
+        let nodes: Vec<_> = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
+        let mut senders: Vec<Arc<dyn Sender>> = Vec::new();
+        for (index, node) in nodes.iter().enumerate() {
+            let chosen = expressions.senders.as_ref().map(|chosen| chosen.without_calls(variables, index));
+            if chosen.transpose()?.is_none_or(|chosen| chosen.is_true()) {
+                senders.push(Arc::clone(node) as _);
+            }
+        }
+        Ok(Some(LoadSource::Sent {
+            senders,
+            followed: nodes.into_iter().map(|node| Arc::new(Client::of_final_blocks(node)) as _).collect(),
+            accounts: netsplit_chains::load::account_count(plan),
+            is_checked: declaration.signed,
+        }))
+    }
+}
+
+impl Chain for Declared {
+    fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
+        let index = self.0.plan.node(node).expect("a client is made for a node of the plan").index;
+        Arc::new(Client::with_branches(self.node(index, network)))
+    }
+
+    fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {
+        let nodes = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
+        let attendant = Arc::new(Hooks::new(Arc::clone(&self.0), nodes));
+        Ok(Extras { load: self.load(network)?, attendant: Some(attendant), ..Extras::default() })
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

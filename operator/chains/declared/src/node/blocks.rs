@@ -1,0 +1,163 @@
+//! A node's heights and blocks, and its branch above the final one.
+
+use std::collections::BTreeMap;
+
+use minijinja::Value;
+use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt};
+
+use super::{Node, With, values};
+
+/// The most blocks above the final one that are read.
+const MAX_UNFINAL: u64 = 256;
+const GENESIS: Id = Id([0; 32]);
+/// Only what every block has.
+pub(super) const BARE: BlocksQuery =
+    BlocksQuery { from: StartAt::Next, transaction_ids: false, state_roots: false };
+
+/// How far a node is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Heights {
+    pub newest: u64,
+    pub last_final: u64,
+}
+
+pub(super) struct Block {
+    pub seen: BlockSeen,
+    /// `None` for the first block, and for a chain that does not tell.
+    pub parent: Option<Id>,
+}
+
+impl Node {
+    pub async fn heights(&self) -> Result<Heights, ClientError> {
+        let expressions = &self.chain.expressions;
+        // First, so that it is not above the newest.
+        let told = match &expressions.final_height {
+            Some(told) => Some(self.read(told, With::default(), values::number).await?.0),
+            None => None,
+        };
+        let (newest, _) = self.read(&expressions.height, With::default(), values::number).await?;
+        if let Some(told) = told.filter(|told| *told > newest) {
+            return Err(
+                self.inconsistent("finality", format!("it gives {told}, which is above `height`, {newest}"))
+            );
+        }
+        let by_depth = newest.saturating_sub(self.chain.declaration.finality.depth().into());
+        Ok(Heights { newest, last_final: told.unwrap_or(by_depth) })
+    }
+
+    /// The block that the node has at this height now.
+    pub(super) async fn block(&self, height: u64, query: BlocksQuery) -> Result<Block, ClientError> {
+        let expressions = &self.chain.expressions;
+        let mut own = vec![("height", Value::from(height))];
+        let mut source = None;
+        if let Some(get) = &expressions.get {
+            let ((), got) = self.read(get, With { own: &own, ..With::default() }, values::present).await?;
+            own.push(("it", got.value.clone()));
+            source = Some(got);
+        }
+        let with = With { own: &own, source: source.as_ref(), ..With::default() };
+        let mut seen = BlockSeen {
+            height,
+            id: self.read(&expressions.id, with, values::id).await?.0,
+            time_ms: 0,
+            final_at_ms: None,
+            state_root: None,
+            transactions: 0,
+            transaction_ids: Vec::new(),
+            failed: Vec::new(),
+        };
+        let mut count = None;
+        if let Some(counted) = &expressions.count {
+            count = Some(self.read(counted, with, values::number).await?.0);
+        }
+        let needs_list = count.is_none_or(|count| count > 0 && query.transaction_ids);
+        if let Some(transactions) = expressions.transactions.as_ref().filter(|_| needs_list) {
+            let (ids, _) = self.read(transactions, with, values::ids).await?;
+            count = Some(ids.len() as u64);
+            seen.transaction_ids = if query.transaction_ids { ids } else { Vec::new() };
+        }
+        seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
+        if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
+            seen.state_root = Some(self.read(state, with, values::text).await?.0.into());
+        }
+        let parent = match expressions.parent.as_ref().filter(|_| height > 1) {
+            Some(parent) => Some(self.read(parent, with, values::id).await?.0),
+            None => None,
+        };
+        Ok(Block { seen, parent })
+    }
+
+    /// A block that is not the parent of the one above it, twice the same id, or the like.
+    pub(super) fn inconsistent(&self, field: &'static str, what: String) -> ClientError {
+        ClientError::Unusable { node: self.name().to_owned(), call: field, what }
+    }
+}
+
+/// The blocks that a node has had above its final one.
+#[derive(Default)]
+pub(super) struct Branches {
+    /// Its branch when it was read last, from the final block on.
+    best: BTreeMap<u64, Id>,
+    /// Also those that have lost.
+    all: BTreeMap<(u64, Id), MinedBlock>,
+}
+
+impl Branches {
+    pub fn newest(&self) -> u64 {
+        self.best.last_key_value().map_or(0, |(height, _)| *height)
+    }
+
+    pub fn id_at(&self, height: u64) -> Option<Id> {
+        self.best.get(&height).copied()
+    }
+
+    /// Reads from the tip down to a block that is known. If the branch changes meanwhile, nothing is kept.
+    pub async fn update(&mut self, node: &Node, heights: Heights) -> Result<(), ClientError> {
+        let lowest = heights.last_final.max(heights.newest.saturating_sub(MAX_UNFINAL)).max(1);
+        let mut read: Vec<Block> = Vec::new();
+        for height in (lowest..=heights.newest).rev() {
+            let block = node.block(height, BARE).await?;
+            if read.last().and_then(|child| child.parent).is_some_and(|parent| parent != block.seen.id) {
+                return Err(node.inconsistent(
+                    "block.parent",
+                    format!("block {} does not name block {height}", height + 1),
+                ));
+            }
+            let is_known = self.id_at(height) == Some(block.seen.id) && self.best.contains_key(&lowest);
+            read.push(block);
+            if is_known {
+                break;
+            }
+        }
+        if let [tip, _, ..] = &read[..]
+            && tip.parent.is_none()
+            && node.block(tip.seen.height, BARE).await?.seen.id != tip.seen.id
+        {
+            return Err(
+                node.inconsistent("block.id", format!("block {} has another id each time", tip.seen.height))
+            );
+        }
+        self.best.retain(|height, _| (lowest..=heights.newest).contains(height));
+        self.all.retain(|(height, _), _| *height > heights.last_final);
+        for Block { seen, .. } in read.into_iter().rev() {
+            let BlockSeen { height, id, transactions, .. } = seen;
+            self.best.insert(height, id);
+            if height > heights.last_final {
+                let parent = self.id_at(height - 1).unwrap_or(GENESIS);
+                self.all.insert(
+                    (height, id),
+                    MinedBlock { height, id, parent, miner: String::new(), transactions },
+                );
+            }
+        }
+        while self.all.len() > 4 * MAX_UNFINAL as usize {
+            self.all.pop_first();
+        }
+        Ok(())
+    }
+
+    pub fn state(&self) -> ConsensusState {
+        let tip = self.best.last_key_value().map(|(_, id)| *id);
+        ConsensusState { unfinal: self.all.values().cloned().collect(), tip, ..ConsensusState::default() }
+    }
+}

@@ -1,0 +1,184 @@
+//! A declared node as the observer and the load see it: its status, and a stream of its final blocks.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{StreamExt as _, stream};
+use netsplit_chains::{BlockStream, BlocksQuery, ChainClient, ClientError, NodeState, PeerState, StartAt};
+use netsplit_spec::declaration::FinalityRule;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Node, With,
+    blocks::{BARE, Branches},
+    follower::{Follower, Memory},
+    values,
+};
+use crate::locked;
+
+/// How long an answer may be an error or useless before that counts: a node may tell a height before it can show
+/// the block, or change its branch between two calls.
+pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+const AGAIN: Duration = Duration::from_millis(25);
+
+#[derive(Clone)]
+pub(crate) struct Client(Arc<Inner>);
+
+pub(super) struct Inner {
+    pub node: Arc<Node>,
+    /// `None` where no block is without finality, or those blocks do not matter.
+    pub branches: Option<tokio::sync::Mutex<Branches>>,
+    /// Until the node cannot be reached: another process may answer then.
+    introduction: Mutex<Option<Introduction>>,
+    pub memory: Mutex<Memory>,
+}
+
+#[derive(Clone, Default)]
+struct Introduction {
+    identity: String,
+    version: String,
+}
+
+impl Client {
+    pub fn of_final_blocks(node: Arc<Node>) -> Self {
+        Self(Arc::new(Inner {
+            node,
+            branches: None,
+            introduction: Mutex::default(),
+            memory: Mutex::default(),
+        }))
+    }
+
+    pub fn with_branches(node: Arc<Node>) -> Self {
+        let branches = (node.chain.declaration.finality != FinalityRule::Instant).then(Default::default);
+        Self(Arc::new(Inner { node, branches, introduction: Mutex::default(), memory: Mutex::default() }))
+    }
+}
+
+/// Decides whether a failed attempt is made again.
+pub(super) struct Patience<'a> {
+    client: &'a Inner,
+    first_failure: Option<Instant>,
+}
+
+impl Patience<'_> {
+    pub async fn bear(&mut self, error: ClientError) -> Result<(), ClientError> {
+        if matches!(error, ClientError::Unreachable { .. }) {
+            *locked(&self.client.introduction) = None;
+            return Err(error);
+        }
+        let waited = self.first_failure.get_or_insert_with(Instant::now).elapsed();
+        if waited > PATIENCE {
+            return Err(error);
+        }
+        sleep(AGAIN.max(waited / 2)).await;
+        Ok(())
+    }
+}
+
+impl Inner {
+    pub fn patience(&self) -> Patience<'_> {
+        Patience { client: self, first_failure: None }
+    }
+
+    async fn introduce(&self) -> Result<Introduction, ClientError> {
+        if let Some(known) = locked(&self.introduction).clone() {
+            return Ok(known);
+        }
+        let node = &self.node;
+        let mut said = Introduction::default();
+        if let Some(identity) = &node.chain.expressions.identity {
+            said.identity = node.read(identity, With::default(), values::text).await?.0;
+            let mut names = locked(&node.chain.names);
+            names.retain(|_, name| name != node.name());
+            names.insert(said.identity.clone(), node.name().to_owned());
+        }
+        if let Some(version) = &node.chain.expressions.version {
+            said.version = node.read(version, With::default(), values::text).await?.0;
+        }
+        *locked(&self.introduction) = Some(said.clone());
+        Ok(said)
+    }
+
+    async fn status(&self) -> Result<NodeState, ClientError> {
+        let node = &self.node;
+        let mut state = NodeState { name: node.name().to_owned(), ..NodeState::default() };
+        // Locked first, so that older heights never replace newer ones.
+        let mut branches = match &self.branches {
+            Some(branches) => Some(branches.lock().await),
+            None => None,
+        };
+        let heights = node.heights().await?;
+        if let Some(branches) = &mut branches {
+            branches.update(node, heights).await?;
+            state.final_id = branches.id_at(heights.last_final);
+            state.consensus = branches.state();
+        }
+        drop(branches);
+        if state.final_id.is_none() && heights.last_final > 0 {
+            state.final_id = Some(node.block(heights.last_final, BARE).await?.seen.id);
+        }
+        state.height = heights.newest + 1;
+        state.final_height = heights.last_final;
+        let said = self.introduce().await?;
+        state.identity = said.identity;
+        state.version = said.version;
+        if let Some(peers) = &node.chain.expressions.peers {
+            let (mut peers, _) = node.read(peers, With::default(), values::peers).await?;
+            peers.sort();
+            peers.dedup();
+            let names = locked(&node.chain.names);
+            let named = |peer: String| PeerState {
+                name: names.get(&peer).cloned().unwrap_or(peer),
+                connected: true,
+                last_error: String::new(),
+            };
+            state.peers = peers.into_iter().map(named).collect();
+        }
+        if let Some(mempool) = &node.chain.expressions.mempool {
+            state.mempool = node.read(mempool, With::default(), values::number).await?.0;
+        }
+        Ok(state)
+    }
+}
+
+#[async_trait]
+impl ChainClient for Client {
+    fn node(&self) -> &str {
+        self.0.node.name()
+    }
+
+    async fn status(&self) -> Result<NodeState, ClientError> {
+        let mut patience = self.0.patience();
+        loop {
+            match self.0.status().await {
+                Ok(state) => return Ok(state),
+                Err(error) => patience.bear(error).await?,
+            }
+        }
+    }
+
+    async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
+        let mut patience = self.0.patience();
+        let heights = loop {
+            match self.0.node.heights().await {
+                Ok(heights) => break heights,
+                Err(error) => patience.bear(error).await?,
+            }
+        };
+        let next = match query.from {
+            StartAt::Height(height) => height.max(1),
+            StartAt::Next => heights.last_final + 1,
+        };
+        let follower = Follower::new(Arc::clone(&self.0), query, next);
+        // Ends with the first error: going on would leave a gap.
+        let blocks = stream::try_unfold(follower, |mut follower| async move {
+            let block = follower.block().await?;
+            Ok(Some((block, follower)))
+        });
+        Ok(blocks.boxed())
+    }
+}

@@ -1,0 +1,206 @@
+//! Polls a node for final blocks, and notices those that it replaces or withholds.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, Id};
+use tokio::time::{Instant, sleep_until};
+
+use super::{
+    READ_LIMIT,
+    blocks::{BARE, Block, Heights},
+    client::{Inner, PATIENCE},
+};
+use crate::locked;
+
+/// Between two questions for a node's height; a block is seen this much later at most.
+const POLL: Duration = Duration::from_millis(50);
+/// The same in a testnet of more than [`FEW`] nodes.
+const POLL_OF_MANY: Duration = Duration::from_millis(90);
+const FEW: usize = 16;
+/// Blocks that are asked for at the same time, and before the first of them is passed on.
+const AT_ONCE: usize = 4;
+const PIECE: u64 = 32;
+/// A block is timed by the question that showed it, if the one before was this recent.
+const RECENT: Duration = Duration::from_millis(500);
+/// How often the last final block of a node that stands still is read again.
+const READ_AGAIN: Duration = Duration::from_millis(500);
+const REMEMBERED: usize = 4_096;
+
+/// What outlasts a stream, and so a restart of the node.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Of the newest final blocks that were read, by height.
+    ids: BTreeMap<u64, Id>,
+    /// Since when the node tells its height, but does not show a final block below it.
+    withholds_since: Option<Instant>,
+}
+
+pub(super) struct Follower {
+    client: Arc<Inner>,
+    query: BlocksQuery,
+    /// The height of the next block to read.
+    next: u64,
+    /// The height that was read last, and when.
+    last_read: Option<(u64, Instant)>,
+    /// The node has been below the block before `next` since that was read, and may have replaced it.
+    has_fallen: bool,
+    /// When the node last had no final block that was not read.
+    caught_up_at: Option<Instant>,
+    /// Not passed on yet.
+    read: VecDeque<BlockSeen>,
+}
+
+impl Follower {
+    pub fn new(client: Arc<Inner>, query: BlocksQuery, next: u64) -> Self {
+        Self {
+            client,
+            query,
+            next,
+            last_read: None,
+            has_fallen: false,
+            caught_up_at: None,
+            read: VecDeque::new(),
+        }
+    }
+
+    /// The next block, or an earlier one that the node has replaced.
+    pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
+        let client = Arc::clone(&self.client);
+        let pause = if client.node.chain.plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY };
+        let mut patience = client.patience();
+        loop {
+            if let Some(block) = self.read.pop_front() {
+                return Ok(block);
+            }
+            if let Some(at) = self.caught_up_at {
+                sleep_until(at + pause).await;
+            }
+            match self.poll().await {
+                Ok(()) => patience = client.patience(),
+                Err(error) => patience.bear(self.unless_withheld(error)?).await?,
+            }
+        }
+    }
+
+    /// A node that hides its final blocks would seem to stand still, and to agree.
+    fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
+        if locked(&self.client.memory).withholds_since.is_none_or(|since| since.elapsed() <= PATIENCE) {
+            return Ok(error);
+        }
+        if matches!(error, ClientError::Unusable { .. }) {
+            return Err(error);
+        }
+        let what = format!("it tells a final height, but does not show the block: {}", error.with_causes());
+        Err(self.client.node.inconsistent(error.call(), what))
+    }
+
+    async fn poll(&mut self) -> Result<(), ClientError> {
+        let client = Arc::clone(&self.client);
+        let was_caught_up = self.caught_up_at.take().is_some_and(|at| at.elapsed() < RECENT);
+        let asked_at = Instant::now();
+        let heights = client.node.heights().await;
+        let heights = heights.inspect_err(|_| locked(&client.memory).withholds_since = None)?;
+        let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
+        {
+            // A node that is merely slow is not watched meanwhile, which has its own consequences.
+            let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
+            let mut memory = locked(&client.memory);
+            memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or(asked_at));
+        }
+        read?;
+        if self.next > heights.last_final {
+            self.caught_up_at = Some(asked_at);
+            self.see_branch(heights).await;
+        }
+        Ok(())
+    }
+
+    async fn read_up_to(&mut self, last_final: u64, final_at_ms: Option<u64>) -> Result<(), ClientError> {
+        if last_final < self.next {
+            self.has_fallen |= last_final + 1 < self.next;
+            let is_fresh = |(height, at): (u64, Instant)| height == last_final && at.elapsed() < READ_AGAIN;
+            return if self.last_read.is_some_and(is_fresh) {
+                Ok(())
+            } else {
+                self.read_again(last_final).await
+            };
+        }
+        if self.has_fallen {
+            self.read_again(self.next - 1).await?;
+            self.has_fallen = false;
+        }
+        let client = Arc::clone(&self.client);
+        let query = self.query;
+        let heights = stream::iter(self.next..=last_final.min(self.next + PIECE - 1));
+        let blocks = heights.map(|height| client.node.block(height, query)).buffered(AT_ONCE);
+        for mut block in blocks.try_collect::<Vec<Block>>().await? {
+            block.seen.final_at_ms = final_at_ms;
+            self.take(block).await?;
+        }
+        Ok(())
+    }
+
+    fn id_at(&self, height: u64) -> Option<Id> {
+        locked(&self.client.memory).ids.get(&height).copied()
+    }
+
+    async fn take(&mut self, Block { seen, parent }: Block) -> Result<(), ClientError> {
+        let height = seen.height;
+        let below = height - 1;
+        if self.id_at(below) == Some(seen.id) {
+            let what = format!("blocks {below} and {height} have the same id, so it names no block");
+            return Err(self.client.node.inconsistent("block.id", what));
+        }
+        if parent.zip(self.id_at(below)).is_some_and(|(parent, known)| parent != known) {
+            self.read_again(below).await?;
+            if parent != self.id_at(below) {
+                let what = format!("block {height} does not name the id of block {below}");
+                return Err(self.client.node.inconsistent("block.parent", what));
+            }
+        }
+        self.next = height + 1;
+        self.last_read = Some((height, Instant::now()));
+        self.pass_on(seen);
+        Ok(())
+    }
+
+    /// A final block that the node has replaced is passed on again, which shows the fork.
+    async fn read_again(&mut self, height: u64) -> Result<(), ClientError> {
+        let Some(known) = self.id_at(height) else { return Ok(()) };
+        let node = &self.client.node;
+        if node.block(height, BARE).await?.seen.id != known {
+            let Block { seen, .. } = node.block(height, self.query).await?;
+            self.pass_on(seen);
+        }
+        self.last_read = Some((height, Instant::now()));
+        Ok(())
+    }
+
+    fn pass_on(&mut self, block: BlockSeen) {
+        let ids = &mut locked(&self.client.memory).ids;
+        ids.insert(block.height, block.id);
+        if ids.len() > REMEMBERED {
+            ids.pop_first();
+        }
+        self.read.push_back(block);
+    }
+
+    /// A block that loses may be gone before the next status.
+    async fn see_branch(&self, heights: Heights) {
+        let Some(mut branches) = self.client.branches.as_ref().and_then(|branches| branches.try_lock().ok())
+        else {
+            return;
+        };
+        if branches.newest() != heights.newest
+            && let Err(error) = branches.update(&self.client.node, heights).await
+        {
+            tracing::debug!(%error, "the next status reads the branch again");
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! HTTP/1.1 to one port of one node, on connections that a backend makes. No redirect is followed.
+
+use std::{
+    io,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::{
+    Method, Request, StatusCode, Uri, header,
+    rt::{Read, ReadBufCursor, Write},
+};
+use hyper_util::{
+    client::legacy::{
+        Client,
+        connect::{Connected, Connection},
+    },
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+};
+use netsplit_chains::{Connector, Io};
+use tokio::time::timeout;
+
+/// The limit for a new connection.
+const CONNECT_LIMIT: Duration = Duration::from_secs(1);
+/// Less than the time after which common servers close an idle connection.
+const IDLE_LIMIT: Duration = Duration::from_secs(2);
+/// Connections kept for later calls.
+const IDLE_MOST: usize = 64;
+pub(super) const MAX_ANSWER_BYTES: usize = 16 << 20;
+
+pub(super) type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+pub(super) enum HttpError {
+    /// No connection, or a lost one.
+    Unreachable(Cause),
+    /// The request cannot be made of its parts.
+    Malformed(String),
+    TooLarge,
+}
+
+pub(super) struct Answer {
+    pub status: StatusCode,
+    pub body: Bytes,
+}
+
+/// Calls may run at the same time, each on a connection of its own.
+pub(super) struct Http {
+    client: Client<Connect, Full<Bytes>>,
+    authorization: Option<String>,
+}
+
+impl Http {
+    pub fn new(connector: Connector, authorization: Option<String>) -> Self {
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_LIMIT)
+            .pool_max_idle_per_host(IDLE_MOST)
+            .build(Connect(connector));
+        Self { client, authorization }
+    }
+
+    /// The body is JSON.
+    pub async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer, HttpError> {
+        // The connector knows where the node is. Servers that check the name take this one.
+        let uri = Uri::builder().scheme("http").authority("localhost").path_and_query(path).build();
+        let uri = uri.map_err(|error| HttpError::Malformed(error.to_string()))?;
+        let mut request = Request::builder().method(method).uri(uri);
+        if body.is_some() {
+            request = request.header(header::CONTENT_TYPE, "application/json");
+        }
+        if let Some(authorization) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let request = request.body(Full::from(body.unwrap_or_default()));
+        let request = request.map_err(|error| HttpError::Malformed(error.to_string()))?;
+        let answer =
+            self.client.request(request).await.map_err(|error| HttpError::Unreachable(error.into()))?;
+        let status = answer.status();
+        match Limited::new(answer.into_body(), MAX_ANSWER_BYTES).collect().await {
+            Ok(body) => Ok(Answer { status, body: body.to_bytes() }),
+            Err(error) if error.is::<LengthLimitError>() => Err(HttpError::TooLarge),
+            Err(error) => Err(HttpError::Unreachable(error)),
+        }
+    }
+}
+
+/// Makes connections for hyper's pool.
+#[derive(Clone)]
+struct Connect(Connector);
+
+impl tower::Service<Uri> for Connect {
+    type Response = Stream;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<Stream>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let connecting = (self.0)();
+        Box::pin(async move {
+            match timeout(CONNECT_LIMIT, connecting).await {
+                Ok(connected) => connected.map(|stream| Stream(TokioIo::new(stream))),
+                Err(elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, elapsed)),
+            }
+        })
+    }
+}
+
+/// A backend's connection, for hyper.
+struct Stream(TokioIo<Box<dyn Io>>);
+
+impl Connection for Stream {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+impl Read for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
+    }
+}
+
+impl Write for Stream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,315 @@
+//! One running node: evaluates expressions, and makes their calls.
+
+mod blocks;
+mod client;
+mod follower;
+mod http;
+mod values;
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, SystemTime},
+};
+
+use async_trait::async_trait;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use hyper::Method;
+use minijinja::Value;
+use netsplit_chains::{ClientError, Complaint, Id, Network, Sender};
+use serde_json::json;
+use tokio::time::timeout;
+
+pub(crate) use self::client::Client;
+use self::http::{Answer, Http, HttpError, MAX_ANSWER_BYTES};
+use crate::{
+    Shared,
+    language::{Answers, Expression, Request},
+    locked,
+    variables::Variables,
+};
+
+/// The most calls of one expression.
+const MAX_CALLS: usize = 32;
+/// For an expression that reads. A node that is slower is not watched: what it finalizes would be seen too late.
+const READ_LIMIT: Duration = Duration::from_secs(2);
+const SEND_LIMIT: Duration = Duration::from_secs(5);
+/// Larger answers are parsed on a thread that may block.
+const SMALL_ANSWER: usize = 128 << 10;
+/// So many characters of a request, an answer or a value are shown.
+const SHOWN: usize = 300;
+
+/// Is told of each evaluation.
+pub type Trace = Arc<dyn Fn(Step) + Send + Sync>;
+
+/// One evaluation of an expression, for people.
+#[derive(Clone, Debug)]
+pub struct Step {
+    pub node: String,
+    /// Below `spec`: `block.id`.
+    pub field: &'static str,
+    /// The field with its file and line.
+    pub place: String,
+    pub exchanges: Vec<Exchange>,
+    /// The value, or why there is none.
+    pub outcome: Result<String, String>,
+}
+
+/// A request and its answer, both shortened.
+#[derive(Clone, Debug)]
+pub struct Exchange {
+    pub request: String,
+    pub answer: String,
+}
+
+fn shorten(text: &str) -> String {
+    let mut shown: String =
+        text.trim().chars().take(SHOWN).map(|one| if one.is_control() { ' ' } else { one }).collect();
+    if text.trim().chars().nth(SHOWN).is_some() {
+        shown.push_str("...");
+    }
+    shown
+}
+
+/// A value, and how it came about.
+pub(crate) struct Evaluated {
+    pub value: Value,
+    calls: Vec<(Request, Bytes)>,
+}
+
+impl Evaluated {
+    fn exchanges(&self) -> Vec<Exchange> {
+        let exchange = |(request, answer): &(Request, Bytes)| Exchange {
+            request: shorten(&request.to_string()),
+            answer: shorten(&String::from_utf8_lossy(&answer[..answer.len().min(4 * SHOWN + 4)])),
+        };
+        self.calls.iter().map(exchange).collect()
+    }
+}
+
+/// Why an expression has no value.
+enum Failure {
+    Unreachable(http::Cause),
+    /// The node answered with an error.
+    Refused(String),
+    /// The expression cannot use the answers.
+    Unusable(String),
+}
+
+/// What an expression is evaluated with, beside the testnet's variables.
+#[derive(Clone, Copy)]
+pub(crate) struct With<'a> {
+    pub own: &'a [(&'static str, Value)],
+    /// In place of those without addresses.
+    pub variables: Option<&'a Variables>,
+    /// What gave `it`, for messages.
+    pub source: Option<&'a Evaluated>,
+    pub limit: Duration,
+}
+
+impl Default for With<'_> {
+    fn default() -> Self {
+        Self { own: &[], variables: None, source: None, limit: READ_LIMIT }
+    }
+}
+
+pub(crate) struct Node {
+    pub chain: Arc<Shared>,
+    pub index: usize,
+    api: Http,
+    metrics: Http,
+    last_sent: Mutex<Option<Id>>,
+}
+
+impl Node {
+    pub fn new(chain: Arc<Shared>, index: usize, network: &Network) -> Self {
+        let declaration = &chain.declaration;
+        let name = &chain.plan.nodes[index].name;
+        let authorization = declaration.auth.as_ref().map(|auth| format!("Basic {}", STANDARD.encode(auth)));
+        let at = |port| Http::new(network(name, port), authorization.clone());
+        let api = at(declaration.ports.api);
+        let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
+        Self { chain, index, api, metrics, last_sent: Mutex::default() }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.chain.plan.nodes[self.index].name
+    }
+
+    /// For an expression whose value does not matter.
+    pub async fn run(&self, expression: &Expression, with: With<'_>) -> Result<Evaluated, ClientError> {
+        self.read(expression, with, |_| Ok(())).await.map(|((), evaluated)| evaluated)
+    }
+
+    /// `convert` says what a value should have been, if it is of no use.
+    pub async fn read<T>(
+        &self,
+        expression: &Expression,
+        with: With<'_>,
+        convert: fn(&Value) -> Result<T, &'static str>,
+    ) -> Result<(T, Evaluated), ClientError> {
+        let mut evaluated = Evaluated { value: Value::UNDEFINED, calls: Vec::new() };
+        let ended = timeout(with.limit, self.evaluate(expression, with, &mut evaluated)).await;
+        let late = |_| Err(Failure::Unreachable(format!("no answer within {:?}", with.limit).into()));
+        let converted = ended.unwrap_or_else(late).and_then(|()| {
+            let value = &evaluated.value;
+            convert(value).map_err(|wanted| {
+                Failure::Unusable(format!("it gives {}, not {wanted}", values::shown(value)))
+            })
+        });
+        let converted = converted.map_err(|failure| self.error(expression, failure, &evaluated, with.source));
+        if let Some(trace) = &self.chain.trace {
+            trace(Step {
+                node: self.name().to_owned(),
+                field: expression.field,
+                place: expression.place().to_owned(),
+                exchanges: evaluated.exchanges(),
+                outcome: converted
+                    .as_ref()
+                    .map(|_| values::shown(&evaluated.value))
+                    .map_err(ClientError::with_causes),
+            });
+        }
+        Ok((converted?, evaluated))
+    }
+
+    fn error(
+        &self,
+        expression: &Expression,
+        failure: Failure,
+        own: &Evaluated,
+        source: Option<&Evaluated>,
+    ) -> ClientError {
+        let node = self.name().to_owned();
+        let call = expression.field;
+        match failure {
+            Failure::Unreachable(source) => ClientError::Unreachable { node, call, source },
+            Failure::Refused(message) => ClientError::Refused { node, call, message },
+            Failure::Unusable(why) => {
+                let last = own.exchanges().pop().or_else(|| source?.exchanges().pop());
+                let answer =
+                    last.map(|last| format!("; `{}` was answered with `{}`", last.request, last.answer));
+                let what = format!("`{}`: {why}{}", shorten(&expression.text), answer.unwrap_or_default());
+                ClientError::Unusable { node, call, what }
+            }
+        }
+    }
+
+    async fn evaluate(
+        &self,
+        expression: &Expression,
+        with: With<'_>,
+        evaluated: &mut Evaluated,
+    ) -> Result<(), Failure> {
+        let answers = Arc::new(Answers::default());
+        let own = [with.own, &[answers.variable()]].concat();
+        let scope = with.variables.unwrap_or(&self.chain.variables).scope(Some(self.index), &own);
+        for _ in 0..=MAX_CALLS {
+            let result = expression.evaluate(scope.clone());
+            let Some(request) = answers.wanted() else {
+                evaluated.value = result.map_err(Failure::Unusable)?;
+                return Ok(());
+            };
+            let answer = self.send_request(&request).await?;
+            evaluated.calls.push((request.clone(), answer.body.clone()));
+            let value = if answer.body.len() <= SMALL_ANSWER {
+                interpret(&request, &answer)
+            } else {
+                let parsed = tokio::task::spawn_blocking(move || interpret(&request, &answer)).await;
+                parsed.map_err(|error| Failure::Unreachable(error.into()))?
+            };
+            answers.add(value?);
+        }
+        Err(Failure::Unusable(format!("it makes more than {MAX_CALLS} calls")))
+    }
+
+    async fn send_request(&self, request: &Request) -> Result<Answer, Failure> {
+        let declaration = &self.chain.declaration;
+        let sent = match request {
+            Request::Rpc { method, params } => {
+                let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
+                self.api
+                    .send(
+                        Method::POST,
+                        declaration.rpc_path.as_deref().unwrap_or("/"),
+                        Some(body.to_string()),
+                    )
+                    .await
+            }
+            Request::Get { path } => self.api.send(Method::GET, path, None).await,
+            Request::Write { method, path, body } => {
+                self.api.send(method.clone(), path, Some(body.to_string())).await
+            }
+            Request::Metric { .. } => {
+                self.metrics.send(Method::GET, declaration.metrics_path().unwrap_or("/metrics"), None).await
+            }
+        };
+        sent.map_err(|error| match error {
+            HttpError::Unreachable(cause) => Failure::Unreachable(cause),
+            HttpError::Malformed(why) => Failure::Unusable(format!("`{request}` is no request: {why}")),
+            HttpError::TooLarge => Failure::Unusable(format!(
+                "the answer to `{}` is larger than {} MiB",
+                shorten(&request.to_string()),
+                MAX_ANSWER_BYTES >> 20
+            )),
+        })
+    }
+}
+
+/// What a call gives an expression: JSON as values, anything else as text.
+fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Value, Failure> {
+    let text = || String::from_utf8_lossy(body);
+    let refused = |why: &str| {
+        Failure::Refused(format!("`{}` was answered with {}", shorten(&request.to_string()), shorten(why)))
+    };
+    let json = serde_json::from_slice::<Value>(body).ok();
+    let field = |name| json.as_ref()?.get_attr(name).ok().filter(|value| !value.is_undefined());
+    // Some servers send an error of JSON-RPC with status 200, others with 500.
+    if let (Request::Rpc { .. }, Some(error)) = (request, field("error").filter(|error| !error.is_none())) {
+        return Err(refused(&format!("the error {error}")));
+    }
+    if !status.is_success() {
+        return Err(refused(&format!("status {status} {}", text())));
+    }
+    match request {
+        Request::Rpc { .. } => {
+            field("result").ok_or_else(|| Failure::Unusable("the answer is not JSON-RPC".to_owned()))
+        }
+        Request::Metric { name } => {
+            let value = netsplit_metrics::value_in(&text(), name);
+            value
+                .map(Value::from)
+                .ok_or_else(|| Failure::Unusable(format!("the node has no series `{name}`")))
+        }
+        Request::Get { .. } | Request::Write { .. } => Ok(json.unwrap_or_else(|| text().trim().into())),
+    }
+}
+
+/// A number that no earlier call gave, also in another process: the time in microseconds, or the next one.
+pub(crate) fn unique() -> Value {
+    static LAST: AtomicU64 = AtomicU64::new(0);
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+    LAST.fetch_max(now, Ordering::Relaxed);
+    (LAST.fetch_add(1, Ordering::Relaxed) + 1).into()
+}
+
+#[async_trait]
+impl Sender for Node {
+    async fn send(&self, account: usize) -> Result<Id, ClientError> {
+        let expression = self.chain.expressions.send.as_ref().expect("a chain without `send` has no senders");
+        let own = [("unique", unique()), ("account", account.into())];
+        let (id, _) = self
+            .read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, values::id)
+            .await?;
+        if locked(&self.last_sent).replace(id) == Some(id) {
+            let error =
+                self.inconsistent("send", "two transactions have the same id, so it names none".to_owned());
+            *locked(&self.chain.unusable) = Some(Complaint::of(&error));
+            return Err(error);
+        }
+        Ok(id)
+    }
+}

@@ -1,0 +1,63 @@
+//! What the values of expressions mean. An empty or missing value means nothing: it would be the same on every
+//! node, and look like agreement. Each error is what was wanted instead.
+
+use minijinja::{Value, value::ValueKind};
+use netsplit_chains::Id;
+
+use super::shorten;
+
+/// A value, for a message.
+pub(super) fn shown(value: &Value) -> String {
+    match value.kind() {
+        ValueKind::Undefined => "nothing".to_owned(),
+        ValueKind::None => "null".to_owned(),
+        _ => shorten(&serde_json::to_string(value).unwrap_or_else(|_| value.to_string())),
+    }
+}
+
+pub(super) fn present(value: &Value) -> Result<(), &'static str> {
+    if value.is_undefined() || value.is_none() { Err("a block") } else { Ok(()) }
+}
+
+pub(super) fn number(value: &Value) -> Result<u64, &'static str> {
+    let number = u64::try_from(value.clone()).ok().filter(|number| value.is_number() && *number < 1 << 53);
+    number.ok_or(if value.as_str().is_some() { "a whole number: add `| number`" } else { "a whole number" })
+}
+
+pub(super) fn text(value: &Value) -> Result<String, &'static str> {
+    let text = match value.kind() {
+        ValueKind::Bytes => hex::encode(value.as_bytes().unwrap_or_default()),
+        ValueKind::String | ValueKind::Number => value.to_string(),
+        _ => String::new(),
+    };
+    // What `| string` and `~` make of nothing.
+    let is_empty = ["", "0x", "none", "null"].iter().any(|empty| text.trim().eq_ignore_ascii_case(empty));
+    if is_empty { Err("a text or a number") } else { Ok(text) }
+}
+
+/// 64 digits stay as they are; anything else is hashed.
+pub(super) fn id(value: &Value) -> Result<Id, &'static str> {
+    let text = text(value).map_err(|_| "an id")?;
+    let mut id = [0; 32];
+    let is_hash = hex::decode_to_slice(text.strip_prefix("0x").unwrap_or(&text), &mut id).is_ok();
+    Ok(Id(if is_hash { id } else { blake3::hash(text.as_bytes()).into() }))
+}
+
+/// APIs write an empty list as `null`, too.
+fn list<T>(value: &Value, item: fn(&Value) -> Result<T, &'static str>) -> Option<Vec<T>> {
+    match value.kind() {
+        ValueKind::None => Some(Vec::new()),
+        ValueKind::Seq | ValueKind::Iterable => value.try_iter().ok()?.map(|one| item(&one).ok()).collect(),
+        _ => None,
+    }
+}
+
+pub(super) fn ids(value: &Value) -> Result<Vec<Id>, &'static str> {
+    list(value, id).ok_or("a list of ids")
+}
+
+/// A peer that has not said its name yet has an empty one.
+pub(super) fn peers(value: &Value) -> Result<Vec<String>, &'static str> {
+    let names = list(value, |one| if one.as_str() == Some("") { Ok(None) } else { text(one).map(Some) });
+    Ok(names.ok_or("a list of names")?.into_iter().flatten().collect())
+}

@@ -1,0 +1,102 @@
+//! What a Chain's templates give, and which mistakes are found before a node starts.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+use std::net::Ipv4Addr;
+
+use netsplit_chains::{Launch as _, NodeArtifacts, NodeHost};
+use netsplit_declared::Declared;
+use netsplit_plan::plan_testnet;
+use netsplit_spec::{Document, bundled};
+use serde_json::Value;
+
+/// Two validators and a full node of the last chain in `chain`.
+fn build(chain: &str, name: &str) -> Result<Vec<NodeArtifacts>, String> {
+    let text = format!(
+        "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
+         chain: {{name: {name}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
+         nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: full}}]\n"
+    );
+    let mut documents = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;
+    let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!() };
+    let plan = plan_testnet(&testnet);
+    let hosts: Vec<_> =
+        (1..=3).map(|n| NodeHost::local(Ipv4Addr::new(10, 77, 0, n).into(), "/n".into())).collect();
+    Declared::new(&plan, None).and_then(|chain| chain.build(&plan, &hosts)).map_err(|error| error.to_string())
+}
+
+/// `command` stands in line 6, and `height` in line 7.
+fn own(command: &str, height: &str) -> Result<Vec<NodeArtifacts>, String> {
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: mine}}\nspec:\n  block: {{id: get('/id')}}\n  \
+         command: {command:?}\n  height: {height:?}"
+    );
+    build(&text, "mine")
+}
+
+#[test]
+fn each_bundled_chain_renders() {
+    for chain in &bundled::ALL {
+        assert_eq!(chain.declaration().name, chain.name);
+        assert_eq!(build(chain.text, chain.name).unwrap().len(), 3, "{}", chain.name);
+    }
+}
+
+/// The file has what commit 8a47f1d gave these nodes. Testnets that it has stopped hold that chain.
+#[test]
+fn cometbft_has_the_genesis_keys_and_peers_of_stored_testnets() {
+    let nodes = build(bundled::find("cometbft").unwrap().text, "cometbft").unwrap();
+    let before: Vec<&str> = include_str!("cometbft-of-8a47f1d.txt").split("##### ").skip(1).collect();
+    assert_eq!(before.len(), nodes.len());
+    for (node, before) in nodes.iter().zip(before) {
+        for file in before.split("=== ").skip(1) {
+            let (head, then) = file.split_once('\n').unwrap();
+            let (path, mode) = head.split_once(' ').unwrap();
+            let file = node.files.iter().find(|file| file.path.to_str() == Some(path)).unwrap();
+            let now = str::from_utf8(&file.bytes).unwrap();
+            assert_eq!(format!("{:04o}", file.mode), mode, "{path}");
+            match path {
+                "config/genesis.json" => assert!(then == now || then == "(as above)\n", "{now}"),
+                "config/config.toml" => {
+                    let peers = then.lines().find(|line| line.starts_with("persistent_peers")).unwrap();
+                    assert!(now.contains(peers), "{now}");
+                }
+                _ => assert_eq!(now.parse::<Value>().unwrap(), then.parse::<Value>().unwrap(), "{path}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_value_stays_one_argument() {
+    let command = r#"node --a={{ 'x y' }} {{ '"; #' }} {{ '' }} {{ 'no' if false }} 'p {{ node.name }}'"#;
+    let nodes = own(command, "1").unwrap();
+    assert_eq!(nodes[2].command, ["node", "--a=x y", "\"; #", "", "p full-0"]);
+}
+
+#[test]
+fn a_mistake_is_named_with_its_line() {
+    for (command, height, words) in [
+        ("node {{ node.nmae }}", "1", "c.yaml:6: Chain/mine: spec.command: "),
+        ("node | tee log", "1", "no shell runs it"),
+        ("node {{ rpc('x') }}", "1", "no node runs yet"),
+        (
+            "node {% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}",
+            "1",
+            "spec.command",
+        ),
+        ("node", "{{ rpc('x') }}", "c.yaml:7: Chain/mine: spec.height: is an expression"),
+        ("node {{ [node.nmae, 1] | join }}", "1", "an item of `join` has no value"),
+        ("node", "it.number", "`it` is not known here"),
+    ] {
+        let mistake = own(command, height).unwrap_err();
+        assert!(mistake.contains(words), "{command}, {height}: {mistake}");
+    }
+}
+
+#[test]
+fn an_id_that_asks_no_node_is_refused() {
+    let etcd = bundled::find("etcd").unwrap().text;
+    let mistake = build(&etcd.replace("id: it.value", "id: height"), "etcd").unwrap_err();
+    assert!(mistake.contains("spec.block.id: uses neither `it` nor a call"), "{mistake}");
+}

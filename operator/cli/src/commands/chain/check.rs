@@ -1,0 +1,392 @@
+//! `netsplit chain check`: starts a chain's nodes, shows what netsplit runs, asks and reads, and names what is wrong.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, bail};
+use futures::{StreamExt as _, TryStreamExt as _, future::join_all};
+use netsplit_chains::{
+    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Connector, Launch as _, LoadSource,
+    Network, NodeHost, Process, StartAt,
+};
+use netsplit_declared::{Declared, Step};
+use netsplit_host::paths::TestnetDir;
+use netsplit_plan::{TestnetPlan, plan_testnet};
+use netsplit_proto::control::{Node, Testnet as State};
+use netsplit_spec::{Declaration, Document, Testnet, bundled};
+use serde::Serialize;
+use tokio::{sync::watch, time::timeout};
+
+use super::listeners;
+use crate::{
+    chains,
+    cli::ChainCheckArgs,
+    commands::start,
+    documents,
+    problem::{ChainFailed, Usage},
+    shutdown::{Interrupt, Signal},
+    targets::{Launched, Target},
+};
+
+/// The blocks that are read from each node.
+const BLOCKS: usize = 3;
+/// For `afterStart` and `connect`, and for the answer to `produce`.
+const HOOKS: Duration = Duration::from_secs(1);
+/// Of the log of a node that does not start.
+const LOG_LINES: usize = 15;
+const LOG_BYTES: u64 = 16 << 10;
+
+/// What was seen. The keys are those of `--json`: add, never rename.
+#[derive(Default, Serialize)]
+struct Findings {
+    commands: Vec<CommandRun>,
+    values: Vec<ValueRead>,
+    notes: Vec<String>,
+    problems: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct CommandRun {
+    node: String,
+    words: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct ValueRead {
+    node: String,
+    field: &'static str,
+    calls: Vec<Call>,
+    value: Option<String>,
+    error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Call {
+    request: String,
+    answer: String,
+}
+
+pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
+    let mut testnet = testnet_of(&args.file)?;
+    let declaration = testnet.declaration.clone().ok_or_else(|| {
+        Usage(format!("testnet `{}` runs the built-in chain: there is no Chain to check", testnet.name))
+    })?;
+    // Its transactions would hide whether the one of the check arrives.
+    testnet.load = None;
+    let plan = plan_testnet(&testnet);
+    let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
+    let noted = Arc::clone(&steps);
+    let trace = Arc::new(move |step| note(&mut noted.lock().unwrap_or_else(PoisonError::into_inner), step));
+    let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
+    let patience = args.timeout.unwrap_or_else(|| start::patience(target, &testnet)).0;
+
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    let mut launched = target.launch(&testnet, true, &interrupt).await?;
+    let mut trial = Trial { target, plan, chain, declaration, patience, found: Findings::default() };
+    let tried = interrupt.unless_asked(trial.run(&mut launched)).await;
+    interrupt.ends_anyway();
+    launched.handle.end().await?;
+    tried??;
+
+    let Trial { mut found, declaration, .. } = trial;
+    let steps = std::mem::take(&mut *steps.lock().unwrap_or_else(PoisonError::into_inner));
+    found.values = steps.into_iter().map(ValueRead::from).collect();
+    if args.json {
+        println!("{:#}", serde_json::to_value(&found)?);
+    } else {
+        found.print();
+    }
+    if !found.problems.is_empty() {
+        return Err(ChainFailed(format!("the Chain `{}` does not work yet", declaration.name)).into());
+    }
+    eprintln!("the Chain `{}` works: its nodes start, and agree on {BLOCKS} final blocks", declaration.name);
+    Ok(())
+}
+
+/// The file's own testnet, else a small one of its chain.
+fn testnet_of(file: &Path) -> Result<Testnet> {
+    if let Some(chain) = file.to_str().and_then(bundled::find).filter(|_| !file.is_file()) {
+        return chains::trial(&chain.declaration());
+    }
+    let read = documents::read(file)?;
+    let name = documents::name(file);
+    if read.iter().any(|document| matches!(document, Document::Testnet(_))) {
+        return documents::testnet(read, &name, None);
+    }
+    chains::trial(&documents::chain(read, &name)?)
+}
+
+/// Keeps one step of each field, in the order of their first evaluation: the newest of the node that was first,
+/// unless another node has failed.
+fn note(steps: &mut Vec<Step>, step: Step) {
+    match steps.iter_mut().find(|known| known.field == step.field) {
+        Some(known) if known.node == step.node || known.outcome.is_ok() && step.outcome.is_err() => {
+            *known = step;
+        }
+        Some(_) => {}
+        None => steps.push(step),
+    }
+}
+
+struct Trial<'a> {
+    target: &'a dyn Target,
+    plan: TestnetPlan,
+    chain: Declared,
+    declaration: Arc<Declaration>,
+    patience: Duration,
+    found: Findings,
+}
+
+impl Trial<'_> {
+    async fn run(&mut self, launched: &mut Launched) -> Result<()> {
+        let started = start::first_final(launched, self.patience).await;
+        if let Err(error) = &started {
+            self.found.problems.push(format!("{error:#}").trim().to_owned());
+        }
+        let Some(found) = self.target.get(&launched.name).await? else { return Ok(()) };
+        let state = found.state;
+        self.note_commands(&state)?;
+        let network = self.network(launched, &state);
+        let clients: Vec<_> =
+            state.nodes.iter().map(|node| self.chain.client(&node.name, &network)).collect();
+        let all_run = state.nodes.iter().all(|node| node.state == "running");
+        let answers = all_run && self.ask_status(&clients).await;
+        if answers {
+            start::spinning("making the chain's own calls", self.try_hooks(&network, &state)).await?;
+        }
+        if started.is_err() || !answers {
+            return self.explain_start(&launched.name, &state).await;
+        }
+        self.note_ports(&state);
+        start::spinning("reading blocks", self.compare_blocks(&clients)).await;
+        if self.found.problems.is_empty()
+            && let Err(error) = start::spinning("sending a transaction", self.send(&network)).await
+        {
+            self.found.problems.push(format!("{}: {error:#}", self.declaration.place_of("send")));
+        }
+        Ok(())
+    }
+
+    fn network(&self, launched: &Launched, state: &State) -> Network {
+        let ports = self.chain.ports();
+        let mut connectors: HashMap<(String, u16), Connector> = HashMap::new();
+        for node in &state.nodes {
+            for (port, address) in [(ports.http, &node.http), (ports.api, &node.api)] {
+                let there = Node { api: address.clone(), ..node.clone() };
+                connectors.insert((node.name.clone(), port), launched.handle.connector(&there, port));
+            }
+        }
+        Arc::new(move |node, port| Arc::clone(&connectors[&(node.to_owned(), port)]))
+    }
+
+    /// As they are rendered for the nodes' addresses. A pod has a name in place of its address.
+    fn note_commands(&mut self, state: &State) -> Result<()> {
+        let folder = TestnetDir::of(&state.name)?;
+        let host =
+            |node: &Node| Some(NodeHost::local(node.address.parse().ok()?, folder.nodes().join(&node.name)));
+        let Some(hosts) = state.nodes.iter().map(host).collect::<Option<Vec<_>>>() else { return Ok(()) };
+        let ceremony = self.chain.ceremony(&self.plan, &hosts)?;
+        let steps = ceremony.into_iter().flat_map(|ceremony| ceremony.steps);
+        self.found
+            .commands
+            .extend(steps.map(|step| CommandRun { node: "setup".to_owned(), words: step.command }));
+        for mut node in self.chain.build(&self.plan, &hosts)? {
+            let name = node.node.clone();
+            let run = |words: &mut Vec<String>| CommandRun { node: name.clone(), words: words.clone() };
+            self.found.commands.extend(node.commands().map(run));
+        }
+        Ok(())
+    }
+
+    /// Notes the first failure of each field. Returns whether all nodes have answered.
+    fn note_failures<'e>(&mut self, errors: impl Iterator<Item = &'e ClientError>) -> bool {
+        let mut by_field = BTreeMap::new();
+        for error in errors {
+            by_field.entry(error.call()).or_insert(error);
+        }
+        for (field, error) in &by_field {
+            self.found.problems.push(format!(
+                "{}: {}",
+                self.declaration.place_of(field),
+                error.with_causes()
+            ));
+        }
+        by_field.is_empty()
+    }
+
+    async fn ask_status(&mut self, clients: &[Arc<dyn ChainClient>]) -> bool {
+        let answers = join_all(clients.iter().map(|client| client.status())).await;
+        let mut identities = HashMap::new();
+        for (planned, status) in self.plan.nodes.iter().zip(&answers) {
+            let Ok(status) = status else { continue };
+            let name = &planned.name;
+            if let Some(expected) =
+                self.chain.identity(&self.plan, planned).filter(|it| *it != status.identity)
+            {
+                let place = self.declaration.place_of("expectedIdentity");
+                self.found
+                    .problems
+                    .push(format!("{place}: {name} is `{}`, not `{expected}`", status.identity));
+            }
+            if let Some(other) =
+                identities.insert(&status.identity, name).filter(|_| !status.identity.is_empty())
+            {
+                let place = self.declaration.place_of("identity");
+                self.found
+                    .problems
+                    .push(format!("{place}: {other} and {name} are both `{}`", status.identity));
+            }
+        }
+        self.note_failures(answers.iter().filter_map(|answer| answer.as_ref().err()))
+    }
+
+    /// The testnet makes these calls unseen, so they are made once more from here; all but `prepare`.
+    async fn try_hooks(&mut self, network: &Network, state: &State) -> Result<()> {
+        let Some(attendant) = self.chain.extras(&self.plan, network)?.attendant else { return Ok(()) };
+        let process =
+            |node: &Node| Some(Process { address: node.address.parse().ok()?, restarts: node.restarts });
+        let (_kept, processes) = watch::channel(state.nodes.iter().map(process).collect());
+        // It returns at once if there are no such calls, and otherwise never.
+        timeout(self.plan.block_time + HOOKS, Arc::clone(&attendant).attend(processes, false)).await.ok();
+        self.found.problems.extend(attendant.complaints().into_iter().map(|complaint| complaint.text));
+        Ok(())
+    }
+
+    /// The ports and the end of the log of one node that has no block, one that has ended if there is any.
+    async fn explain_start(&mut self, testnet: &str, state: &State) -> Result<()> {
+        let Some(node) = state.nodes.iter().min_by_key(|node| (node.state == "running", node.final_height))
+        else {
+            return Ok(());
+        };
+        if node.pid != 0 && node.state == "running" {
+            let open: Vec<String> = listeners::of(node.pid).iter().map(ToString::to_string).collect();
+            let open = if open.is_empty() { "no TCP port".to_owned() } else { open.join(", ") };
+            let api = self.declaration.ports.api;
+            self.found.notes.push(format!(
+                "{} listens on {open}; netsplit asks {} at port {api}",
+                node.name, node.address
+            ));
+        }
+        let log = self.target.end_of_log(testnet, &node.name, LOG_BYTES).await.unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        let lines: Vec<&str> = log.lines().collect();
+        let end = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n    ");
+        let end = if end.is_empty() { "is empty".to_owned() } else { format!("ends with:\n    {end}") };
+        self.found.notes.push(format!("the log of {} ({}) {end}", node.name, node.state));
+        Ok(())
+    }
+
+    fn note_ports(&mut self, state: &State) {
+        let ports = self.chain.ports();
+        let declared: Vec<u16> =
+            ports.peer.iter().map(|port| port.number).chain([ports.api, ports.http]).collect();
+        let Some(node) = state.nodes.iter().find(|node| node.pid != 0) else { return };
+        let mut others = listeners::of(node.pid);
+        others.retain(|open| !open.ip().is_loopback() && !declared.contains(&open.port()));
+        for open in others {
+            self.found.notes.push(format!(
+                "{} also listens on {open}, which `ports` does not name: add it to `ports.peer` if nodes use it",
+                node.name
+            ));
+        }
+    }
+
+    async fn compare_blocks(&mut self, clients: &[Arc<dyn ChainClient>]) {
+        let query = BlocksQuery { from: StartAt::Height(1), transaction_ids: true, state_roots: true };
+        let first = async |client: &Arc<dyn ChainClient>| -> Result<Vec<BlockSeen>, ClientError> {
+            client.blocks(query).await?.take(BLOCKS).try_collect().await
+        };
+        let Ok(read) = timeout(self.patience, join_all(clients.iter().map(first))).await else {
+            let seconds = self.patience.as_secs();
+            self.found.problems.push(format!(
+                "{}: not every node has {BLOCKS} final blocks after {seconds} s; a chain that makes blocks on demand needs `produce`",
+                self.declaration.place_of("height")
+            ));
+            return;
+        };
+        self.note_failures(read.iter().filter_map(|blocks| blocks.as_ref().err()));
+        let read: Vec<_> =
+            clients.iter().zip(read).filter_map(|(client, it)| Some((client.node(), it.ok()?))).collect();
+        let Some(((first, expected), others)) = read.split_first() else { return };
+        let difference = others.iter().find_map(|(node, blocks)| {
+            let pairs = || expected.iter().zip(blocks);
+            let by_id = pairs().find(|(one, other)| one.id != other.id).map(|(one, _)| ("block.id", one));
+            let by_state = || pairs().find(|(one, other)| one.state_root != other.state_root);
+            let (field, block) = by_id.or_else(|| Some(("block.state", by_state()?.0)))?;
+            Some(format!(
+                "{}: {first} and {node} give different values for block {}: either they are not connected, or the \
+                 value holds something of the node itself",
+                self.declaration.place_of(field),
+                block.height
+            ))
+        });
+        self.found.problems.extend(difference);
+    }
+
+    /// Sends two transactions, and looks for the first in the final blocks.
+    async fn send(&self, network: &Network) -> Result<()> {
+        let Some(LoadSource::Sent { senders, followed, .. }) = self.chain.extras(&self.plan, network)?.load
+        else {
+            return Ok(());
+        };
+        let sender = senders.first().context("`senders` is true of no node")?;
+        let query = BlocksQuery { from: StartAt::Next, transaction_ids: true, state_roots: false };
+        let mut blocks = followed.last().context("there is no node")?.blocks(query).await?;
+        let id = sender.send(0).await?;
+        // Fails if its id is the same.
+        sender.send(1).await?;
+        let arrives = async {
+            while let Some(block) = blocks.try_next().await? {
+                if block.transaction_ids.contains(&id) {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        match timeout(self.patience, arrives).await {
+            Ok(ended) => ended,
+            Err(_) => bail!(
+                "its value is in `block.transactions` of no final block after {} s",
+                self.patience.as_secs()
+            ),
+        }
+    }
+}
+
+impl From<Step> for ValueRead {
+    fn from(Step { node, field, exchanges, outcome, .. }: Step) -> Self {
+        let calls = exchanges.into_iter().map(|it| Call { request: it.request, answer: it.answer }).collect();
+        Self { node, field, calls, value: outcome.as_ref().ok().cloned(), error: outcome.err() }
+    }
+}
+
+impl Findings {
+    fn print(&self) {
+        for CommandRun { node, words } in &self.commands {
+            let shown = |word: &String| {
+                let is_plain = !word.is_empty()
+                    && !word.contains(|one: char| one.is_whitespace() || "'\"".contains(one));
+                if is_plain { word.clone() } else { format!("{word:?}") }
+            };
+            println!("{node} $ {}", words.iter().map(shown).collect::<Vec<_>>().join(" "));
+        }
+        for ValueRead { node, field, calls, value, .. } in &self.values {
+            println!("\n{field} of {node}");
+            for Call { request, answer } in calls {
+                println!("  > {request}\n  < {answer}");
+            }
+            println!("  = {}", value.as_deref().unwrap_or("no value"));
+        }
+        println!();
+        for note in &self.notes {
+            println!("note: {note}");
+        }
+        for problem in &self.problems {
+            println!("problem: {problem}");
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! `netsplit chain`: the chains that come with the program, and a trial of one's own.
+
+mod check;
+mod listeners;
+
+use anyhow::Result;
+use netsplit_engine::table;
+use netsplit_host::nearest;
+use netsplit_spec::bundled::{self, Bundled};
+use serde_json::{Value, json};
+
+pub use self::check::run as check;
+use crate::problem::Usage;
+
+pub fn list(as_json: bool) {
+    let about = |chain: &Bundled| chain.declaration().about.clone().unwrap_or_default();
+    if as_json {
+        let entry = |chain: &Bundled| json!({ "name": chain.name, "about": about(chain), "install": chain.declaration().install });
+        println!("{:#}", json!({ "chains": bundled::ALL.iter().map(entry).collect::<Vec<Value>>() }));
+        return;
+    }
+    let rows: Vec<_> = bundled::ALL.iter().map(|chain| vec![chain.name.to_owned(), about(chain)]).collect();
+    print!("{}", table::render(&["CHAIN", "WHAT IT IS"], &rows));
+    println!(
+        "\n`netsplit examples etcd` writes a testnet of one; `netsplit chain show etcd` prints it, to be edited"
+    );
+}
+
+pub fn show(name: &str) -> Result<()> {
+    let chain = bundled::find(name).ok_or_else(|| {
+        let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
+        Usage(format!("no chain `{name}` comes with netsplit{}", nearest::hint(name, &names)))
+    })?;
+    print!("{}", chain.text);
+    Ok(())
+}

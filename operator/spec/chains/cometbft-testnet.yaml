@@ -1,0 +1,27 @@
+# CometBFT, set up by its own `testnet` command: the pattern for a chain whose genesis needs a ceremony. Its keys are
+# random, so netsplit keeps what the ceremony wrote. It connects all nodes, whatever the topology; validators come first.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: cometbft-testnet}
+spec:
+  about: CometBFT, set up by its own `testnet` command
+  install: set NETSPLIT_COMETBFT to the program or put it on the PATH; in netsplit's repository `make cometbft` builds it, with Go
+  ports: {peer: [26656/tcp], api: 26657}
+  quorum: 2/3
+  env:
+    CMTHOME: .
+    CMT_CONSENSUS_TIMEOUT_COMMIT: "{{ blockMs }}ms"
+  setup:
+    commands:
+      - >-
+        cometbft testnet --v {{ validators | length }} --n {{ nodes | length - validators | length }} --o .
+        {% for one in nodes %} --hostname {{ one.host }} {% endfor %}
+    folder: node{{ node.index }}
+  command: cometbft start --proxy_app persistent_kvstore --p2p.pex=false --rpc.laddr tcp://{{ node.bind | at(26657) }}
+  height: rpc('status').sync_info.latest_block_height | number
+  block:
+    get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
+    id: it.block_id.hash
+    parent: it.header.last_block_id.hash
+  identity: rpc('status').node_info.id
+  peers: rpc('net_info').peers | map(attribute='node_info.id')

@@ -1,0 +1,114 @@
+# CometBFT from 0.38 on, with the key-value store that it brings along. Settings that are not here have its defaults.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: cometbft}
+spec:
+  about: CometBFT with its key-value store; keys and genesis from the seed
+  install: set NETSPLIT_COMETBFT to the program or put it on the PATH; in netsplit's repository `make cometbft` builds it, with Go
+  ports: {peer: [26600/tcp], api: 26601, metrics: 26602}
+  quorum: 2/3
+  keys: {node: ed25519, validator: ed25519}
+  # An inherited CMTHOME would override any argument.
+  env: {CMTHOME: .}
+  files:
+    # Its bytes must not change: CometBFT 1 compares their hash with that in a node's data.
+    config/genesis.json: |
+      {
+        "app_hash": "",
+        "chain_id": "{{ testnet }}",
+        "consensus_params": {
+          "block": {
+            "max_bytes": "2097152",
+            "max_gas": "-1"
+          },
+          "evidence": {
+            "max_age_duration": "172800000000000",
+            "max_age_num_blocks": "100000",
+            "max_bytes": "1048576"
+          },
+          "validator": {
+            "pub_key_types": [
+              "ed25519"
+            ]
+          }
+        },
+        "genesis_time": "2024-01-01T00:00:00Z",
+        "initial_height": "1",
+        "validators": [
+          {%- for one in validators %}
+          {
+            "address": "{{ (one.keys.validator.public | unhex | sha256)[:40] | upper }}",
+            "name": "{{ one.name }}",
+            "power": "1",
+            "pub_key": {
+              "type": "tendermint/PubKeyEd25519",
+              "value": "{{ one.keys.validator.public | unhex | base64 }}"
+            }
+          }{{ ',' if not loop.last }}
+          {%- endfor %}
+        ]
+      }
+    config/config.toml: |
+      {#- Its own timeouts suit links of up to 500 ms. On longer ones they get the time of some messages more. -#}
+      {%- set far = farthestMs if farthestMs > 500 else 0 -%}
+      proxy_app = "persistent_kvstore"
+      moniker = "{{ node.name }}"
+
+      [rpc]
+      laddr = "tcp://{{ node.bind | at(26601) }}"
+      max_request_batch_size = 100
+
+      [p2p]
+      laddr = "tcp://{{ node.bind | at(26600) }}"
+      persistent_peers = "{% for peer in node.neighbours %}{{ (peer.keys.node.public | unhex | sha256)[:40] }}@{{ peer.host | at(26600) }}{{ ',' if not loop.last }}{% endfor %}"
+      max_num_inbound_peers = {{ [40, node.neighbours | length] | max }}
+      addr_book_strict = false
+      dial_timeout = "{{ 3000 + 2 * far }}ms"
+      allow_duplicate_ip = true
+      pex = false
+
+      [mempool]
+      size = 50000
+      cache_size = 100000
+
+      [consensus]
+      timeout_propose = "{{ timeouts.proposeMs or 3000 + 4 * far }}ms"
+      timeout_prevote = "{{ timeouts.prevoteMs or 1000 + 2 * far }}ms"
+      timeout_precommit = "{{ timeouts.precommitMs or 1000 + 2 * far }}ms"
+      timeout_commit = "{{ blockMs }}ms"
+
+      [instrumentation]
+      prometheus = true
+      prometheus_listen_addr = "{{ node.bind | at(26602) }}"
+    config/node_key.json:
+      secret: true
+      template: |
+        {"priv_key": {"type": "tendermint/PrivKeyEd25519", "value": "{{ node.keys.node.pair | unhex | base64 }}"}}
+    # A full node gets a key that the genesis does not name: otherwise CometBFT would make a random one.
+    config/priv_validator_key.json:
+      secret: true
+      template: |
+        {
+          "address": "{{ (node.keys.validator.public | unhex | sha256)[:40] | upper }}",
+          "pub_key": {"type": "tendermint/PubKeyEd25519", "value": "{{ node.keys.validator.public | unhex | base64 }}"},
+          "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": "{{ node.keys.validator.pair | unhex | base64 }}"}
+        }
+    data/priv_validator_state.json:
+      secret: true
+      text: '{"height": "0", "round": 0, "step": 0}'
+  command: cometbft start
+  height: rpc('status').sync_info.latest_block_height | number
+  block:
+    get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
+    id: it.block_id.hash
+    parent: it.header.last_block_id.hash
+    count: it.num_txs | number
+    transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
+    # Early versions of 0.38 leave the hash out of the results. The header has that of the block before.
+    state: rpc('block_results', height=height | string).app_hash or it.header.app_hash or 'genesis'
+  identity: rpc('status').node_info.id
+  expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]
+  peers: rpc('net_info').peers | map(attribute='node_info.id')
+  version: rpc('status').node_info.version
+  mempool: rpc('num_unconfirmed_txs').total | number
+  send: rpc('broadcast_tx_sync', tx=('account-' ~ account ~ '=' ~ unique) | base64).hash

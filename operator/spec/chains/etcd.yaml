@@ -1,0 +1,25 @@
+# etcd as a chain: each write to one key is a block, whose id is the value that was written. Every node is a member.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: etcd}
+spec:
+  about: etcd; each write is a block
+  install: install it with `apt-get install etcd-server`
+  ports: {peer: [2380/tcp], api: 2379}
+  metricsPath: /metrics
+  quorum: 1/2
+  command: >-
+    etcd --name {{ node.name }} --data-dir data/db
+    --listen-peer-urls http://{{ node.bind | at(2380) }} --initial-advertise-peer-urls http://{{ node.host | at(2380) }}
+    --listen-client-urls http://{{ node.bind | at(2379) }} --advertise-client-urls http://{{ node.host | at(2379) }}
+    --initial-cluster {% for one in nodes %}{{ one.name }}=http://{{ one.host | at(2380) }}{{ ',' if not loop.last }}{% endfor %}
+  produce: "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64})"
+  # A new store has revision 1.
+  height: post('/v3/maintenance/status', {}).header.revision | number - 1
+  block:
+    get: "post('/v3/kv/range', {'key': 'block' | base64, 'revision': height + 1, 'serializable': true}).kvs[0]"
+    id: it.value
+    transactions: "[it.value]"
+  identity: post('/v3/maintenance/status', {}).header.member_id
+  version: post('/v3/maintenance/status', {}).version
+  send: "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64}) and unique | base64"

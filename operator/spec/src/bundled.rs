@@ -1,0 +1,36 @@
+//! The declared chains that come with the program.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::{Declaration, Document};
+
+/// One of them.
+#[derive(Debug)]
+pub struct Bundled {
+    pub name: &'static str,
+    /// Its file, to be copied and edited.
+    pub text: &'static str,
+    read: OnceLock<Arc<Declaration>>,
+}
+
+macro_rules! bundled {
+    ($($name:literal),*) => {
+        [$(Bundled { name: $name, text: include_str!(concat!("../chains/", $name, ".yaml")), read: OnceLock::new() }),*]
+    };
+}
+
+pub static ALL: [Bundled; 5] = bundled!("litecoin", "etcd", "cometbft", "cometbft-testnet", "clique");
+
+pub fn find(name: &str) -> Option<&'static Bundled> {
+    ALL.iter().find(|one| one.name == name)
+}
+
+impl Bundled {
+    pub fn declaration(&self) -> Arc<Declaration> {
+        let read = || match crate::parse(self.text, &format!("{}.yaml", self.name)).as_deref() {
+            Ok([Document::Chain(declaration)]) => Arc::clone(declaration),
+            other => unreachable!("a test reads each bundled chain: {other:?}"),
+        };
+        Arc::clone(self.read.get_or_init(read))
+    }
+}

@@ -1,0 +1,83 @@
+//! Rules of a declared chain. Those of its templates and expressions need their language, and are not here.
+
+use super::{label, testnet::between};
+use crate::declaration::{Declaration, FinalityRule};
+use crate::report::Report;
+use crate::units::clip;
+
+/// Those of the link agent's probes, and of its answer to the kubelet.
+const RESERVED_PORTS: std::ops::RangeInclusive<u16> = 26_603..=26_605;
+/// The folder in which a node's launcher keeps its records.
+const RESERVED_FOLDER: &str = ".netsplit";
+
+pub(crate) fn check(report: &mut Report, chain: &Declaration) {
+    if chain.name == "netsplit" {
+        report.problem("metadata.name", "`netsplit` is the built-in chain: choose another name");
+    } else if !chain.name.is_empty() {
+        label(report, "metadata.name", &chain.name);
+    }
+    ports(report, chain);
+    names(report, chain);
+    if let FinalityRule::Depth(depth) = chain.finality {
+        between(report, "spec.finality.depth", depth.into(), 1, 200);
+    }
+    if let Some(user) = chain.user {
+        between(report, "spec.user", user.into(), 0, i32::MAX as u64);
+    }
+    for (field, path) in [("rpcPath", &chain.rpc_path), ("metricsPath", &chain.metrics_path)] {
+        if path.as_ref().is_some_and(|path| !path.starts_with('/')) {
+            report.problem(&format!("spec.{field}"), "is a path at the node itself: begin it with `/`");
+        }
+    }
+    let companions = [
+        ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
+        ("senders", chain.senders.is_some(), "send", chain.send.is_some()),
+        ("expectedIdentity", chain.expected_identity.is_some(), "identity", chain.identity.is_some()),
+    ];
+    for (field, is_given, needed, has_it) in companions {
+        if is_given && !has_it && report.was_read(&format!("spec.{needed}")) {
+            report.problem(&format!("spec.{field}"), format!("needs `{needed}`, too"));
+        }
+    }
+}
+
+fn ports(report: &mut Report, chain: &Declaration) {
+    if chain.ports.peer.is_empty() {
+        report.problem("spec.ports.peer", "names no port: write for example `peer: [26600]`");
+    }
+    let peers = chain.ports.peer.iter().map(|port| ("peer", port.number));
+    let others = [("api", Some(chain.ports.api)), ("metrics", chain.ports.metrics)];
+    for (field, port) in peers.chain(others.into_iter().filter_map(|(field, port)| Some((field, port?)))) {
+        if RESERVED_PORTS.contains(&port) {
+            let message =
+                format!("netsplit's probes use 26603 to 26605: give the node another port than {port}");
+            report.problem(&format!("spec.ports.{field}"), message);
+        }
+    }
+}
+
+fn names(report: &mut Report, chain: &Declaration) {
+    let is_identifier = |name: &str| {
+        name.starts_with(|first: char| !first.is_ascii_digit())
+            && name.chars().all(|one| one.is_ascii_alphanumeric() || one == '_')
+    };
+    let keys = chain.keys.keys().map(|name| ("keys", name));
+    for (field, name) in keys.chain(chain.env.keys().map(|name| ("env", name))) {
+        if !is_identifier(name) {
+            let message = "a name has letters, digits and `_`, and begins with no digit";
+            report.problem(&format!("spec.{field}.{}", clip(name)), message);
+        }
+    }
+    for path in chain.files.keys() {
+        let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
+        let below = format!("{path}/");
+        let why = if path.split('/').any(is_odd) {
+            "is no path below the node's folder: write for example `config/genesis.json`"
+        } else if path == "data" || chain.files.keys().any(|other| other.starts_with(&below)) {
+            "is a folder: give the file another name"
+        } else {
+            continue;
+        };
+        report.problem(&format!("spec.files.{}", clip(path)), why);
+    }
+}

@@ -1,0 +1,165 @@
+//! Reads a `Chain`'s spec.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value as Json, json};
+
+use super::tables::Tables;
+use super::{fields, join, scalar, unit, wrong_shape};
+use crate::declaration::{
+    ChainFile, Declaration, FinalityRule, KeyKind, MAX_ITEMS, PeerPort, Quorum, SetupCommand,
+};
+use crate::form::{Form, HasForm, between, words};
+use crate::report::Report;
+use crate::tree::{Entry, Node, Value};
+use crate::units::clip;
+
+/// `spec` is `None` if it is missing, which was reported.
+pub(crate) fn read(
+    report: &mut Report,
+    spec: Option<&Node>,
+    name: String,
+    files: Option<&Tables<'_>>,
+) -> Declaration {
+    let mut declaration = Declaration { name, ..super::spec(report, spec) };
+    for (path, file) in &mut declaration.files {
+        let Some((files, from)) = files.zip(file.from.as_ref()) else { continue };
+        match files.text(from) {
+            Ok(text) => *file = ChainFile { text: Some(text.to_owned()), from: None, ..file.clone() },
+            Err(why) => {
+                let message = format!("cannot read `{}`: {why}", clip(from));
+                report.problem(&format!("spec.files.{}.from", clip(path)), message);
+            }
+        }
+    }
+    declaration
+}
+
+/// A structural schema has no type for text or a map.
+fn text_or_map() -> Json {
+    json!({ "x-kubernetes-preserve-unknown-fields": true })
+}
+
+/// A template, an expression, or another text of any length.
+pub(crate) fn source() -> Form<String> {
+    let read = |report: &mut Report, node: &Node, path: &str| {
+        let expected = "text (in quotes, if it begins with `{` or `[`)";
+        scalar(report, node, path, expected).map(|(text, _)| text.to_owned())
+    };
+    Form::new(read, || json!({ "type": "string" }))
+}
+
+/// A map with keys of the user's choice.
+pub(crate) fn named<T: 'static>(value: fn() -> Form<T>) -> Form<BTreeMap<String, T>> {
+    let read = move |report: &mut Report, node: &Node, path: &str| {
+        let Value::Map(entries) = &node.value else {
+            wrong_shape(report, node, path, "a map");
+            return None;
+        };
+        if entries.len() > MAX_ITEMS {
+            report.problem(path, format!("has {} entries: at most {MAX_ITEMS} are allowed", entries.len()));
+            return None;
+        }
+        let entry = |entry: &Entry| {
+            let path = join(path, &clip(&entry.key));
+            report.record_line(&path, entry.line);
+            Some((entry.key.clone(), value().read(report, &entry.value, &path)?))
+        };
+        Some(entries.iter().filter_map(entry).collect())
+    };
+    let schema = move || json!({ "type": "object", "maxProperties": MAX_ITEMS, "additionalProperties": value().schema() });
+    Form::new(read, schema)
+}
+
+/// A port.
+impl HasForm for u16 {
+    fn form() -> Form<Self> {
+        let read = |report: &mut Report, node: &Node, path: &str| {
+            let number = u32::form().read(report, node, path)?;
+            let port = Self::try_from(number).ok().filter(|port| *port > 0);
+            if port.is_none() {
+                report.problem(path, format!("{number} is not a port: write 1 to 65535"));
+            }
+            port
+        };
+        Form::new(read, || between(1, Self::MAX.into()).schema())
+    }
+}
+
+impl HasForm for PeerPort {
+    fn form() -> Form<Self> {
+        let read =
+            |report: &mut Report, node: &Node, path: &str| unit(report, node, path, "a port", str::parse);
+        Form::new(read, || json!({ "x-kubernetes-int-or-string": true, "maxLength": 9, "minimum": 1 }))
+    }
+}
+
+impl HasForm for Quorum {
+    fn form() -> Form<Self> {
+        let read = |report: &mut Report, node: &Node, path: &str| {
+            unit(report, node, path, "a share such as `2/3`", |text| text.to_owned().try_into())
+        };
+        Form::new(read, || json!({ "type": "string", "pattern": "^[0-9]+/[0-9]+$" }))
+    }
+}
+
+impl HasForm for KeyKind {
+    fn form() -> Form<Self> {
+        let word = |kind| if kind == Self::Ed25519 { "ed25519" } else { "secp256k1" };
+        words("kind of key", &[Self::Ed25519, Self::Secp256k1], word)
+    }
+}
+
+impl HasForm for FinalityRule {
+    fn form() -> Form<Self> {
+        let read = |report: &mut Report, node: &Node, path: &str| match &node.value {
+            Value::Scalar { text, .. } if text == "instant" => Some(Self::Instant),
+            Value::Scalar { text, .. } if text.contains('(') => Some(Self::Told(text.clone())),
+            Value::Map(_) => {
+                let given = fields(report, node, path, &["depth"])?;
+                given.needed(report, "depth", "depth: 12", u32::form).map(Self::Depth)
+            }
+            _ => {
+                wrong_shape(
+                    report,
+                    node,
+                    path,
+                    "`instant`, `{depth: 12}`, or a call that gives the final height",
+                );
+                None
+            }
+        };
+        Form::new(read, text_or_map)
+    }
+}
+
+impl ChainFile {
+    /// Text is a template.
+    pub(crate) fn in_any_form() -> Form<Self> {
+        let read = |report: &mut Report, node: &Node, path: &str| {
+            if let Value::Scalar { text, .. } = &node.value {
+                return Some(Self { template: Some(text.clone()), ..Self::default() });
+            }
+            let file = Self::form().whole().read(report, node, path)?;
+            if [&file.template, &file.text, &file.from].into_iter().flatten().count() != 1 {
+                report.problem(path, "needs one of `template`, `text` and `from`");
+                return None;
+            }
+            Some(file)
+        };
+        Form::new(read, text_or_map)
+    }
+}
+
+impl HasForm for SetupCommand {
+    fn form() -> Form<Self> {
+        let read = |report: &mut Report, node: &Node, path: &str| {
+            if let Value::Scalar { text, .. } = &node.value {
+                return Some(Self::Once(text.clone()));
+            }
+            let given = fields(report, node, path, &["each"])?;
+            given.needed(report, "each", "each: my-node init", source).map(|each| Self::Each { each })
+        };
+        Form::new(read, text_or_map)
+    }
+}
