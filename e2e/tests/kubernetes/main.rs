@@ -2,6 +2,7 @@
 
 mod admission;
 mod blocked;
+mod chains;
 mod changes;
 mod chart;
 mod clocks;

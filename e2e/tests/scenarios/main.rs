@@ -3,6 +3,7 @@
 //! One binary, one scenario at a time: testnets are judged by their timing.
 
 mod by_hand;
+mod chains;
 mod clocks;
 mod cometbft;
 mod consensus;
