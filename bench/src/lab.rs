@@ -148,6 +148,13 @@ impl Testnet<'_> {
         Ok(status.nodes)
     }
 
+    /// The process that holds the testnet.
+    pub fn supervisor(&self) -> Result<u32> {
+        let lock = self.lab.folder.path().join("state").join(&self.name).join("lock");
+        let text = fs::read_to_string(&lock).with_context(|| format!("cannot read {}", lock.display()))?;
+        text.trim().parse().context("the lock names no process")
+    }
+
     /// The address of each node's metrics.
     pub fn metrics_addresses(&self) -> Result<Vec<SocketAddr>> {
         Ok(self.nodes()?.iter().map(|node| node.http).collect())
@@ -204,7 +211,8 @@ pub fn unix_ms() -> u64 {
     u64::try_from(now.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-fn pss_mib(pid: u32) -> Result<f64> {
+/// Memory of a process in MiB, shared pages in proportion.
+pub fn pss_mib(pid: u32) -> Result<f64> {
     let file = format!("/proc/{pid}/smaps_rollup");
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
     let line = text

@@ -4,6 +4,7 @@
 //! otherwise. A missed goal is printed and is no error: the machine may be small or busy, which the
 //! load average shows.
 
+mod chains;
 mod cometbft;
 mod consensus;
 mod cut;
@@ -24,7 +25,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
-use netsplit_backend::local::{AGENT_COMMAND, SANDBOX_COMMAND, run_agent, run_sandbox};
+use netsplit_backend::local::{
+    AGENT_COMMAND, SANDBOX_COMMAND, SWEEPER_COMMAND, run_agent, run_sandbox, run_sweeper,
+};
 
 /// Measure this machine: start-up, transfers, latency, memory, cuts, heals, peers, links, Kubernetes.
 #[derive(Debug, Parser)]
@@ -45,7 +48,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }
@@ -55,6 +58,8 @@ fn main() -> ExitCode {
     let result = match std::env::args().nth(1).as_deref() {
         Some(SANDBOX_COMMAND) => run_sandbox().map_err(anyhow::Error::from),
         Some(AGENT_COMMAND) => run_agent().map_err(anyhow::Error::from),
+        Some(SWEEPER_COMMAND) => run_sweeper().map_err(anyhow::Error::from),
+        Some(chains::NODE_COMMAND) => chains::run_node(&std::env::args().nth(2).unwrap_or_default()),
         _ => bench(&Cli::parse()),
     };
     match result {

@@ -32,6 +32,7 @@ pub enum Part {
     Consensus,
     Ledger,
     Files,
+    Chains,
     Links,
     Kubernetes,
 }
@@ -107,6 +108,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Files) {
         rows.extend(crate::files::rows(lab));
+    }
+    if wanted(Part::Chains) {
+        rows.extend(crate::chains::rows(lab));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);

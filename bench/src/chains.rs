@@ -1,0 +1,163 @@
+//! Declared chains. But for etcd, their node is this program: it starts at once, and its height is the time.
+
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    net::{TcpListener, TcpStream},
+    sync::Mutex,
+    thread::{self, sleep},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, Result, anyhow};
+
+use crate::{
+    lab::{self, Lab, Testnet, unix_ms},
+    report::{Goal, Row, progress},
+};
+
+/// The subcommand that must call [`run_node`].
+pub const NODE_COMMAND: &str = "__clock-node";
+/// No multiple of the observer's pause, so that blocks come at any time between two of its questions.
+const BLOCK_MS: u64 = 473;
+const WATCHED: Duration = Duration::from_secs(10);
+
+pub fn rows(lab: &Lab) -> Vec<Row> {
+    progress("declared chains");
+    let mut rows = Vec::new();
+    let up = Row::new("`up` of four declared nodes that start at once", "s", Goal::AtMost, 0.5);
+    let ups: Result<Vec<f64>> = (0..5).map(|_| Ok(clocks(lab, 4)?.up.as_secs_f64())).collect();
+    rows.push(ups.map_or_else(|error| up.clone().failed(&error), |ups| up.clone().median_of(ups)));
+
+    let seen =
+        Row::new("from a block at a declared node to the observer, longest", "ms", Goal::AtMost, 100.0);
+    rows.push(
+        lags(lab)
+            .map_or_else(|error| seen.clone().failed(&error), |lags| seen.clone().quantile_of(lags, 1.0)),
+    );
+
+    let many = clocks(lab, 50).and_then(|testnet| {
+        cost(&testnet, || {
+            sleep(WATCHED);
+            Ok(())
+        })
+    });
+    let of = |figure: fn(&Cost) -> f64| many.as_ref().map(figure);
+    rows.push(Row::once(
+        "observing 50 declared nodes",
+        "% of a core",
+        Goal::AtMost,
+        10.0,
+        of(|it| it.percent),
+    ));
+    rows.push(Row::once(
+        "observing 50 declared nodes: memory (PSS)",
+        "MiB",
+        Goal::AtMost,
+        50.0,
+        of(|it| it.mib),
+    ));
+
+    let mut rate = 0.0;
+    let loaded = lab.launch("bft: {blockTime: 1s}", &group(3), "chain: {name: etcd}").and_then(|testnet| {
+        cost(&testnet, || testnet.load(2_000, WATCHED.as_secs()).map(|load| rate = load.committed_per_second))
+    });
+    let percent = loaded.as_ref().map(|cost| cost.percent);
+    rows.push(Row::once(
+        "offering etcd 2,000 writes/s, and following each",
+        "% of a core",
+        Goal::AtMost,
+        50.0,
+        percent,
+    ));
+    rows.push(Row::once("of those, seen final", "/s", Goal::AtLeast, 1_900.0, loaded.as_ref().map(|_| rate)));
+    rows
+}
+
+fn group(nodes: usize) -> String {
+    format!("{{name: n, role: validator, count: {nodes}}}")
+}
+
+fn clocks(lab: &Lab, nodes: usize) -> Result<Testnet<'_>> {
+    let program = std::env::current_exe()?;
+    let rest = format!(
+        "chain: {{name: clock}}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: clock}}\nspec:\n  \
+         command: \"'{}' {NODE_COMMAND} {}\"\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
+        program.display(),
+        unix_ms() - BLOCK_MS
+    );
+    lab.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &rest)
+}
+
+/// How long after its time each block was first asked for.
+fn lags(lab: &Lab) -> Result<Vec<f64>> {
+    let testnet = clocks(lab, 4)?;
+    let first = *testnet.metrics_addresses()?.first().context("the testnet has no nodes")?;
+    let read = || -> Result<Vec<f64>> {
+        Ok(serde_json::from_str(&netsplit_e2e::http_get(first, "/lags").context("a node does not answer")?)?)
+    };
+    let during_start = read()?.len();
+    sleep(WATCHED);
+    Ok(read()?.split_off(during_start))
+}
+
+/// Of the supervisor, which observes the nodes and sends the load.
+struct Cost {
+    percent: f64,
+    mib: f64,
+}
+
+fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Cost> {
+    let supervisor = testnet.supervisor()?;
+    let before = lab::processor_seconds(supervisor)?;
+    let began = Instant::now();
+    during()?;
+    let used = lab::processor_seconds(supervisor)? - before;
+    Ok(Cost { percent: 100.0 * used / began.elapsed().as_secs_f64(), mib: lab::pss_mib(supervisor)? })
+}
+
+/// Block 0 is at `genesis_ms`. The node runs in a network of its own.
+pub fn run_node(genesis_ms: &str) -> Result<()> {
+    let genesis_ms = genesis_ms.parse()?;
+    let listener = TcpListener::bind("0.0.0.0:26601")?;
+    loop {
+        let (stream, _) = listener.accept()?;
+        thread::spawn(move || serve(&stream, genesis_ms).inspect_err(|error| eprintln!("{error:#}")));
+    }
+}
+
+fn serve(mut stream: &TcpStream, genesis_ms: u64) -> Result<()> {
+    /// By height, from 1.
+    static LAGS: Mutex<Vec<u64>> = Mutex::new(Vec::new());
+    let mut path = String::new();
+    let mut closes = false;
+    for line in BufReader::new(stream).lines() {
+        let line = line?;
+        if let Some(request) = line.strip_prefix("GET ") {
+            request.split(' ').next().unwrap_or_default().clone_into(&mut path);
+        }
+        closes |= line.ends_with("HTTP/1.0") || line.eq_ignore_ascii_case("connection: close");
+        if !line.is_empty() {
+            continue;
+        }
+        let age = unix_ms() - genesis_ms;
+        let mut lags = LAGS.lock().map_err(|_| anyhow!("a thread has panicked"))?;
+        let body = match path.strip_prefix("/block/") {
+            Some(height) => {
+                let height: u64 = height.parse()?;
+                let known = lags.len().max(height as usize);
+                lags.resize(known, age.saturating_sub(height * BLOCK_MS));
+                format!("block-{height}")
+            }
+            None if path == "/lags" => format!("{lags:?}"),
+            None => (age / BLOCK_MS).to_string(),
+        };
+        drop(lags);
+        stream.write_all(
+            format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes(),
+        )?;
+        if closes {
+            break;
+        }
+    }
+    Ok(())
+}
