@@ -51,8 +51,6 @@ pub struct Step {
     pub node: String,
     /// Below `spec`: `block.id`.
     pub field: &'static str,
-    /// The field with its file and line.
-    pub place: String,
     pub exchanges: Vec<Exchange>,
     /// The value, or why there is none.
     pub outcome: Result<String, String>,
@@ -165,7 +163,6 @@ impl Node {
             trace(Step {
                 node: self.name().to_owned(),
                 field: expression.field,
-                place: expression.place().to_owned(),
                 exchanges: evaluated.exchanges(),
                 outcome: converted
                     .as_ref()

@@ -358,7 +358,7 @@ impl Trial<'_> {
 }
 
 impl From<Step> for ValueRead {
-    fn from(Step { node, field, exchanges, outcome, .. }: Step) -> Self {
+    fn from(Step { node, field, exchanges, outcome }: Step) -> Self {
         let calls = exchanges.into_iter().map(|it| Call { request: it.request, answer: it.answer }).collect();
         Self { node, field, calls, value: outcome.as_ref().ok().cloned(), error: outcome.err() }
     }
