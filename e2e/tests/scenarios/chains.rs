@@ -25,7 +25,10 @@ fn passes(lab: &Lab, text: &str) -> Outcome {
 fn a_split_forks_litecoin_and_the_report_draws_it() {
     let lab = Lab::new();
     passes(&lab, &read("examples/litecoin.yaml"));
-    assert!(lab.report("report.html").contains("a fork after block"));
+    let report = lab.report("report.html");
+    let height = |rest: &str| rest.split(',').next().unwrap().parse::<u64>().unwrap();
+    let lowest_fork = report.split("a fork after block ").skip(1).map(height).min();
+    assert!(lowest_fork >= Some(150), "only the split forks it, after `prepare`: {lowest_fork:?}");
 }
 
 #[test]

@@ -154,19 +154,36 @@ impl Hooks {
     }
 
     async fn prepare_and_produce(&self, processes: &Processes, is_new: bool) {
-        if let Some(prepare) = self.chain.expressions.prepare.as_ref().filter(|_| is_new) {
-            while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
-                sleep(AGAIN).await;
+        let prepared_height = match self.chain.expressions.prepare.as_ref().filter(|_| is_new) {
+            Some(prepare) => self.prepare(processes, prepare).await,
+            None => 0,
+        };
+        if let Some(produce) = &self.chain.expressions.produce {
+            self.produce(processes, produce, prepared_height).await;
+        }
+    }
+
+    /// Returns the height that the first node has afterwards.
+    async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
+        while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
+            sleep(AGAIN).await;
+        }
+        loop {
+            match self.nodes[0].heights().await {
+                Ok(heights) => return heights.newest,
+                Err(_) => sleep(AGAIN).await,
             }
         }
-        if let Some(produce) = &self.chain.expressions.produce {
-            self.produce(processes, produce).await;
-        }
+    }
+
+    /// A node that still fetches the blocks of `prepare` would fork the chain without any fault.
+    async fn has_reached(&self, node: usize, height: u64) -> bool {
+        height == 0 || self.nodes[node].heights().await.is_ok_and(|heights| heights.newest >= height)
     }
 
     /// Each validator has one turn in a round, so every side of a split gets its share. One that is down or
     /// still at its last block gives its turn to the next.
-    async fn produce(&self, processes: &Processes, produce: &Expression) {
+    async fn produce(&self, processes: &Processes, produce: &Expression, prepared_height: u64) {
         let plan = &self.chain.plan;
         let validators: Vec<usize> = plan.validators().map(|node| node.index).collect();
         let mut turns = (0_u64..).flat_map(|round| drawn(plan.seed, round, &validators));
@@ -182,8 +199,11 @@ impl Hooks {
                     let Some(node) = turns.by_ref().take(2 * validators.len()).find(is_free) else { continue };
                     is_busy[node] = true;
                     calls.push(async move {
-                        let own: [(&str, Value); 1] = [("unique", unique())];
-                        self.call(node, produce, With { own: &own, limit: CALL_LIMIT, ..With::default() }).await;
+                        if self.has_reached(node, prepared_height).await {
+                            let own: [(&str, Value); 1] = [("unique", unique())];
+                            let with = With { own: &own, limit: CALL_LIMIT, ..With::default() };
+                            self.call(node, produce, with).await;
+                        }
                         node
                     });
                 }
