@@ -111,8 +111,10 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
     let statuses = session.state().await.nodes;
     let by_name: HashMap<&str, &NodeStatus> =
         statuses.iter().map(|status| (status.name.as_str(), status)).collect();
+    // Else each node would seem to have lost its peers.
+    let peers_are_told = session.spec.capabilities().has(netsplit_spec::Feature::Peers);
     let node = |(index, view): (usize, NodeView)| {
-        let peers_wanted = session.plan.wanted_peers(index) as u32;
+        let peers_wanted = if peers_are_told { session.plan.wanted_peers(index) as u32 } else { 0 };
         let Some(status) = by_name.get(view.name.as_str()) else {
             return Node { peers_wanted, ..Node::default() };
         };

@@ -157,7 +157,7 @@ export function drawTable(testnet, states) {
       layout[node].name,
       states[node],
       chain.heights[node],
-      `${nodes[node].peers}/${nodes[node].peersWanted}`,
+      nodes[node].peersWanted ? `${nodes[node].peers}/${nodes[node].peersWanted}` : "-",
       used ? `${used.cpuPercent.toFixed(1)} %` : "–",
       used ? `${Math.round(used.memoryBytes / 2 ** 20)} MiB` : "–",
       layout[node].role,

@@ -112,7 +112,7 @@ impl View {
             place.role.clone(),
             node.state.as_str().to_owned(),
             chain.heights[index].to_string(),
-            format!("{}/{}", node.peers, node.peers_wanted),
+            if node.peers_wanted == 0 { unknown() } else { format!("{}/{}", node.peers, node.peers_wanted) },
             used.map_or_else(unknown, |used| format!("{:.1}%", used.cpu_percent)),
             used.map_or_else(unknown, |used| format!("{} MiB", used.memory_bytes >> 20)),
             place.region.clone().unwrap_or_else(unknown),
