@@ -171,7 +171,7 @@ fn each_rule_of_a_genesis_names_its_field() {
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert!(problems[0].to_string().starts_with(expected), "{problems:?}");
     };
-    one("protocol_version: is 2", &|genesis| genesis.protocol_version = 2);
+    one("protocol_version: is 3", &|genesis| genesis.protocol_version = 3);
     one("protocol_version: is 0", &|genesis| genesis.protocol_version = 0);
     one("consensus.block_time_ms: is 0", &|genesis| genesis.consensus.block_time_ms = 0);
     one("consensus.timeout_delta_ms: is", &|genesis| genesis.consensus.timeout_delta_ms = u64::MAX / 2);

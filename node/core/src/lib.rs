@@ -26,4 +26,4 @@ pub use types::{DecodeError, Height, decode, encode};
 pub use verify::verify_batch;
 
 /// The newest protocol version that this node speaks. It travels in headers and handshakes.
-pub const PROTOCOL_VERSION: u32 = 1;
+pub const PROTOCOL_VERSION: u32 = ledger::Revision::NEWEST.number();

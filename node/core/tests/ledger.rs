@@ -9,7 +9,8 @@ use bytes::Bytes;
 use common::CHAIN;
 use netsplit_core::ledger::{
     Account, BlockContext, Call, Diff, EmptyState, ExecuteError, Failure, GenesisError, GenesisParts, Limits,
-    Machine, Overlay, Run, StateError, StateView, TransactionError, Value, execute_transaction, read_account,
+    Machine, Overlay, Revision, Run, StateError, StateView, TransactionError, Value, execute_transaction,
+    read_account,
 };
 use netsplit_core::{Action, Address, Hash, TransactionBody, Validator, ValidatorSet};
 use proptest::prelude::*;
@@ -42,7 +43,13 @@ fn start() -> Diff {
 }
 
 fn context(proposer: u64) -> BlockContext {
-    BlockContext { chain_id: CHAIN, height: 1, time_ms: 1, proposer: address(proposer) }
+    BlockContext {
+        chain_id: CHAIN,
+        height: 1,
+        time_ms: 1,
+        proposer: address(proposer),
+        revision: Revision::NEWEST,
+    }
 }
 
 fn body(nonce: u64, fee: u64, to: u64, amount: u64) -> TransactionBody {

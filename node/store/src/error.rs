@@ -44,6 +44,10 @@ pub enum StoreError {
     NewerColumns { unknown: Vec<String> },
     #[error("the store holds chain {stored}, the genesis file is of chain {wanted}; use another data folder")]
     OtherChain { stored: Hash, wanted: Hash },
+    #[error(
+        "the genesis has protocol version {protocol_version}, whose rules this program does not know; use a newer program"
+    )]
+    UnknownRules { protocol_version: u32 },
     #[error("the genesis cannot be turned into a state")]
     Genesis(#[from] GenesisError),
     #[error("the block's reward cannot be paid")]

@@ -69,7 +69,13 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let block = BlockContext { chain_id: Hash::ZERO, height: 1, time_ms: 0, proposer: who(9) };
+        let block = BlockContext {
+            chain_id: Hash::ZERO,
+            height: 1,
+            time_ms: 0,
+            proposer: who(9),
+            revision: Revision::NEWEST,
+        };
         let mut world = Self { state: Overlay::new(EmptyState), block, vm: Vm::default() };
         for number in 0..3 {
             world.state.set(account_key(&who(number)), Some(encode(&Account { balance: COINS, nonce: 0 })));

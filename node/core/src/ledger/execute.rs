@@ -3,7 +3,7 @@
 use super::account::{Account, read_account, write_account};
 use super::overlay::{Overlay, StateError, StateView};
 use super::stake::{self, StakeError};
-use super::{Diff, FUEL_A_COIN, Failure, Machine, Receipt, Run, contract, lock, market, token};
+use super::{Diff, FUEL_A_COIN, Failure, Machine, Receipt, Revision, Run, contract, lock, market, token};
 use crate::{Action, Address, Hash, Height, Operation, TransactionBody};
 
 /// What the block gives to each of its transactions.
@@ -14,6 +14,8 @@ pub struct BlockContext {
     pub time_ms: u64,
     /// Receives the fees.
     pub proposer: Address,
+    /// The rules that the genesis names.
+    pub revision: Revision,
 }
 
 /// A transaction that does not apply to the state. A block that holds one is invalid.

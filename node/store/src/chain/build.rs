@@ -86,7 +86,7 @@ impl<S: Store> Chain<S> {
         let head = parent.head;
         let validators_hash = self.validators(head.height + 1).hash();
         let mut header = Header {
-            protocol_version: self.protocol_version,
+            protocol_version: self.revision.number(),
             chain_id: self.id,
             height: head.height + 1,
             parent: head.id,
@@ -146,6 +146,7 @@ impl<S: Store> Chain<S> {
             height: header.height,
             time_ms: header.time_ms,
             proposer: header.proposer,
+            revision: self.revision,
         }
     }
 }

@@ -180,7 +180,7 @@ impl<S: Store> Chain<S> {
         if header.height != head.height + 1 {
             return Err(InvalidBlock::Height { expected: head.height + 1, actual: header.height });
         }
-        expect("protocol version", &self.protocol_version, &header.protocol_version)?;
+        expect("protocol version", &self.revision.number(), &header.protocol_version)?;
         expect("chain id", &self.id, &header.chain_id)?;
         expect("parent", &head.id, &header.parent)?;
         expect("state root", &head.state_root, &header.state_root)?;

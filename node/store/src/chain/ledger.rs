@@ -91,7 +91,13 @@ impl<S: Store> Chain<S> {
         operation: &Operation,
         time_ms: u64,
     ) -> Result<Receipt, StoreError> {
-        let block = BlockContext { chain_id: self.id, height: self.height() + 1, time_ms, proposer: *signer };
+        let block = BlockContext {
+            chain_id: self.id,
+            height: self.height() + 1,
+            time_ms,
+            proposer: *signer,
+            revision: self.revision,
+        };
         Ok(perform(
             &self.state(),
             &block,

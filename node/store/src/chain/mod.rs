@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
-    Account, Diff, GenesisParts, Limits, Rules, StateError, StateView, read_account,
+    Account, Diff, GenesisParts, Limits, Revision, Rules, StateError, StateView, read_account,
 };
 use netsplit_core::{Address, CertifiedHeader, Commit, Hash, Header, Height, ValidatorSet, encode};
 
@@ -58,7 +58,7 @@ pub struct Chain<S> {
     /// The genesis hash.
     id: Hash,
     genesis_time_ms: u64,
-    protocol_version: u32,
+    revision: Revision,
     limits: Limits,
     rules: Rules,
     vm: netsplit_vm::Vm,
@@ -81,6 +81,8 @@ impl<S: Store> Chain<S> {
     /// Opens the chain in `store`, or starts it there from `genesis`. A store of another chain or of a newer
     /// schema is refused.
     pub fn open(store: S, genesis: &GenesisParts) -> Result<Self, StoreError> {
+        let revision = Revision::of(genesis.protocol_version)
+            .ok_or(StoreError::UnknownRules { protocol_version: genesis.protocol_version })?;
         let (head, pruned) = match record::read_schema(&store)? {
             None => start(&store, genesis)?,
             Some(found) => {
@@ -95,7 +97,7 @@ impl<S: Store> Chain<S> {
             store,
             id: genesis.chain_id,
             genesis_time_ms: genesis.time_ms,
-            protocol_version: genesis.protocol_version,
+            revision,
             limits: genesis.limits,
             rules: genesis.rules,
             vm: netsplit_vm::Vm::default(),
