@@ -48,7 +48,7 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
     let here = Installed::new("restored");
     let claim = Claim { namespace: &here.namespace.name, name: CLAIM, class: "kept", size: "64Mi" };
     let volume = here.cluster.volume(&claim);
-    let net = testnet("quickstart", 1, "  storage: 64Mi\n  storageClassName: kept\n");
+    let net = testnet("quickstart", 1, "  storage: 64Mi\n  storageClassName: kept\n  rules: 1\n");
     here.namespace.apply(&net.replace("500ms", "50ms"));
     here.wait_for(TESTNET, "condition=Ready");
     let kept = until_some("there is something to keep", PATIENCE, || {
@@ -64,7 +64,9 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
         "statefulset/quickstart-validator",
         TESTNET,
     ];
-    let saved = backup(&here, &objects);
+    let mut saved = backup(&here, &objects);
+    // As the objects of a testnet that is older than this field. With other rules its node would refuse its data.
+    saved["items"][objects.len() - 1]["spec"].as_object_mut().unwrap().remove("rules").unwrap();
     here.namespace.ok(&["delete", TESTNET]);
     here.nothing_is_left();
     // The volume's folder outlives its object.

@@ -28,8 +28,9 @@ pub struct Genesis {
     pub chain_name: String,
     /// Milliseconds since the Unix epoch; the first block is later.
     pub genesis_time_ms: u64,
+    /// The [revision](netsplit_core::ledger::Revision) of the rules.
     pub protocol_version: u32,
-    /// Height from which a named change of the rules holds.
+    /// Part of every chain's id, and empty: no change of the rules begins at a height.
     #[serde(default)]
     pub activation_heights: BTreeMap<String, u64>,
     #[serde(default)]
@@ -161,6 +162,9 @@ impl Genesis {
             "protocol_version",
             format!("is {}, this program speaks 1 to {PROTOCOL_VERSION}", self.protocol_version),
         );
+        for name in self.activation_heights.keys() {
+            checks.require(false, format!("activation_heights.{name}"), "is no rule that this program knows");
+        }
         self.check_params(&mut checks);
         self.check_rules(&mut checks);
         self.check_accounts(&mut checks);

@@ -20,7 +20,7 @@ fn genesis() -> Genesis {
         chain_name: "quickstart".into(),
         genesis_time_ms: 1_700_000_000_000,
         protocol_version: 1,
-        activation_heights: [("files".to_owned(), 100)].into(),
+        activation_heights: [].into(),
         consensus: ConsensusParams::default(),
         validators: (0..4).map(validator).collect(),
         accounts: (10..13).map(|number| GenesisAccount { address: address(number), balance: 5 }).collect(),
@@ -172,6 +172,9 @@ fn each_rule_of_a_genesis_names_its_field() {
         assert!(problems[0].to_string().starts_with(expected), "{problems:?}");
     };
     one("protocol_version: is 3", &|genesis| genesis.protocol_version = 3);
+    one("activation_heights.files: is no rule", &|genesis| {
+        genesis.activation_heights.insert("files".to_owned(), 100);
+    });
     one("protocol_version: is 0", &|genesis| genesis.protocol_version = 0);
     one("consensus.block_time_ms: is 0", &|genesis| genesis.consensus.block_time_ms = 0);
     one("consensus.timeout_delta_ms: is", &|genesis| genesis.consensus.timeout_delta_ms = u64::MAX / 2);
@@ -192,7 +195,7 @@ fn the_hash_covers_every_value_and_not_the_layout() {
     let changes: [&dyn Fn(&mut Genesis); 9] = [
         &|genesis| genesis.chain_name.push('x'),
         &|genesis| genesis.genesis_time_ms += 1,
-        &|genesis| genesis.activation_heights.clear(),
+        &|genesis| genesis.protocol_version += 1,
         &|genesis| genesis.consensus.block_time_ms += 1,
         &|genesis| genesis.consensus.max_block_transactions += 1,
         &|genesis| genesis.validators[0].power += 1,

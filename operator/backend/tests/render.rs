@@ -21,6 +21,7 @@ use netsplit_links::Family;
 fn config() -> KubernetesConfig {
     KubernetesConfig {
         namespace: "lab".into(),
+        rules: None,
         testnet: "golden".into(),
         owner: OwnerReference {
             api_version: "netsplit.dev/v1alpha1".into(),

@@ -40,9 +40,11 @@ pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String
     differences.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The fields in which a wanted testnet differs from the current one. Names are not compared.
+/// The fields in which a wanted testnet differs from the current one. Names are not compared, and one that names
+/// no rules takes the current ones.
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
-    let (old, new) = (fields(current), fields(wanted));
+    let old = fields(current);
+    let new = fields(&wanted.clone().or_rules(current.rules));
     // Every node has taken part in it.
     let has_ceremony = current.declared().is_some_and(|chain| chain.setup.is_some());
     let validates = |group: &str| {
@@ -193,6 +195,16 @@ mod tests {
         assert_eq!(changes(PLAIN, &spelled), []);
         let written = serde_json::to_vec(&testnet(PLAIN)).unwrap();
         assert_eq!(between(&testnet(PLAIN), &serde_json::from_slice(&written).unwrap()), []);
+    }
+
+    #[test]
+    fn a_testnet_keeps_its_rules_unless_the_file_names_others() {
+        let before_rules = Testnet::from_stored(&serde_json::to_vec(&testnet(PLAIN)).unwrap()).unwrap();
+        assert_eq!(before_rules.rules, Some(1));
+        assert_eq!(between(&before_rules, &testnet(PLAIN)), []);
+        let with = |rules: u32| format!("{PLAIN}, rules: {rules}");
+        assert_eq!(changes(&with(2), PLAIN), []);
+        one(&with(1), &with(2), "rules (1 -> 2)", Takes::Genesis);
     }
 
     #[test]

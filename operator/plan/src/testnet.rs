@@ -40,6 +40,9 @@ pub struct TestnetPlan {
     pub retention: Option<Retention>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_lag: Option<u64>,
+    /// The revision of the built-in chain's rules; the newest without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<netsplit_spec::FileLimits>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -160,6 +163,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         load: testnet.load,
         retention: testnet.retention,
         snapshot_lag: testnet.snapshot_lag,
+        rules: testnet.rules,
         files: testnet.files,
         dandelion: testnet.dandelion,
         nodes,

@@ -38,6 +38,10 @@ pub struct Testnet {
     /// How the nodes agree on blocks.
     #[field(need = "consensus: {bft: {blockTime: 500ms}}", or = Consensus::default())]
     pub consensus: Consensus,
+    /// The revision of the built-in chain's rules, 1 or 2. A new testnet gets the newest, and keeps what it got.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(Testnet::FIRST_RULES, Testnet::NEWEST_RULES))]
+    pub rules: Option<u32>,
     /// Groups of nodes with the same configuration. The pod settings of a group are laid over those of `spec`:
     /// maps are merged key by key, any other value replaces that of `spec`.
     #[field(need = "nodes: [{name: validator, role: validator, count: 4}]", form = read::groups(), or = Vec::new())]
@@ -98,6 +102,23 @@ pub struct Testnet {
 }
 
 impl Testnet {
+    /// The rules of each testnet that was made before rules were recorded.
+    pub const FIRST_RULES: u32 = 1;
+    /// The rules of a new testnet.
+    pub const NEWEST_RULES: u32 = 2;
+
+    /// With these rules, unless it names some or has another chain than the built-in one.
+    #[must_use]
+    pub fn or_rules(self, rules: Option<u32>) -> Self {
+        let rules = self.rules.or(rules.filter(|_| self.chain == Chain::Netsplit));
+        Self { rules, ..self }
+    }
+
+    /// Reads the JSON that the folder of a testnet holds.
+    pub fn from_stored(json: &[u8]) -> serde_json::Result<Self> {
+        Ok(serde_json::from_slice::<Self>(json)?.or_rules(Some(Self::FIRST_RULES)))
+    }
+
     /// The given seed, else one that follows from the name, so that a rerun creates the same network.
     pub fn seed(&self) -> u64 {
         self.seed.unwrap_or_else(|| seed_of(&self.name))

@@ -37,7 +37,7 @@ pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
     let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;
     let spec = std::fs::read(dir.spec_file())
         .with_context(|| format!("cannot read {}", dir.spec_file().display()))?;
-    let spec = serde_json::from_slice(&spec)
+    let spec = netsplit_spec::Testnet::from_stored(&spec)
         .with_context(|| format!("{} is malformed", dir.spec_file().display()))?;
     let shutdown = Shutdown::on_signals()?;
     let testnet = Testnet::create(dir, spec, catalog).await?;

@@ -137,6 +137,7 @@ impl Testnet {
     /// Applies the counts of another spec. The load begins anew, over all nodes.
     pub async fn scale(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
+        let wanted = wanted.or_rules(spec.rules);
         if let Some(other) =
             changes::between(&spec, &wanted).iter().find(|other| other.takes == Takes::Genesis)
         {
@@ -226,6 +227,7 @@ impl Testnet {
     /// Applies the links and the load of another spec; refuses what a running testnet cannot take.
     pub async fn change(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
+        let wanted = wanted.or_rules(spec.rules);
         let differences = changes::between(&spec, &wanted);
         if let Some(difference) = differences.iter().find(|difference| difference.takes != Takes::Nothing) {
             bail!("a running testnet cannot be changed in {difference}");

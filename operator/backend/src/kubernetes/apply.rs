@@ -21,7 +21,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use self::holder::{Holder, find, holder};
-pub use self::holder::{Names, names};
+pub use self::holder::{Names, names, recorded_rules};
 use super::{
     config::{KubernetesConfig, MANAGER, TESTNET_LABEL},
     render::Objects,

@@ -22,6 +22,8 @@ pub const AGENT_CONTAINER: &str = "agent";
 /// The testnet that an object belongs to.
 pub const TESTNET_LABEL: &str = "netsplit.dev/testnet";
 pub const GROUP_LABEL: &str = "netsplit.dev/group";
+/// The revision of the chain's rules that an object's files or data have, unless it is the first.
+pub(super) const RULES_LABEL: &str = "netsplit.dev/rules";
 /// The audience of the agents' tokens.
 pub const TOKEN_AUDIENCE: &str = "netsplit.dev/tables";
 /// Where an agent answers whether its pod's node may start, and is told where the leader is.
@@ -60,6 +62,9 @@ pub struct KubernetesConfig {
     pub faults: bool,
     /// Nodes find their peers, so the files of a group's nodes change together or not at all.
     pub discovery: bool,
+    /// The revision of the chain's rules, unless it is the first or the chain has none. The shared files and the
+    /// volumes carry it as a label, which a backup keeps.
+    pub rules: Option<u32>,
     /// Size of each node's volume, such as `1Gi`; `None`: a node's data is deleted with its pod.
     pub storage: Option<String>,
     /// After this time without a table all faults have expired, and a node may start.

@@ -21,7 +21,7 @@ pub mod tables;
 mod tls;
 mod versions;
 
-pub use apply::{Applied, Names, apply, delete_earlier, names};
+pub use apply::{Applied, Names, apply, delete_earlier, names, recorded_rules};
 pub use backend::{
     KubernetesBackend, LostMachine, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
     restarts as pod_restarts, state as pod_state,

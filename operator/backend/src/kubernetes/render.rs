@@ -31,7 +31,7 @@ use self::{
     names::{check_names, key_of},
 };
 use super::{
-    config::{APP, APP_LABEL, GROUP_LABEL, GroupSpec, KubernetesConfig, MANAGER, TESTNET_LABEL},
+    config::{APP, APP_LABEL, GROUP_LABEL, GroupSpec, KubernetesConfig, MANAGER, RULES_LABEL, TESTNET_LABEL},
     parts::Files,
 };
 use crate::backend::{NodeArtifacts, NodeFile};
@@ -122,6 +122,7 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
         budget: budget::budget(config),
         stateful_sets: Vec::new(),
     };
+    objects.config_map.labels_mut().extend(rules_label(config));
     for group in &config.groups {
         let members: Vec<&NodeArtifacts> = (0..group.count)
             .filter_map(|n| by_name.get(format!("{}-{n}", group.name).as_str()).copied())
@@ -220,6 +221,10 @@ fn labels(config: &KubernetesConfig, group: Option<&GroupSpec>) -> BTreeMap<Stri
     labels
 }
 
+fn rules_label(config: &KubernetesConfig) -> BTreeMap<String, String> {
+    config.rules.iter().map(|rules| (RULES_LABEL.to_owned(), rules.to_string())).collect()
+}
+
 /// The labels that select the pods. Must never change, since a StatefulSet's selector is immutable.
 fn selector(config: &KubernetesConfig, group: Option<&GroupSpec>) -> BTreeMap<String, String> {
     let mut labels = labels(config, group);
@@ -295,7 +300,7 @@ fn stateful_set(
     let claim = |quantity: &String| PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(pod::DATA_VOLUME.to_owned()),
-            labels: Some(selector(config, Some(group))),
+            labels: Some(selector(config, Some(group)).into_iter().chain(rules_label(config)).collect()),
             ..ObjectMeta::default()
         },
         spec: Some(PersistentVolumeClaimSpec {

@@ -42,6 +42,7 @@ const GENESIS_TIME_MS: u64 = 1_704_067_200_000;
 
 // The spec crate may not depend on the node's crates; this crate knows both.
 const _: () = assert!(spec::MAX_VALIDATORS == netsplit_core::MAX_VALIDATORS as u64);
+const _: () = assert!(spec::Testnet::NEWEST_RULES == PROTOCOL_VERSION);
 
 /// The voting power of each validator without stake.
 const POWER: u64 = 1;
@@ -119,7 +120,7 @@ fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> 
         rules,
         chain_name: plan.name.clone(),
         genesis_time_ms: GENESIS_TIME_MS,
-        protocol_version: PROTOCOL_VERSION,
+        protocol_version: plan.rules.unwrap_or(PROTOCOL_VERSION),
         activation_heights: std::collections::BTreeMap::new(),
         consensus: consensus(plan),
         validators: plan.validators().map(validator).collect(),

@@ -46,6 +46,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         origin: netsplit_spec::Origin::default(),
         dandelion: false,
         snapshot_lag: None,
+        rules: None,
         files: None,
     })
 }

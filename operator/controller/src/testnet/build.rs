@@ -70,6 +70,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
         scrape_annotations: context.args.scrape_annotations,
         faults: valid.spec.faults,
         discovery: valid.spec.discovery.is_some(),
+        rules: valid.spec.rules.filter(|rules| *rules != Testnet::FIRST_RULES),
         storage: valid.spec.storage.clone(),
         fault_lease: context.args.fault_lease,
         groups: valid.spec.nodes.iter().map(|group| group_of(&valid.spec, group)).collect(),

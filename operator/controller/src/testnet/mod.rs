@@ -12,6 +12,7 @@ mod facts;
 mod load;
 mod nodes;
 mod refusal;
+mod rules;
 mod status;
 mod validate;
 
@@ -87,6 +88,10 @@ async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result
             chain::resolve(context, newest, accepted_before(context, &object).await?.as_ref()).await?
         }
         Err(problems) => Err(Refusal::invalid(problems)),
+    };
+    let newest = match newest {
+        Ok(newest) => rules::resolve(context, newest).await?,
+        refused => refused,
     };
     let refusal = match newest {
         Ok(newest) => {

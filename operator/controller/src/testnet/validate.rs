@@ -45,6 +45,19 @@ pub struct Valid {
 }
 
 impl Valid {
+    /// Gives the testnet these rules, and notes them in what its status repeats. Fails for unknown ones.
+    pub fn keep_rules(&mut self, rules: u32) -> Result<(), Vec<String>> {
+        self.spec.rules = Some(rules);
+        if rules != netsplit_spec::Testnet::FIRST_RULES {
+            let unreadable = |error: serde_json::Error| vec![error.to_string()];
+            let mut spec: serde_json::Value =
+                serde_json::from_str(&self.accepted.spec).map_err(unreadable)?;
+            spec["rules"] = rules.into();
+            Arc::make_mut(&mut self.accepted).spec = spec.to_string();
+        }
+        netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
+    }
+
     /// Gives the testnet its copy of the chain that it names. Fails with what does not fit that chain.
     pub fn declare(&mut self, declaration: Arc<Declaration>) -> Result<(), Vec<String>> {
         let chain = serde_json::to_string(&declaration).map_err(|error| vec![error.to_string()])?;
@@ -68,7 +81,8 @@ pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
 pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus) -> Option<Valid> {
     let status = TestnetStatus { accepted: Some(accepted.clone()), ..status };
     let testnet = Testnet { status: Some(status), ..Testnet::earlier(meta, accepted)? };
-    Some(Valid { asked: meta.generation, ..read(&testnet).ok()? })
+    let valid = read(&testnet).ok()?;
+    Some(Valid { asked: meta.generation, spec: valid.spec.or_rules(Some(accepted.rules())), ..valid })
 }
 
 fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
@@ -137,7 +151,8 @@ mod tests {
             "nodes": [{ "name": "a", "role": "validator", "count": 4 }],
         });
         let object = object(&spec);
-        let third = validate(&object).ok().unwrap();
+        let mut third = validate(&object).ok().unwrap();
+        third.keep_rules(2).unwrap();
         let at = |generation| {
             let meta = ObjectMeta { generation: Some(generation), ..object.meta().clone() };
             earlier(&meta, &third.accepted, TestnetStatus::default())

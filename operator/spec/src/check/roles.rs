@@ -15,6 +15,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let mut built_in = vec![
         ("dandelion".to_owned(), testnet.dandelion),
         ("snapshotLag".to_owned(), testnet.snapshot_lag.is_some()),
+        ("rules".to_owned(), testnet.rules.is_some()),
         ("files".to_owned(), testnet.files.is_some()),
     ];
     for (n, group) in testnet.nodes.iter().enumerate() {
@@ -25,6 +26,15 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     let has_them = testnet.capabilities().has(Feature::PeerProtocol);
     for (field, _) in built_in.iter().filter(|(_, is_used)| *is_used && !has_them) {
         report.problem(&format!("spec.{field}"), "only the chain `netsplit` has this");
+    }
+    if let Some(rules) = testnet.rules {
+        between(
+            report,
+            "spec.rules",
+            rules.into(),
+            Testnet::FIRST_RULES.into(),
+            Testnet::NEWEST_RULES.into(),
+        );
     }
     if let Some(lag) = testnet.snapshot_lag {
         between(report, "spec.snapshotLag", lag, MIN_SNAPSHOT_LAG, u64::MAX);

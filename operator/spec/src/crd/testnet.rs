@@ -69,7 +69,8 @@ impl Testnet {
     pub fn running(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.refusal().and(self.status.as_ref()).and_then(|status| status.accepted.as_ref());
         let earlier = accepted.and_then(|accepted| Self::earlier(&self.metadata, accepted));
-        earlier.as_ref().unwrap_or(self).read()
+        let rules = self.status.as_ref().and_then(|status| status.accepted.as_ref()).map(AcceptedSpec::rules);
+        Ok(earlier.as_ref().unwrap_or(self).read()?.or_rules(rules))
     }
 
     /// The object with a spec that it had before, and no other status. None if that spec is not of an earlier

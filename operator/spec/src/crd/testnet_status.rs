@@ -48,7 +48,7 @@ pub struct TestnetStatus {
 pub struct AcceptedSpec {
     /// The generation that had this spec.
     pub generation: i64,
-    /// As JSON.
+    /// As JSON, with the testnet's `rules` unless they are the first.
     pub spec: String,
     /// The testnet's own copy of its Chain, as JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,6 +56,15 @@ pub struct AcceptedSpec {
 }
 
 impl AcceptedSpec {
+    /// The rules that the testnet runs with, if its chain is the built-in one.
+    pub fn rules(&self) -> u32 {
+        #[derive(Deserialize)]
+        struct Named {
+            rules: u32,
+        }
+        serde_json::from_str(&self.spec).map_or(crate::Testnet::FIRST_RULES, |named: Named| named.rules)
+    }
+
     /// `None` also if this release cannot read it.
     pub fn declaration(&self) -> Option<std::sync::Arc<crate::Declaration>> {
         serde_json::from_str(self.chain.as_ref()?).ok()

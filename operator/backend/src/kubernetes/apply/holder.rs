@@ -20,7 +20,7 @@ use crate::{
     backend::BackendError,
     first_few,
     kubernetes::{
-        config::{APP, APP_LABEL, KubernetesConfig, MANAGER, TESTNET_LABEL},
+        config::{APP, APP_LABEL, KubernetesConfig, MANAGER, RULES_LABEL, TESTNET_LABEL},
         render::Objects,
     },
 };
@@ -245,6 +245,28 @@ pub async fn names(
         }
     }
     Ok(survey.names(&config.namespace, &config.testnet))
+}
+
+/// The revision of the rules that a testnet's shared files or volumes have, also those that were restored from a
+/// backup or have lost their owner. `None` if it has neither yet.
+pub async fn recorded_rules(
+    client: &Client,
+    namespace: &str,
+    testnet: &OwnerReference,
+) -> Result<Option<u32>, BackendError> {
+    let marked = ListParams::default().labels(&format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", testnet.name));
+    let mut found = all(&Api::<ConfigMap>::namespaced(client.clone(), namespace), marked.clone()).await?;
+    found.extend(all(&Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), marked).await?);
+    let is_its_own = |meta: &&ObjectMeta| {
+        meta.deletion_timestamp.is_none()
+            && matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored)
+    };
+    let Some(meta) = found.iter().find(is_its_own) else { return Ok(None) };
+    let label = meta.labels.as_ref().and_then(|labels| labels.get(RULES_LABEL)).map_or("1", String::as_str);
+    label.parse().map(Some).map_err(|_| {
+        let name = meta.name.as_deref().unwrap_or_default();
+        BackendError::Refused(format!("the label {RULES_LABEL} of {name} is `{label}`, which is no number"))
+    })
 }
 
 fn namespaced<K>(client: &Client, config: &KubernetesConfig) -> Api<K>

@@ -48,6 +48,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         origin: Origin::default(),
         dandelion: false,
         snapshot_lag: None,
+        rules: None,
         files: None,
     }
 }

@@ -278,6 +278,8 @@ struct Applied {
     name: String,
     /// The spec that ran when the object was found, or why it cannot be read.
     spec: Result<Testnet, Problems>,
+    /// The `rules` that the object itself names; `spec` has them in any case.
+    named_rules: Option<u32>,
     /// UID of the Experiment that this command runs.
     running: OnceLock<String>,
 }
@@ -285,7 +287,14 @@ struct Applied {
 impl Applied {
     fn of(cluster: &Cluster, object: &crd::Testnet) -> Result<Self> {
         let name = object.metadata.name.clone().context("an object of the API server has a name")?;
-        Ok(Self { cluster: cluster.clone(), name, spec: object.running(), running: OnceLock::new() })
+        let named_rules = object.read().ok().and_then(|spec| spec.rules);
+        Ok(Self {
+            cluster: cluster.clone(),
+            name,
+            spec: object.running(),
+            named_rules,
+            running: OnceLock::new(),
+        })
     }
 
     fn spec(&self) -> Result<&Testnet> {
@@ -333,7 +342,7 @@ impl Handle for Applied {
     }
 
     async fn scale(&self, wanted: &Testnet) -> Result<()> {
-        self.cluster.change(wanted).await?;
+        self.cluster.change(&Testnet { rules: self.named_rules, ..wanted.clone() }).await?;
         loop {
             let found = self.cluster.testnets().get(&self.name).await;
             let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;

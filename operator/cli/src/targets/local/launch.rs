@@ -73,12 +73,15 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
     let (lock, contents) = unused_directory(&dir).await?;
     observe.check_ports(node_names(testnet).len())?;
     let resumes = contents == Contents::Kept && !fresh;
+    let mut testnet = testnet.clone();
     if resumes {
-        ensure_same_chain(&dir, &kept_spec(&dir)?, testnet)?;
+        let kept = kept_spec(&dir)?;
+        ensure_same_chain(&dir, &kept, &testnet)?;
+        testnet = testnet.or_rules(kept.rules);
     } else {
         down::remove(&dir)?;
     }
-    Ok(Start { dir, testnet: testnet.clone(), since, lock, resumes, ends_with: own.then_some(UP), observe })
+    Ok(Start { dir, testnet, since, lock, resumes, ends_with: own.then_some(UP), observe })
 }
 
 /// Prepares a stopped testnet to resume as it was.
@@ -127,7 +130,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
 pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
     let file = dir.spec_file();
     let read = std::fs::read(&file).map_err(|error| paths::not_ours(&file, error))?;
-    serde_json::from_slice(&read).with_context(|| {
+    Testnet::from_stored(&read).with_context(|| {
         format!(
             "{} is malformed: `netsplit up --fresh` deletes the data beside it and begins anew",
             file.display()
@@ -180,7 +183,8 @@ impl Start {
         // Data that was there before outlives the command in any case.
         let passing = self.ends_with.filter(|_| !self.resumes);
         let passing = passing.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
-        let spec = serde_json::to_vec_pretty(&self.testnet).context("cannot write the testnet as JSON")?;
+        let testnet = self.testnet.or_rules(Some(Testnet::NEWEST_RULES));
+        let spec = serde_json::to_vec_pretty(&testnet).context("cannot write the testnet as JSON")?;
         std::fs::write(dir.spec_file(), spec)
             .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
         self.observe.write(&dir)?;

@@ -229,7 +229,7 @@ impl Handle for Supervised {
     async fn current_spec(&self) -> Result<Testnet> {
         let file = self.dir.spec_file();
         let text = std::fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        serde_json::from_slice(&text).with_context(|| format!("{} is malformed", file.display()))
+        Testnet::from_stored(&text).with_context(|| format!("{} is malformed", file.display()))
     }
 
     fn observed(&self) -> Result<Observe> {
