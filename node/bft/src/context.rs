@@ -11,26 +11,6 @@ use malachitebft_core_types::{
 };
 use netsplit_core::{Address, Hash, PublicKey, SecretKey, Signature, Validator, ValidatorSet};
 
-/// The index in `set` of the proposer of a round.
-///
-/// Position `height + round` of a golden-ratio sequence, which fills `[0, 1)` evenly, is looked up in the
-/// running sum of powers, in the order of addresses. So each validator proposes in proportion to its power,
-/// its turns are spread and not bunched, a failed round goes to another validator than the one before unless
-/// that holds more than 38 % of the power, and every node computes the same from the set alone.
-pub fn proposer_index(set: &ValidatorSet, height: u64, round: u32) -> usize {
-    /// 2^64 divided by the golden ratio, made odd.
-    const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
-    let point = height.wrapping_add(u64::from(round)).wrapping_mul(GOLDEN);
-    let at = ((u128::from(point) * u128::from(set.total_power())) >> 64) as u64;
-    let mut sum = 0;
-    set.iter()
-        .position(|validator| {
-            sum += validator.power;
-            at < sum
-        })
-        .expect("a point below the total power falls on a validator")
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Addr(pub Address);
 impl fmt::Display for Addr {
@@ -188,7 +168,7 @@ impl Members {
     }
 
     pub fn proposer(&self, height: u64, round: u32) -> Address {
-        self.set.as_slice()[proposer_index(&self.set, height, round)].address
+        self.set.proposer(height, round)
     }
 }
 impl core_types::ValidatorSet<Ctx> for Members {
@@ -243,7 +223,7 @@ impl Context for Ctx {
     type SigningScheme = Scheme;
 
     fn select_proposer<'a>(&self, set: &'a Members, height: At, round: Round) -> &'a Member {
-        &set.members[proposer_index(&set.set, height.0, round.as_u32().unwrap_or(0))]
+        &set.members[set.set.proposer_index(height.0, round.as_u32().unwrap_or(0))]
     }
     fn new_proposal(
         &self,
@@ -291,7 +271,7 @@ mod tests {
         let set = set(&[1, 2, 3, 10]);
         let mut turns = [0u64; 4];
         for height in 1..=16_000 {
-            turns[proposer_index(&set, height, 0)] += 1;
+            turns[set.proposer_index(height, 0)] += 1;
         }
         for (turn, validator) in turns.iter().zip(set.iter()) {
             assert!(turn.abs_diff(validator.power * 1000) < 20, "{turns:?}");
@@ -303,8 +283,8 @@ mod tests {
         for count in 3..=20 {
             let set = set(&vec![5; count]);
             for height in 1..2000 {
-                assert_ne!(proposer_index(&set, height, 0), proposer_index(&set, height, 1));
-                assert_eq!(proposer_index(&set, height, 1), proposer_index(&set, height + 1, 0));
+                assert_ne!(set.proposer_index(height, 0), set.proposer_index(height, 1));
+                assert_eq!(set.proposer_index(height, 1), set.proposer_index(height + 1, 0));
             }
         }
     }
@@ -312,6 +292,6 @@ mod tests {
     #[test]
     fn all_of_the_power_range_is_reached() {
         let set = set(&[netsplit_core::MAX_TOTAL_POWER - 1, 1]);
-        assert!((1..100_000).all(|height| proposer_index(&set, height, 7) < 2));
+        assert!((1..100_000).all(|height| set.proposer_index(height, 7) < 2));
     }
 }

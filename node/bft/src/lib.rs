@@ -7,7 +7,7 @@
 //! the order in which they must happen. Whatever an output reveals is durable in the log before `step`
 //! returns it.
 //!
-//! **Proposer rule.** See [`context::proposer_index`]: a low-discrepancy sequence over `height + round`,
+//! **Proposer rule.** See [`netsplit_core::ValidatorSet::proposer_index`]: a low-discrepancy sequence over `height + round`,
 //! weighted by power, a pure function of the validator set.
 
 mod application;

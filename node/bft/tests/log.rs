@@ -14,7 +14,7 @@ use std::time::Duration;
 use netsplit_bft::wal::file::FileStorage;
 use netsplit_bft::{
     BlockPart, Engine, EngineConfig, Fatal, Input, LogStorage, Message, Output, Proposal, Status,
-    SyncResponse, TimerId, Vote, VoteKind, context::proposer_index,
+    SyncResponse, TimerId, Vote, VoteKind,
 };
 use netsplit_core::{Commit, Hash, Height, SecretKey, Signature};
 use support::{ListApp, MemoryLog, config, peer, validator_key, validators};
@@ -96,7 +96,7 @@ fn sign_vote(i: usize, kind: VoteKind, height: Height, round: u32, block: Option
 
 fn proposer(powers: &[u64], height: Height, round: u32) -> usize {
     let set = validators(powers);
-    let address = set.as_slice()[proposer_index(&set, height, round)].address;
+    let address = set.proposer(height, round);
     (0..powers.len()).find(|i| validator_key(*i).public() == address).unwrap()
 }
 

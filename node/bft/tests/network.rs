@@ -193,11 +193,10 @@ fn forged_votes_are_blamed_and_not_relayed() {
 #[test]
 fn an_invalid_block_costs_a_round() {
     use bytes::Bytes;
-    use netsplit_bft::{BlockPart, Input, Proposal, context::proposer_index};
+    use netsplit_bft::{BlockPart, Input, Proposal};
     use netsplit_core::{Commit, Hash, Signature};
     let set = support::validators(&[1, 1, 1, 1]);
-    let bad = (0..4)
-        .find(|i| support::validator_key(*i).public() == set.as_slice()[proposer_index(&set, 1, 0)].address);
+    let bad = (0..4).find(|i| support::validator_key(*i).public() == set.proposer(1, 0));
     let bad = bad.unwrap();
     let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, |_, _| {}), 10 * MS);
     net.engines[bad] = None;

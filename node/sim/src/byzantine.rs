@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use netsplit_bft::{
     BlockPart, Message, PolkaCertificate, Proposal, RoundCertificate, RoundVote, Status, SyncResponse, Vote,
-    VoteKind, context::proposer_index,
+    VoteKind,
 };
 use netsplit_core::{Address, Block, Commit, Domain, Hash, Height, SecretKey, Signature, ValidatorSet};
 
@@ -138,8 +138,7 @@ impl Byzantine {
             return;
         }
         if ids.is_empty() {
-            let proposer =
-                self.validators.as_slice()[proposer_index(&self.validators, height, round)].address;
+            let proposer = self.validators.proposer(height, round);
             if proposer == self.me {
                 self.propose_two(height, round, build, out);
             }

@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use common::*;
 use netsplit_core::ledger::StakeAction::{Bond, Unbond, Withdraw};
-use netsplit_core::ledger::{Delegation, GenesisParts, Rules, StakeAction, StakeRules, Staking, Standing};
+use netsplit_core::ledger::{
+    Delegation, GenesisParts, Revision, Rules, StakeAction, StakeRules, Staking, Standing,
+};
 use netsplit_core::sign_bytes::VoteKind;
 use netsplit_core::{
-    Action, Commit, Evidence, Hash, Seal, SignedTransaction, SignedVote, TransactionBody, Validator,
+    Action, Address, Commit, Evidence, Hash, Seal, SignedTransaction, SignedVote, TransactionBody, Validator,
     ValidatorSet,
 };
 use netsplit_store::{Chain, Draft, MemoryStore};
@@ -20,20 +22,31 @@ const REWARD: u64 = 100;
 /// Candidate 0 proposes all blocks, and is a quorum with any other.
 struct Net {
     chain: Chain<Arc<MemoryStore>>,
+    /// Its vote is in no commit.
     away: Option<u64>,
+    /// The rounds that it should propose fail.
+    is_dead: bool,
     evidence: Vec<Evidence>,
 }
 
 fn open(store: Arc<MemoryStore>) -> Net {
+    open_under(Revision::NEWEST, store)
+}
+
+fn open_under(revision: Revision, store: Arc<MemoryStore>) -> Net {
     let founders = [9000, 3000, 2000, 1000]
         .into_iter()
         .zip(0..)
         .map(|(power, number)| Validator { address: key(number).public(), power });
     let rules =
         Rules::Stake(StakeRules { validators: 3, epoch_ms: 1000, unbonding_ms: 2000, reward: REWARD });
-    let genesis =
-        GenesisParts { rules, validators: ValidatorSet::new(founders.collect()).unwrap(), ..genesis(1) };
-    Net { chain: Chain::open(store, &genesis).unwrap(), away: None, evidence: Vec::new() }
+    let genesis = GenesisParts {
+        rules,
+        protocol_version: revision.number(),
+        validators: ValidatorSet::new(founders.collect()).unwrap(),
+        ..genesis(300)
+    };
+    Net { chain: Chain::open(store, &genesis).unwrap(), away: None, is_dead: false, evidence: Vec::new() }
 }
 
 impl Net {
@@ -65,17 +78,21 @@ impl Net {
             seal: Seal::Bft,
         };
         let block = chain.build_on(&chain.as_parent(), draft, &mut |_, _| ()).unwrap();
-        let votes = self
-            .elected()
-            .into_iter()
-            .filter(|number| Some(*number) != self.away)
-            .map(|number| vote(number, height, Some(block.id())));
+        let fails = |round: &u32| {
+            self.is_dead
+                && Some(chain.validators(height).proposer(height, *round))
+                    == self.away.map(|away| key(away).public())
+        };
+        let round = (0..10).take_while(fails).count() as u32;
+        let votes = self.elected().into_iter().filter(|number| Some(*number) != self.away).map(|number| {
+            SignedVote::sign(&CHAIN, VoteKind::Precommit, height, round, Some(block.id()), &key(number))
+        });
         chain
             .commit(
                 check(chain, &block),
                 &Commit::new(
                     height,
-                    0,
+                    round,
                     block.id(),
                     votes.map(|vote| (vote.validator, vote.signature)).collect(),
                 ),
@@ -91,15 +108,26 @@ impl Net {
     }
 
     fn act(&self, candidate: u64, action: StakeAction) -> bool {
-        let nonce = self.chain.account(&account(0).public()).unwrap().nonce;
-        let body = TransactionBody {
-            chain_id: CHAIN,
-            nonce,
-            fee: 0,
-            gas_limit: 0,
-            action: Action::Stake { candidate: key(candidate).public(), action },
-        };
-        self.block(vec![Arc::new(SignedTransaction::sign(&body, &account(0)))])
+        self.block(vec![self.signed(0, key(candidate).public(), action)])
+    }
+
+    fn signed(&self, owner: u64, candidate: Address, action: StakeAction) -> Arc<SignedTransaction> {
+        let nonce = self.chain.account(&account(owner).public()).unwrap().nonce;
+        let action = Action::Stake { candidate, action };
+        let body = TransactionBody { chain_id: CHAIN, nonce, fee: 0, gas_limit: 0, action };
+        Arc::new(SignedTransaction::sign(&body, &account(owner)))
+    }
+
+    /// An account acts as its own candidate.
+    fn stand(&self, owner: u64, action: StakeAction) -> bool {
+        self.block(vec![self.signed(owner, account(owner).public(), action)])
+    }
+
+    /// Accounts 1 to 252 stand, the first with the least stake.
+    fn fill_list(&self) {
+        let bond = |owner| self.signed(owner, account(owner).public(), Bond { amount: 1 + owner.min(2) });
+        self.block((1..=252).map(bond).collect());
+        assert_eq!(self.staking().candidates.len(), 256);
     }
 }
 
@@ -154,15 +182,62 @@ fn signing_twice_costs_stake_once_also_what_is_unbonding() {
 
 #[test]
 fn a_validator_that_is_away_for_an_epoch_is_set_aside() {
-    let mut net = open(Arc::default());
-    for (away, blocks, standing) in
-        [(Some(2), 8, Standing::Eligible), (None, 2, Standing::Eligible), (Some(2), 20, Standing::SetAside)]
-    {
-        net.away = away;
-        net.wait(blocks);
-        assert_eq!(net.staking().candidates[&key(2).public()].standing, standing);
+    for revision in [Revision::First, Revision::Second] {
+        let mut net = open_under(revision, Arc::default());
+        net.is_dead = true;
+        for (away, blocks, standing) in [
+            (Some(2), 8, Standing::Eligible),
+            (None, 2, Standing::Eligible),
+            (Some(2), 30, Standing::SetAside),
+        ] {
+            net.away = away;
+            net.wait(blocks);
+            assert_eq!(net.staking().candidates[&key(2).public()].standing, standing, "{revision:?}");
+        }
+        assert_eq!(net.elected(), [0, 1, 3]);
     }
-    assert_eq!(net.elected(), [0, 1, 3]);
+}
+
+#[test]
+fn a_validator_whose_votes_come_late_keeps_its_seat_but_under_the_first_rules() {
+    for (revision, elected) in [(Revision::First, [0, 1, 3]), (Revision::Second, [0, 1, 2])] {
+        let mut net = open_under(revision, Arc::default());
+        net.away = Some(2);
+        net.wait(40);
+        assert_eq!(net.elected(), elected);
+    }
+}
+
+#[test]
+fn more_stake_takes_the_place_of_the_weakest_candidate_whose_money_stays_free() {
+    let closed = open_under(Revision::First, Arc::default());
+    closed.fill_list();
+    assert!(!closed.stand(253, Bond { amount: 100 }));
+
+    let net = open(Arc::default());
+    net.fill_list();
+    let is_listed = |owner| net.staking().candidates.contains_key(&account(owner).public());
+    assert!(!net.stand(253, Bond { amount: 2 }), "as much as the weakest is too little");
+    assert!(net.stand(253, Bond { amount: 3 }));
+    assert!(is_listed(253) && !is_listed(1));
+    assert!(net.stand(1, Unbond { amount: 1 }));
+    net.wait(20);
+    assert!(net.stand(1, Withdraw) && !is_listed(1));
+    assert_eq!(net.chain.account(&account(1).public()).unwrap().balance, 1_000_000 - 1);
+    assert!(net.stand(1, Bond { amount: 3 }), "with the coin that it still has");
+    assert_eq!(net.staking().candidates[&account(1).public()].stake, 4);
+    assert_eq!(net.staking().candidates.len(), 256);
+}
+
+#[test]
+fn a_candidate_that_was_pushed_out_is_slashed_and_never_returns() {
+    let mut net = open(Arc::default());
+    net.fill_list();
+    net.stand(253, Bond { amount: 3 });
+    let signed = |block| SignedVote::sign(&CHAIN, VoteKind::Precommit, 1, 0, block, &account(1));
+    net.evidence.extend(Evidence::new(signed(None), signed(Some(CHAIN))));
+    net.wait(1);
+    assert!(!net.stand(1, Bond { amount: 1000 }));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The candidates of a chain with stake.
 
-use netsplit_core::ledger::{Delegation, Staking, Standing};
+use netsplit_core::ledger::{Candidate, Delegation, Staking, Standing};
 use netsplit_proto::node as wire;
 use netsplit_store::{Chain, Store};
 use tonic::Status;
@@ -8,15 +8,27 @@ use tonic::Status;
 use super::blocks::store_error;
 use super::convert::address_of;
 
+/// Candidates that were pushed out of the list, among which an owner's delegations are looked for.
+const MAX_PUSHED_OUT: usize = 10_000;
+
 pub(super) fn read<S: Store>(chain: &Chain<S>, owner: &str) -> Result<wire::Stakes, Status> {
     let owner = (!owner.is_empty()).then(|| address_of(owner)).transpose()?;
     let staking = Staking::read(&chain.state()).map_err(|error| store_error(&error))?;
     let staking = staking.ok_or_else(|| Status::failed_precondition("this chain has no stake"))?;
     let mut stakes = Vec::new();
-    for (address, candidate) in &staking.candidates {
+    let limit = if owner.is_some() { MAX_PUSHED_OUT } else { 0 };
+    let pushed_out = chain.records::<Candidate>(&(), None, limit).map_err(|error| store_error(&error))?;
+    for (address, candidate) in
+        staking.candidates.iter().chain(pushed_out.iter().map(|(key, one)| (key, one)))
+    {
         let own = Delegation::read(&chain.state(), address, owner.as_ref().unwrap_or(address))
             .map_err(|error| store_error(&error))?;
+        let is_listed = staking.candidates.contains_key(address);
+        if !is_listed && own.shares == 0 && own.unbonding == 0 {
+            continue;
+        }
         let standing = match candidate.standing {
+            Standing::Eligible | Standing::SetAside if !is_listed => "pushed out",
             Standing::Eligible => "eligible",
             Standing::SetAside => "set aside",
             Standing::Slashed { .. } => "slashed",

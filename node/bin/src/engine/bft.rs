@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use netsplit_bft::context::proposer_index;
 use netsplit_bft::{Application, Engine, Fatal, Input, LogStorage, Message, Output, RoundState};
 use netsplit_net::{Class, NetEvent, NetHandle, PeerKind};
 use netsplit_proto::node as wire;
@@ -70,7 +69,7 @@ impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
                 .map(|one| wire::Validator { address: one.address.to_string(), power: one.power })
                 .collect(),
             proposers: (height..height + FORESEEN)
-                .map(|height| proposer_index(&set, height, 0) as u32)
+                .map(|height| set.proposer_index(height, 0) as u32)
                 .collect(),
             ..wire::Status::default()
         }

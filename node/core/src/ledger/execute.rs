@@ -60,7 +60,7 @@ pub fn execute_transaction<V: StateView>(
     match &body.action {
         Action::Transfer { to, amount } => credit(&mut own, to, *amount)?,
         Action::Stake { candidate, action } => {
-            stake::execute(&mut own, (signer, candidate), *action, block.time_ms)?;
+            stake::execute(&mut own, signer, candidate, *action, block)?;
         }
         Action::Operation(operation) => {
             let (done, changes) =

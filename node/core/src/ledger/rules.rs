@@ -4,7 +4,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use serde::{Deserialize, Serialize};
 
 use super::execute::credit;
-use super::{ExecuteError, Overlay, StateView, stake};
+use super::{ExecuteError, Overlay, Revision, StateView, stake};
 use crate::{Block, Height, ValidatorSet};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
@@ -65,10 +65,11 @@ impl Rules {
         &self,
         state: &mut Overlay<V>,
         block: &Block,
+        revision: Revision,
     ) -> Result<Option<ValidatorSet>, ExecuteError> {
         match self {
             Self::Fixed => Ok(None),
-            Self::Stake(_) => stake::end_block(state, block),
+            Self::Stake(_) => stake::end_block(state, block, revision),
             Self::Work(rules) => {
                 credit(state, &block.header.proposer, rules.reward_at(block.header.height)).map(|()| None)
             }

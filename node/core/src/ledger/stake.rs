@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::execute::credit;
-use super::{ExecuteError, Overlay, StakeRules, StateError, StateView, TransactionError};
-use crate::{Address, Block, Validator, ValidatorSet, decode, encode};
+use super::{
+    BlockContext, ExecuteError, Overlay, Record, Revision, StakeRules, StateError, StateView,
+    TransactionError,
+};
+use crate::{Address, Block, Commit, Validator, ValidatorSet, decode, encode};
 
 const STAKING_KEY: &[u8] = b"s";
 const DELEGATION_PREFIX: u8 = b'd';
@@ -17,9 +20,15 @@ pub const MAX_CANDIDATES: usize = 256;
 /// The proposer keeps one part in so many of a reward; the rest adds to its stake.
 const COMMISSION: u64 = 10;
 /// One part in so many is burnt for signing twice.
-const PENALTY: u64 = 20;
-/// A validator is away after a whole epoch and so many blocks without it: a stalled chain sets none aside.
+const SLASH_DIVISOR: u64 = 20;
+/// Under the first rules a validator is away after a whole epoch and so many blocks without its signature: a
+/// stalled chain sets none aside.
 const AWAY_BLOCKS: u32 = 10;
+/// Under later rules it must also have missed so many turns to propose, in place of those blocks. A commit holds
+/// the first two thirds of the votes, so the signature of a distant validator is in none.
+const AWAY_TURNS: u32 = 2;
+/// The failed rounds of one height that count, at most.
+const COUNTED_ROUNDS: u32 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Staking {
@@ -37,8 +46,23 @@ pub struct Candidate {
     pub stake: u64,
     pub standing: Standing,
     shares: u64,
-    /// Blocks in a row without its signature, and the time of the first.
-    missed: (u32, u64),
+    absence: Absence,
+}
+
+/// A candidate that a stronger one has pushed out of the list. Its delegators still unbond and withdraw, it can
+/// still be slashed, and it returns by a bond of its own.
+impl Record for Candidate {
+    const PREFIX: u8 = b'r';
+    type Key = Address;
+}
+
+/// The blocks in a row that a validator has neither signed nor proposed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+struct Absence {
+    /// Those blocks under the first rules; later the turns to propose that it has missed in them.
+    missed: u32,
+    /// The time of the first; 0 while it is present.
+    since_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
@@ -79,6 +103,10 @@ pub enum StakeError {
     Slashed(Address),
     #[error("there are {MAX_CANDIDATES} candidates, the most allowed")]
     Full,
+    #[error(
+        "there are {MAX_CANDIDATES} candidates: a new one needs more stake than the weakest, which has {0}"
+    )]
+    TooWeak(u64),
     #[error("the amount is less than one share of the stake")]
     TooLittle,
     #[error("{amount} is more than the {bonded} that the account has with this candidate")]
@@ -130,8 +158,68 @@ impl Staking {
         state.set(STAKING_KEY.to_vec(), Some(encode(self)));
     }
 
-    pub fn can_slash(&self, accused: &Address) -> bool {
-        self.candidates.get(accused).is_some_and(|candidate| !candidate.is_slashed())
+    /// The candidate, whether it is in the list or was pushed out.
+    pub fn candidate(
+        &self,
+        state: &impl StateView,
+        address: &Address,
+    ) -> Result<Option<Candidate>, StateError> {
+        match self.candidates.get(address) {
+            Some(listed) => Ok(Some(*listed)),
+            None => Candidate::read(state, address),
+        }
+    }
+
+    /// Whether proof that this validator has signed twice would cost it stake.
+    pub fn can_slash(&self, state: &impl StateView, accused: &Address) -> Result<bool, StateError> {
+        Ok(self.candidate(state, accused)?.is_some_and(|candidate| !candidate.is_slashed()))
+    }
+
+    /// Adds a candidate to the list. If that is full, the weakest one without a seat makes room.
+    fn enlist<V: StateView>(
+        &mut self,
+        state: &mut Overlay<V>,
+        address: Address,
+        candidate: Candidate,
+        revision: Revision,
+    ) -> Result<(), StakeError> {
+        if self.candidates.len() >= MAX_CANDIDATES {
+            let has_seat =
+                |one: &Address| self.validators.get(one).or(self.last_validators.get(one)).is_some();
+            let unseated = self.candidates.iter().filter(|(one, _)| !has_seat(one));
+            let weakest =
+                unseated.min_by_key(|(_, one)| one.strength()).filter(|_| revision > Revision::First);
+            let (&leaves, &weakest) = weakest.ok_or(StakeError::Full)?;
+            if candidate.stake <= weakest.strength() {
+                return Err(StakeError::TooWeak(weakest.strength()));
+            }
+            self.candidates.remove(&leaves);
+            weakest.write(state, &leaves);
+        }
+        if revision > Revision::First {
+            Candidate::remove(state, &address);
+        }
+        self.candidates.insert(address, candidate);
+        Ok(())
+    }
+
+    /// How many of the rounds before the deciding one this validator should have proposed.
+    fn missed_turns(&self, validator: &Address, commit: &Commit) -> u32 {
+        let failed = 0..commit.round.min(COUNTED_ROUNDS);
+        failed.map(|round| u32::from(self.last_validators.proposer(commit.height, round) == *validator)).sum()
+    }
+
+    /// The absence of a candidate after this block.
+    fn absence(&self, address: &Address, before: Absence, block: &Block, revision: Revision) -> Absence {
+        let commit = &block.last_commit;
+        let is_present = *address == block.header.proposer
+            || commit.signatures.iter().any(|(signer, _)| signer == address);
+        if is_present || self.last_validators.get(address).is_none() {
+            return Absence::default();
+        }
+        let missed = if revision == Revision::First { 1 } else { self.missed_turns(address, commit) };
+        let since_ms = if before == Absence::default() { block.header.time_ms } else { before.since_ms };
+        Absence { missed: before.missed.saturating_add(missed), since_ms }
     }
 
     /// Of equal stakes the smaller address wins. Without any eligible candidate the validators stay.
@@ -155,6 +243,23 @@ impl Candidate {
 
     fn is_slashed(&self) -> bool {
         matches!(self.standing, Standing::Slashed { .. })
+    }
+
+    /// The stake that keeps it in a full list.
+    fn strength(&self) -> u64 {
+        if self.is_slashed() { 0 } else { self.stake }
+    }
+
+    fn slash(&mut self, at_ms: u64) {
+        if !self.is_slashed() {
+            self.stake -= self.stake / SLASH_DIVISOR;
+            self.standing = Standing::Slashed { at_ms };
+        }
+    }
+
+    fn make_eligible(&mut self) {
+        self.standing = Standing::Eligible;
+        self.absence = Absence::default();
     }
 
     /// Rounding always favours those who stay.
@@ -184,25 +289,22 @@ impl Delegation {
 /// A bond has been debited already.
 pub(super) fn execute<V: StateView>(
     state: &mut Overlay<V>,
-    (owner, with): (&Address, &Address),
+    owner: &Address,
+    with: &Address,
     action: StakeAction,
-    now_ms: u64,
+    block: &BlockContext,
 ) -> Result<(), ExecuteError> {
+    let now_ms = block.time_ms;
     let mut staking = Staking::read(state)?.ok_or(StakeError::NoStake)?;
     let stands = owner == with && matches!(action, StakeAction::Bond { .. });
-    if stands {
-        staking.candidates.entry(*with).or_default();
-    }
-    if staking.candidates.len() > MAX_CANDIDATES {
-        return Err(StakeError::Full.into());
-    }
-    let candidate = staking.candidates.get_mut(with).ok_or(StakeError::NoCandidate(*with))?;
+    let known = staking.candidate(state, with)?;
+    let mut candidate = known.or(stands.then(Candidate::default)).ok_or(StakeError::NoCandidate(*with))?;
     let mut own = Delegation::read(state, with, owner)?;
     // Unbonding is no escape from a penalty that comes before its end.
     if let Standing::Slashed { at_ms } = candidate.standing
         && (at_ms + 1..=at_ms + staking.rules.unbonding_ms).contains(&own.free_at_ms)
     {
-        own.unbonding -= own.unbonding / PENALTY;
+        own.unbonding -= own.unbonding / SLASH_DIVISOR;
     }
     match action {
         StakeAction::Bond { .. } if candidate.is_slashed() => return Err(StakeError::Slashed(*with).into()),
@@ -216,7 +318,7 @@ pub(super) fn execute<V: StateView>(
             candidate.shares += shares;
             own.shares += shares;
             if stands && candidate.standing == Standing::SetAside {
-                (candidate.standing, candidate.missed) = Default::default();
+                candidate.make_eligible();
             }
         }
         StakeAction::Unbond { amount } => {
@@ -238,6 +340,11 @@ pub(super) fn execute<V: StateView>(
         }
         StakeAction::Withdraw => credit(state, owner, std::mem::take(&mut own.unbonding))?,
     }
+    match staking.candidates.get_mut(with) {
+        Some(listed) => *listed = candidate,
+        None if stands => staking.enlist(state, *with, candidate, block.revision)?,
+        None => candidate.write(state, with),
+    }
     own.write(state, with, owner);
     staking.write(state);
     Ok(())
@@ -246,31 +353,32 @@ pub(super) fn execute<V: StateView>(
 pub(super) fn end_block<V: StateView>(
     state: &mut Overlay<V>,
     block: &Block,
+    revision: Revision,
 ) -> Result<Option<ValidatorSet>, ExecuteError> {
     let mut staking = Staking::read(state)?.ok_or(StakeError::NoStake)?;
-    let (rules, now_ms, proposer) = (staking.rules, block.header.time_ms, block.header.proposer);
-    for (address, candidate) in &mut staking.candidates {
-        if *address == proposer {
+    let rules = staking.rules;
+    let now_ms = block.header.time_ms;
+    let away_after = if revision == Revision::First { AWAY_BLOCKS } else { AWAY_TURNS };
+    let mut candidates = std::mem::take(&mut staking.candidates);
+    for (address, candidate) in &mut candidates {
+        if *address == block.header.proposer {
             let shared = if candidate.shares == 0 { 0 } else { rules.reward - rules.reward / COMMISSION };
             candidate.stake = candidate.stake.saturating_add(shared);
             credit(state, address, rules.reward - shared)?;
         }
-        let has_signed =
-            *address == proposer || block.last_commit.signatures.iter().any(|(signer, _)| signer == address);
-        let (blocks, since_ms) = match candidate.missed {
-            _ if has_signed || staking.last_validators.get(address).is_none() => (0, 0),
-            (0, _) => (1, now_ms),
-            (blocks, since_ms) => (blocks.saturating_add(1), since_ms),
-        };
-        candidate.missed = (blocks, since_ms);
-        if candidate.is_slashed() {
-            continue;
-        }
-        if block.evidence.iter().any(|evidence| evidence.first.validator == *address) {
-            candidate.stake -= candidate.stake / PENALTY;
-            candidate.standing = Standing::Slashed { at_ms: now_ms };
-        } else if blocks >= AWAY_BLOCKS && now_ms - since_ms >= rules.epoch_ms {
+        candidate.absence = staking.absence(address, candidate.absence, block, revision);
+        let Absence { missed, since_ms } = candidate.absence;
+        if !candidate.is_slashed() && missed >= away_after && now_ms - since_ms >= rules.epoch_ms {
             candidate.standing = Standing::SetAside;
+        }
+    }
+    staking.candidates = candidates;
+    for accused in block.evidence.iter().map(|evidence| &evidence.first.validator) {
+        if let Some(listed) = staking.candidates.get_mut(accused) {
+            listed.slash(now_ms);
+        } else if let Some(mut pushed_out) = Candidate::read(state, accused)? {
+            pushed_out.slash(now_ms);
+            pushed_out.write(state, accused);
         }
     }
     staking.last_validators = staking.validators.clone();

@@ -94,6 +94,31 @@ impl ValidatorSet {
     }
 
     /// By address.
+    /// The index of the proposer of a round.
+    ///
+    /// Position `height + round` of a golden-ratio sequence, which fills `[0, 1)` evenly, is looked up in the
+    /// running sum of powers, in the order of addresses. So each validator proposes in proportion to its power,
+    /// its turns are spread and not bunched, a failed round goes to another validator than the one before unless
+    /// that holds more than 38 % of the power, and every node computes the same from the set alone.
+    pub fn proposer_index(&self, height: u64, round: u32) -> usize {
+        /// 2^64 divided by the golden ratio, made odd.
+        const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
+        let point = height.wrapping_add(u64::from(round)).wrapping_mul(GOLDEN);
+        let at = ((u128::from(point) * u128::from(self.total_power())) >> 64) as u64;
+        let mut sum = 0;
+        self.iter()
+            .position(|validator| {
+                sum += validator.power;
+                at < sum
+            })
+            .expect("a point below the total power falls on a validator")
+    }
+
+    /// The proposer of a round; see [`Self::proposer_index`].
+    pub fn proposer(&self, height: u64, round: u32) -> Address {
+        self.as_slice()[self.proposer_index(height, round)].address
+    }
+
     pub fn iter(&self) -> std::slice::Iter<'_, Validator> {
         self.sorted.iter()
     }

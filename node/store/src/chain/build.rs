@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use netsplit_core::ledger::{
-    BlockContext, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, Staking, TransactionError,
-    execute_transaction,
+    BlockContext, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, TransactionError, execute_transaction,
 };
 use netsplit_core::{
     Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, WholeBlock, encode,
@@ -78,10 +77,8 @@ impl<S: Store> Chain<S> {
     ) -> Result<(Block, Executed), StoreError> {
         let Draft { proposer, time_ms, transactions, last_commit, mut evidence, seal } = draft;
         let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
-        let staking = Staking::read(&state)?;
-        evidence.retain(|proof| {
-            staking.as_ref().is_some_and(|staking| staking.can_slash(&proof.first.validator))
-        });
+        let slashable = self.slashable(&evidence)?.unwrap_or_default();
+        evidence.retain(|proof| slashable.contains(&proof.first.validator));
         evidence.truncate(MAX_EVIDENCE);
         let head = parent.head;
         let validators_hash = self.validators(head.height + 1).hash();
@@ -133,7 +130,7 @@ impl<S: Store> Chain<S> {
         }
         header.tx_root = Block::tx_root(&included);
         let mut block = Block { header, transactions: included, last_commit, evidence };
-        let elected = self.rules.end_block(&mut state, &block).map_err(StoreError::Reward)?;
+        let elected = self.rules.end_block(&mut state, &block, self.revision).map_err(StoreError::Reward)?;
         if let Some(elected) = &elected {
             block.header.next_validators_hash = elected.hash();
         }

@@ -9,8 +9,8 @@ use netsplit_core::ledger::{
 };
 use netsplit_core::verify::verify_batch_threaded;
 use netsplit_core::{
-    Block, BodyMismatch, Commit, CommitError, DecodeError, EvidenceError, Hash, Height, Seal,
-    SignedTransaction, ValidatorSet, WholeBlock,
+    Address, Block, BodyMismatch, Commit, CommitError, DecodeError, Evidence, EvidenceError, Hash, Height,
+    Seal, SignedTransaction, ValidatorSet, WholeBlock,
 };
 
 use super::{Chain, HeadInfo, Parent, Receipts};
@@ -228,24 +228,37 @@ impl<S: Store> Chain<S> {
             .last_commit
             .verify(&self.id, head.height, &head.id, &self.validators(head.height))
             .map_err(InvalidBlock::LastCommit)?;
+        // By the state, since nodes keep the validators of different past heights.
+        let slashable = self.slashable(&block.evidence)?;
         for (index, evidence) in block.evidence.iter().enumerate() {
             let height = evidence.first.height;
             if height == 0 || height >= block.header.height {
                 return Err(InvalidBlock::EvidenceHeight { index, height }.into());
             }
-            // By the state, since nodes keep the validators of different past heights.
-            let staking = Staking::read(&self.state()).map_err(StoreError::State)?;
-            let is_validator = |accused: &_| {
-                staking.as_ref().map_or_else(
-                    || self.validators(height).get(accused).is_some(),
-                    |staking| staking.can_slash(accused),
-                )
+            let is_validator = |accused: &_| match &slashable {
+                Some(slashable) => slashable.contains(accused),
+                None => self.validators(height).get(accused).is_some(),
             };
             evidence
                 .verify_with(&self.id, is_validator)
                 .map_err(|source| InvalidBlock::Evidence { index, source })?;
         }
         Ok(())
+    }
+
+    /// Those of the accused that have stake to lose; `None` on a chain without stake, and without evidence.
+    pub(super) fn slashable(&self, evidence: &[Evidence]) -> Result<Option<Vec<Address>>, StoreError> {
+        if evidence.is_empty() {
+            return Ok(None);
+        }
+        let Some(staking) = Staking::read(&self.state())? else { return Ok(None) };
+        let mut slashable = Vec::new();
+        for accused in evidence.iter().map(|proof| proof.first.validator) {
+            if staking.can_slash(&self.state(), &accused)? {
+                slashable.push(accused);
+            }
+        }
+        Ok(Some(slashable))
     }
 
     fn check_signatures(
@@ -283,7 +296,7 @@ impl<S: Store> Chain<S> {
             fuel += receipt.as_ref().map_or(0, |receipt| receipt.fuel);
             receipts.extend(receipt.map(|receipt| (index as u32, receipt)));
         }
-        let elected = self.rules.end_block(&mut state, block).map_err(StoreError::Reward)?;
+        let elected = self.rules.end_block(&mut state, block, self.revision).map_err(StoreError::Reward)?;
         Ok(Executed { changes: state.into_diff(), receipts, elected })
     }
 }
