@@ -26,5 +26,5 @@ pub use error::StoreError;
 pub use memory::MemoryStore;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb::RocksStore;
-pub use store::{Batch, Column, Pairs, Store};
+pub use store::{Batch, Column, Cursor, Pairs, Store};
 pub use tree::ProvenValue;

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use crate::error::StoreError;
-use crate::store::{Batch, Column, Pairs, Store};
+use crate::store::{Batch, Column, Cursor, Pairs, Store};
 
 /// What a batch replaced, in the order of its operations.
 type Undo = Vec<(Column, Vec<u8>, Option<Bytes>)>;
@@ -100,6 +100,11 @@ impl Store for MemoryStore {
         let contents = self.lock();
         let range = contents.columns[column.index()].range(from.to_vec()..until.to_vec());
         Ok(range.take(limit).map(|(key, value)| (Bytes::copy_from_slice(key), value.clone())).collect())
+    }
+
+    fn cursor(&self, column: Column) -> Cursor<'_> {
+        let pairs = self.lock().columns[column.index()].clone();
+        Box::new(pairs.into_iter().map(|(key, value)| Ok((key.into(), value))))
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {

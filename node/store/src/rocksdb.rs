@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::error::StoreError;
 use crate::recent::Recent;
-use crate::store::{Batch, Column, Pairs, Store};
+use crate::store::{Batch, Column, Cursor, Pairs, Store};
 
 const MIB: usize = 1 << 20;
 const CACHE: usize = 4 * MIB;
@@ -54,6 +54,18 @@ impl RocksStore {
         let db = DB::open_cf_descriptors(&options, folder, families)
             .map_err(|error| newer_columns(&options, folder).unwrap_or_else(|| fail(error)))?;
         Ok(Self { db, recent: RwLock::new(Recent::new()) })
+    }
+
+    /// RocksDB's iterator sees the database as it was when it was made.
+    fn pairs(
+        &self,
+        column: Column,
+        options: ReadOptions,
+    ) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> {
+        self.db.iterator_cf_opt(self.family(column), options, IteratorMode::Start).map(|pair| {
+            let (key, value) = pair.map_err(|error| StoreError::backend("scan", error))?;
+            Ok((Bytes::from(key), Bytes::from(value)))
+        })
     }
 
     fn family(&self, column: Column) -> &ColumnFamily {
@@ -129,14 +141,14 @@ impl Store for RocksStore {
         if from >= until {
             return Ok(Vec::new());
         }
-        self.db
-            .iterator_cf_opt(self.family(column), options, IteratorMode::Start)
-            .take(limit)
-            .map(|pair| {
-                let (key, value) = pair.map_err(|error| StoreError::backend("scan", error))?;
-                Ok((Bytes::from(key), Bytes::from(value)))
-            })
-            .collect()
+        self.pairs(column, options).take(limit).collect()
+    }
+
+    fn cursor(&self, column: Column) -> Cursor<'_> {
+        let mut options = ReadOptions::default();
+        // One pass over everything would push out what blocks need.
+        options.fill_cache(false);
+        Box::new(self.pairs(column, options))
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {

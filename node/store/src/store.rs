@@ -103,6 +103,9 @@ impl Batch {
 /// Keys with their values.
 pub type Pairs = Vec<(Bytes, Bytes)>;
 
+/// The pairs of one column in the order of their keys, as they were when it was made.
+pub type Cursor<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;
+
 /// An ordered key-value store. One writer and any number of readers use it at a time; a reader sees a batch
 /// wholly or not at all, and two reads may see different batches.
 pub trait Store: Send + Sync {
@@ -110,6 +113,9 @@ pub trait Store: Send + Sync {
 
     /// The first `limit` pairs with `from <= key < until`, in the order of keys.
     fn scan(&self, column: Column, from: &[u8], until: &[u8], limit: usize) -> Result<Pairs, StoreError>;
+
+    /// Later commits neither show in it nor wait for it.
+    fn cursor(&self, column: Column) -> Cursor<'_>;
 
     /// Applies `batch` atomically. It survives the end of the process, and of the machine only after
     /// [`Store::sync`]; of batches that are not synced, a machine's end loses the latest ones first.
@@ -126,6 +132,10 @@ impl<S: Store + ?Sized> Store for Arc<S> {
 
     fn scan(&self, column: Column, from: &[u8], until: &[u8], limit: usize) -> Result<Pairs, StoreError> {
         (**self).scan(column, from, until, limit)
+    }
+
+    fn cursor(&self, column: Column) -> Cursor<'_> {
+        (**self).cursor(column)
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {

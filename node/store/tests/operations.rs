@@ -52,7 +52,7 @@ fn a_snapshot_has_contracts_and_no_removed_record_and_receipts_go_with_their_blo
     advance(&chain, vec![burn(3), signed(4, add.clone())]);
     assert_eq!(chain.event_heights(&contract, u64::MAX, 9).unwrap(), [2, 1]);
 
-    let (_, snapshot) = chain.snapshot().unwrap().unwrap();
+    let (_, snapshot) = chain.snapshot(usize::MAX).unwrap().unwrap();
     advance(&chain, Vec::new());
     late.restore(late.check_snapshot(&snapshot, &chain.certified_header(3).unwrap().unwrap()).unwrap())
         .unwrap();

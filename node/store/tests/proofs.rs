@@ -21,7 +21,7 @@ fn chain(height: u64) -> Chain<Arc<MemoryStore>> {
 #[test]
 fn a_chain_goes_on_from_a_snapshot_and_refuses_one_with_any_byte_changed() {
     let (ahead, behind) = (chain(9), chain(4));
-    let (height, bytes) = ahead.snapshot().unwrap().unwrap();
+    let (height, bytes) = ahead.snapshot(usize::MAX).unwrap().unwrap();
     advance(&ahead, vec![transfer(1, 0, 2, 5)]);
     let next = ahead.certified_header(height + 1).unwrap().unwrap();
     for place in 0..bytes.len() {

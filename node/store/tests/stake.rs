@@ -143,7 +143,7 @@ fn a_delegation_decides_the_next_election_also_for_a_restarted_or_restored_node(
     net.wait(7);
     assert_eq!(net.elected(), [0, 1, 2]);
     net.wait(1);
-    let (height, snapshot) = net.chain.snapshot().unwrap().unwrap();
+    let (height, snapshot) = net.chain.snapshot(usize::MAX).unwrap().unwrap();
     let net = open(Arc::clone(net.chain.store()));
     assert_eq!(net.elected(), [0, 1, 3]);
 

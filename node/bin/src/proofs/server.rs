@@ -12,15 +12,16 @@ use netsplit_store::{Chain, RocksStore, StoreError};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::Client;
-use super::wire::{Answer, CHUNK_BYTES, LONG_POLL, MAX_OPEN, ProofMessage, Question};
+use super::wire::{Answer, CHUNK_BYTES, LONG_POLL, MAX_OPEN, MAX_SNAPSHOT_BYTES, ProofMessage, Question};
 
 /// Frames that may wait for [`serve`].
 pub(crate) const MAX_FRAMES: usize = 256;
-/// A snapshot is dropped when no peer has read it for the first time, and replaced after the second.
+/// A snapshot that no peer has read for this long is dropped.
 const UNREAD: Duration = Duration::from_secs(3);
+/// A snapshot that is this old is replaced.
 pub(super) const SNAPSHOT_LIFE: Duration = Duration::from_mins(2);
 /// A header is read with its block, so large blocks make short answers.
 const READING: Duration = Duration::from_millis(20);
@@ -28,6 +29,8 @@ const READING: Duration = Duration::from_millis(20);
 struct Reader {
     chain: Arc<Chain<RocksStore>>,
     snapshot: Option<Snapshot>,
+    /// When the state was last found too large for a snapshot; finding that out costs as much as making one.
+    too_large_at: Option<Instant>,
 }
 
 struct Snapshot {
@@ -44,7 +47,7 @@ pub(crate) async fn serve(
     head: watch::Receiver<Height>,
     client: Arc<Client>,
 ) -> anyhow::Result<()> {
-    let reader = Arc::new(Mutex::new(Reader { chain, snapshot: None }));
+    let reader = Arc::new(Mutex::new(Reader { chain, snapshot: None, too_large_at: None }));
     let mut open: HashMap<PeerId, usize> = HashMap::new();
     let mut answers = JoinSet::new();
     let mut sweep = tokio::time::interval(UNREAD);
@@ -99,16 +102,7 @@ impl Reader {
             Question::Headers { from } => Some(self.headers(from)?),
             Question::Value { key } => Some(Answer::Value(self.chain.prove(&key)?)),
             Question::Snapshot => {
-                if self.snapshot.as_ref().is_none_or(|snapshot| {
-                    now > snapshot.made + SNAPSHOT_LIFE || snapshot.height < self.chain.first_block()
-                }) {
-                    self.snapshot = self.chain.snapshot()?.map(|(height, bytes)| Snapshot {
-                        height,
-                        bytes,
-                        made: now,
-                        read: Instant::now(),
-                    });
-                }
+                self.renew_snapshot(now)?;
                 self.snapshot.as_ref().map(|snapshot| Answer::Snapshot {
                     height: snapshot.height,
                     chunks: snapshot.bytes.len().div_ceil(CHUNK_BYTES) as u32,
@@ -121,6 +115,24 @@ impl Reader {
                 })
             }
         })
+    }
+
+    fn renew_snapshot(&mut self, now: Instant) -> Result<(), StoreError> {
+        let is_current = |snapshot: &Snapshot| {
+            now <= snapshot.made + SNAPSHOT_LIFE && snapshot.height >= self.chain.first_block()
+        };
+        let is_too_large = self.too_large_at.is_some_and(|at| now <= at + SNAPSHOT_LIFE);
+        if self.snapshot.as_ref().is_some_and(is_current) || is_too_large || self.chain.height() == 0 {
+            return Ok(());
+        }
+        self.snapshot = None;
+        if let Some((height, bytes)) = self.chain.snapshot(MAX_SNAPSHOT_BYTES)? {
+            self.snapshot = Some(Snapshot { height, bytes, made: now, read: Instant::now() });
+        } else {
+            warn!(MAX_SNAPSHOT_BYTES, "the state is too large for a snapshot");
+            self.too_large_at = Some(now);
+        }
+        Ok(())
     }
 
     fn headers(&self, from: Height) -> Result<Answer, StoreError> {

@@ -12,11 +12,9 @@ use tracing::{info, warn};
 
 use super::Client;
 use super::server::SNAPSHOT_LIFE;
-use super::wire::{Answer, CHUNK_BYTES, Question};
+use super::wire::{Answer, CHUNK_BYTES, MAX_SNAPSHOT_BYTES, Question};
 use crate::engine::EngineHandle;
 
-/// It is held in memory until all of it is proven: two million accounts.
-const MAX_BYTES: usize = 128 << 20;
 const CHUNKS_AT_A_TIME: usize = 4;
 const RETRY: Duration = Duration::from_millis(250);
 
@@ -58,7 +56,7 @@ async fn fetch(client: &Client, peer: PeerId, own: Height) -> Option<(Vec<u8>, C
     let Answer::Snapshot { height, chunks } = client.ask(peer, Question::Snapshot).await? else {
         return None;
     };
-    if height <= own + 1 || chunks as usize > MAX_BYTES / CHUNK_BYTES {
+    if height <= own + 1 || chunks as usize > MAX_SNAPSHOT_BYTES / CHUNK_BYTES {
         return None;
     }
     info!(%peer, height, chunks, "fetching a snapshot");

@@ -11,6 +11,8 @@ use netsplit_store::ProvenValue;
 const VERSION: u8 = 0xE1;
 /// Of a snapshot's chunk, and about that of the headers in one answer.
 pub(crate) const CHUNK_BYTES: usize = 192 << 10;
+/// A snapshot is held in memory until all of it is proven: two million accounts.
+pub(crate) const MAX_SNAPSHOT_BYTES: usize = 128 << 20;
 /// Questions of one peer that are answered at a time; others are dropped.
 pub(crate) const MAX_OPEN: usize = 16;
 /// How long a question waits for a header that is not final yet.

@@ -13,7 +13,7 @@ use super::index::put_index;
 use super::record::{self, HeadRecord, PruneRecord};
 use super::{Chain, HeadInfo, Pruned, Retention};
 use crate::error::StoreError;
-use crate::store::{Batch, Column, Pairs, Store};
+use crate::store::{Batch, Column, Store};
 use crate::tree;
 
 type Contents = (Block, Commit, Vec<(Vec<u8>, Vec<u8>)>);
@@ -49,14 +49,29 @@ pub enum InvalidSnapshot {
 }
 
 impl<S: Store> Chain<S> {
-    /// The snapshot of the head, with its height; `None` at the genesis. A commit waits while the state is read.
-    pub fn snapshot(&self) -> Result<Option<(Height, Bytes)>, StoreError> {
+    /// The snapshot of the head, with its height; `None` at the genesis, and if it would have more than
+    /// `max_bytes`. No commit waits while the state is read.
+    pub fn snapshot(&self, max_bytes: usize) -> Result<Option<(Height, Bytes)>, StoreError> {
         let unchanging = self.writer();
         let Some((block, commit)) = self.block(self.height())? else { return Ok(None) };
-        let state = self.all_of(Column::State)?;
+        let state = self.store.cursor(Column::State);
         drop(unchanging);
-        let state: Vec<(&[u8], &[u8])> = state.iter().map(|(key, value)| (&key[..], &value[..])).collect();
-        Ok(Some((commit.height, [block, encode(&(commit, state))].concat().into())))
+
+        // The encoding of `Contents`, pair by pair, so that the state is in memory once.
+        let mut bytes = [block, encode(&commit)].concat();
+        let count_at = bytes.len();
+        let mut count = 0_u32;
+        bytes.extend(count.to_le_bytes());
+        for pair in state {
+            let (key, value) = pair?;
+            bytes.extend_from_slice(&encode(&(&key[..], &value[..])));
+            count += 1;
+            if bytes.len() > max_bytes {
+                return Ok(None);
+            }
+        }
+        bytes[count_at..][..size_of::<u32>()].copy_from_slice(&count.to_le_bytes());
+        Ok(Some((commit.height, bytes.into())))
     }
 
     /// `next` is the header after the snapshot's block, which has the root of its state.
@@ -109,8 +124,8 @@ impl<S: Store> Chain<S> {
         for column in
             Column::ALL.into_iter().filter(|column| !matches!(column, Column::Meta | Column::Validators))
         {
-            for (key, _) in self.all_of(column)? {
-                batch.delete(column, key);
+            for pair in self.store.cursor(column) {
+                batch.delete(column, pair?.0);
             }
         }
         batch.append(new);
@@ -125,10 +140,5 @@ impl<S: Store> Chain<S> {
         writer.pruned = pruned;
         *self.head.write().unwrap_or_else(PoisonError::into_inner) = head;
         self.sync()
-    }
-
-    fn all_of(&self, column: Column) -> Result<Pairs, StoreError> {
-        const ABOVE_ALL_KEYS: [u8; 64] = [0xFF; 64];
-        self.store.scan(column, &[], &ABOVE_ALL_KEYS, usize::MAX)
     }
 }
