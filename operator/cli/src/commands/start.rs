@@ -38,6 +38,20 @@ pub fn patience(target: &dyn Target, testnet: &Testnet) -> units::Duration {
     units::Duration(target.patience() + testnet.first_final())
 }
 
+/// Names a rate of the links at which sessions take longer to open than nodes wait; empty for any other.
+fn narrow_links(testnet: &Testnet) -> String {
+    const NARROW_BITS: u64 = 100_000;
+    let rates = testnet.links.iter().flat_map(|base| {
+        let of_rows = base.rows().into_iter().map(|row| row.links.rate);
+        of_rows.chain([base.links.rate]).flatten()
+    });
+    let Some(rate) = rates.min().filter(|rate| *rate < NARROW_BITS) else { return String::new() };
+    format!(
+        "`links` has a rate of {}, which may be too low for the nodes to open their sessions and to vote: raise it\n",
+        netsplit_spec::units::format_bits(rate)
+    )
+}
+
 /// Waits until every node holds a final block, a new one where it had some already. Shows progress on
 /// standard error.
 pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<State> {
@@ -52,9 +66,12 @@ pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<S
         let Ok(next) = next else {
             spinner.finish_and_clear();
             let why = if problem.is_empty() { problem } else { format!("{problem}\n") };
+            // Only a hint depends on it.
+            let testnet = launched.handle.current_spec().await.ok();
             bail!(
-                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{why}{}",
+                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{}",
                 timeout.as_secs(),
+                testnet.as_ref().map(narrow_links).unwrap_or_default(),
                 launched.handle.diagnosis().await
             );
         };
