@@ -1,6 +1,7 @@
-//! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time, and
-//! the check of generated documents.
+//! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time; the
+//! check of generated documents; damaged inputs for decoders.
 
+pub mod decoders;
 mod generated;
 
 use std::time::{Duration, Instant};
