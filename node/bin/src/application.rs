@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
+use netsplit_core::ledger::Moment;
 use netsplit_core::{
     Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet, WholeBlock,
 };
@@ -23,17 +24,25 @@ const MAX_CHECKED: usize = 4;
 /// Bytes of a block that are not transactions, at most: header, evidence, and a commit of 128 validators.
 const OVERHEAD_BYTES: usize = 32 << 10;
 
+/// A valid block, and when this node first had it.
+pub(crate) struct Held {
+    checked: CheckedBlock,
+    since: Instant,
+}
+
 pub(crate) struct ChainApplication<S> {
     pub chain: Arc<Chain<S>>,
     pub pool: Arc<Pool>,
     pub feed: Arc<Feed>,
     pub metrics: Arc<Metrics>,
     pub clock: Clock,
+    /// When this process first had the last final block, or started.
+    pub head_since: Instant,
     /// Gets the fees of the blocks that this node proposes; a full node never proposes.
     pub proposer: Option<Address>,
     pub retention: Retention,
     /// Blocks found valid on the current head.
-    pub checked: Vec<CheckedBlock>,
+    pub checked: Vec<Held>,
     /// One proof against each validator that has signed twice.
     pub evidence: BTreeMap<Address, Evidence>,
 }
@@ -55,7 +64,7 @@ impl<S: Store> ChainApplication<S> {
         if self.checked.len() == MAX_CHECKED {
             self.checked.remove(0);
         }
-        self.checked.push(checked);
+        self.checked.push(Held { checked, since: Instant::now() });
     }
 
     /// Stores a final block, and tells the mempool and the followers.
@@ -103,6 +112,7 @@ impl<S: Store> ChainApplication<S> {
         self.feed.join_at(last.height);
         self.chain.restore(snapshot).map_err(|error| Fatal::application("restore", last.height, error))?;
         self.checked.clear();
+        self.head_since = Instant::now();
         self.pool.clear(last.height);
         last.own = Own { final_at_ms: (self.clock)(), executed_root: Some(self.chain.head().state_root) };
         self.feed.publish(last);
@@ -123,9 +133,14 @@ impl<S: Store> Application for ChainApplication<S> {
         let room = limits.max_block_bytes.saturating_sub(OVERHEAD_BYTES);
         let candidates = self.pool.take(limits.max_block_transactions, room);
         let mut obsolete = Vec::new();
+        let moment = Moment {
+            now_ms: (self.clock)(),
+            parent_ms: self.chain.head().time_ms,
+            waited_ms: self.head_since.elapsed().as_millis() as u64,
+        };
         let draft = Draft {
             proposer,
-            time_ms: (self.clock)(),
+            time_ms: self.chain.revision().block_time(moment),
             transactions: candidates,
             last_commit: last_commit.clone(),
             evidence: self.evidence.values().cloned().collect(),
@@ -149,7 +164,7 @@ impl<S: Store> Application for ChainApplication<S> {
         match self.check_block(block, now_ms)? {
             Ok(checked) => {
                 let id = checked.id();
-                if !self.checked.iter().any(|held| held.id() == id) {
+                if !self.checked.iter().any(|held| held.checked.id() == id) {
                     let header = &checked.block().header;
                     if self.proposer != Some(header.proposer) {
                         self.metrics.block_propagation.observe(seconds_between(header.time_ms, now_ms));
@@ -167,9 +182,11 @@ impl<S: Store> Application for ChainApplication<S> {
 
     fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         let fatal = |error: StoreError| Fatal::application("decide", commit.height, error);
-        let held = self.checked.iter().position(|checked| checked.id() == commit.block);
+        let held = self.checked.iter().position(|held| held.checked.id() == commit.block);
+        let held = held.map(|position| self.checked.swap_remove(position));
+        self.head_since = held.as_ref().map_or_else(Instant::now, |held| held.since);
         let checked = match held {
-            Some(position) => self.checked.swap_remove(position),
+            Some(held) => held.checked,
             // Only a vote depends on the clock; this block is decided.
             None => self.check_block(block, u64::MAX)?.map_err(|reason| {
                 Fatal::application("decide", commit.height, format!("the decided block is invalid: {reason}"))

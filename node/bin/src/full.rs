@@ -58,6 +58,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         feed: feed.clone(),
         metrics: metrics.clone(),
         clock: about.clock.clone(),
+        head_since: std::time::Instant::now(),
         proposer: about.validator,
         retention: Retention { blocks: config.retention.blocks, states: config.retention.states },
         checked: Vec::new(),
@@ -77,7 +78,12 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         let pow = Pow::open(
             setup,
             rules,
-            pow::Host { app: application, net: net.clone(), accepted: accepted.clone() },
+            pow::Host {
+                app: application,
+                net: net.clone(),
+                accepted: accepted.clone(),
+                started: std::time::Instant::now(),
+            },
         );
         engine::spawn(|| pow, links)?
     } else {

@@ -12,13 +12,13 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use netsplit_core::ledger::WorkRules;
-use netsplit_core::{Address, Block, Commit, Hash, Header, PublicKey, SignedTransaction, WholeBlock};
+use netsplit_core::ledger::{Revision, WorkRules};
+use netsplit_core::{Address, Block, Commit, Hash, Header, Height, PublicKey, SignedTransaction, WholeBlock};
 use netsplit_store::{Chain, CheckError, CheckedBlock, InvalidBlock, Store, StoreError};
 
 pub use mine::Strategy;
 pub use peers::Message;
-use tree::Tree;
+use tree::{Timing, Tree};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
@@ -33,6 +33,9 @@ pub struct Config {
 pub trait Host {
     /// Unix time.
     fn now_ms(&self) -> u64;
+
+    /// A monotonic clock, which no fault sets.
+    fn uptime_ms(&self) -> u64;
 
     /// May drop the message.
     fn send(&mut self, to: &PublicKey, message: &Message);
@@ -78,7 +81,11 @@ pub struct Engine<S, H> {
     best: Hash,
     /// The same among those that are not withheld. Peers and finality follow it.
     public: Hash,
+    /// When `best` changed, by [`Host::uptime_ms`].
+    best_since_ms: u64,
     peers: BTreeMap<PublicKey, peers::Peer>,
+    /// The height that most peers had reached when one last told its tip.
+    peers_height: Height,
     template: Option<mine::Template>,
 }
 
@@ -86,6 +93,8 @@ impl<S: Store, H: Host> Engine<S, H> {
     pub fn open(config: Config, chain: Arc<Chain<S>>, host: H) -> Result<Self, StoreError> {
         let (tree, head, stored) = (Tree::new(&chain, &config)?, chain.head().id, chain.unfinal()?);
         let mut engine = Self {
+            best_since_ms: host.uptime_ms(),
+            peers_height: 0,
             host,
             counts: Counts::default(),
             config,
@@ -98,10 +107,12 @@ impl<S: Store, H: Host> Engine<S, H> {
         };
         // All of them before any becomes final: a losing branch may have more blocks than the best one.
         let mut best = head;
+        // Under the first rules a block was stored only if it was on time.
+        let now_ms = if engine.chain.revision() == Revision::First { u64::MAX } else { engine.host.now_ms() };
         for block in stored {
-            match engine.check(&block, u64::MAX) {
-                Ok(Some(checked)) => {
-                    engine.tree.add(checked);
+            match engine.check(&block, now_ms) {
+                Ok(Some((checked, timing))) => {
+                    engine.tree.add(checked, timing);
                     best = engine.tree.heavier(best, block.id());
                 }
                 // Its branch had lost when the node stopped.
@@ -131,7 +142,7 @@ impl<S: Store, H: Host> Engine<S, H> {
     }
 
     /// `None` for a block that is known, or that cannot be judged now.
-    fn check(&self, block: &Block, now_ms: u64) -> Result<Option<CheckedBlock>, CheckError> {
+    fn check(&self, block: &Block, now_ms: u64) -> Result<Option<(CheckedBlock, Timing)>, CheckError> {
         let header = &block.header;
         if self.tree.knows(&block.id()) || (self.tree.is_full() && header.parent != self.best) {
             return Ok(None);
@@ -142,17 +153,29 @@ impl<S: Store, H: Host> Engine<S, H> {
             self.host.waiting(id.short()).as_deref() == Some(transaction)
         };
         let block = WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?;
-        match self.chain.check_on(&parent, &block, now_ms, &is_verified) {
-            // This node's clock may be the wrong one.
-            Err(CheckError::Invalid(InvalidBlock::TimeAhead { .. })) => Ok(None),
-            checked => checked.map(Some),
+        let timing = self.timing(header.time_ms, parent.head.time_ms, now_ms);
+        // This node's clock may be the wrong one, so it blames no peer.
+        if timing == Timing::Early && self.chain.revision() == Revision::First {
+            return Ok(None);
+        }
+        Ok(Some((self.chain.check_on(&parent, &block, u64::MAX, &is_verified)?, timing)))
+    }
+
+    fn timing(&self, time_ms: u64, parent_ms: u64, now_ms: u64) -> Timing {
+        let limits = self.chain.limits();
+        if time_ms <= now_ms.saturating_add(limits.max_time_ahead_ms) {
+            Timing::OnTime
+        } else if time_ms <= self.chain.revision().latest_time(limits, parent_ms, now_ms) {
+            Timing::AsItsParent
+        } else {
+            Timing::Early
         }
     }
 
     /// `from` is `None` for an own block. True if it was new.
     fn accept(&mut self, block: &Block, from: Option<&PublicKey>) -> Result<bool, StoreError> {
-        let checked = match self.check(block, self.host.now_ms()) {
-            Ok(Some(checked)) => checked,
+        let (checked, timing) = match self.check(block, self.host.now_ms()) {
+            Ok(Some(found)) => found,
             Ok(None) => return Ok(false),
             Err(CheckError::Store(error)) => return Err(error),
             Err(CheckError::Invalid(error)) => {
@@ -162,7 +185,7 @@ impl<S: Store, H: Host> Engine<S, H> {
         };
         let id = checked.id();
         self.chain.keep_unfinal(&checked)?;
-        self.tree.add(checked);
+        self.tree.add(checked, timing);
         // Before the switch, which takes the block's transactions from the mempool.
         if from.is_some() && self.tree.heavier(self.public, id) == id {
             self.announce(&id, from);
@@ -190,7 +213,9 @@ impl<S: Store, H: Host> Engine<S, H> {
         }
         self.chain.set_tip(self.tree.changes(&best));
         let (undone, done) = self.tree.fork(&self.best, &best);
-        (self.best, self.template) = (best, None);
+        self.best = best;
+        self.best_since_ms = self.host.uptime_ms();
+        self.template = None;
         self.host.switched(&undone, &done)
     }
 

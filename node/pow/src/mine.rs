@@ -1,5 +1,6 @@
 //! Finding blocks, and when to show them.
 
+use netsplit_core::ledger::Moment;
 use netsplit_core::{Block, Commit, Hash, Seal};
 use netsplit_store::{Draft, Store, StoreError};
 
@@ -20,21 +21,34 @@ pub enum Strategy {
 #[derive(Debug)]
 pub(crate) struct Template {
     block: Block,
+    /// By [`Host::uptime_ms`].
     built_ms: u64,
 }
 
 impl<S: Store, H: Host> Engine<S, H> {
-    /// Tries so many nonces.
+    /// Whether most peers have final blocks above this node's best one. A node that mined then, as one without
+    /// data whose peers have pruned, would make a chain of its own final.
+    pub fn is_behind(&self) -> bool {
+        self.peers_height > self.tree.height(&self.best) + self.config.rules.final_depth
+    }
+
+    /// Tries so many nonces, unless it [is behind](Self::is_behind).
     pub fn mine(&mut self, hashes: u64) -> Result<(), StoreError> {
-        let (now_ms, lasts_ms) = (self.host.now_ms(), self.config.block_time_ms / REFRESHES);
-        self.template.take_if(|template| now_ms.abs_diff(template.built_ms) > lasts_ms);
+        if self.is_behind() {
+            return Ok(());
+        }
+        let uptime_ms = self.host.uptime_ms();
+        let lasts_ms = self.config.block_time_ms / REFRESHES;
+        self.template.take_if(|template| uptime_ms - template.built_ms > lasts_ms);
+        let mut time_ms = self.next_time();
         for _ in 0..hashes {
             if self.template.is_none() {
-                self.template = self.build(now_ms)?;
+                time_ms = self.next_time();
+                self.template = self.build(time_ms)?;
             }
             let Some(Template { block: Block { header, .. }, .. }) = &mut self.template else { break };
             self.counts.hashes += 1;
-            header.time_ms = header.time_ms.max(now_ms);
+            header.time_ms = header.time_ms.max(time_ms);
             header.seal = Seal::Pow { difficulty: work::difficulty(header), nonce: self.counts.hashes };
             if let Some(found) = self.template.take_if(|template| work::is_solved(&template.block.header)) {
                 self.counts.mined += 1;
@@ -44,18 +58,27 @@ impl<S: Store, H: Host> Engine<S, H> {
         Ok(())
     }
 
-    fn build(&self, now_ms: u64) -> Result<Option<Template>, StoreError> {
+    fn next_time(&self) -> u64 {
+        self.chain.revision().block_time(Moment {
+            now_ms: self.host.now_ms(),
+            parent_ms: self.tree.time_ms(&self.best),
+            waited_ms: self.host.uptime_ms() - self.best_since_ms,
+        })
+    }
+
+    fn build(&self, time_ms: u64) -> Result<Option<Template>, StoreError> {
         let Some(parent) = self.tree.parent(&self.best, &self.chain)? else { return Ok(None) };
         let draft = Draft {
             proposer: self.config.miner,
-            time_ms: now_ms,
+            time_ms,
             transactions: self.host.take(),
             last_commit: Commit::genesis(self.chain.chain_id()),
             evidence: Vec::new(),
             seal: Seal::Pow { difficulty: self.difficulty(), nonce: 0 },
         };
         // What does not apply on this branch may apply on another, and stays in the mempool.
-        Ok(Some(Template { block: self.chain.build_on(&parent, draft, &mut |_, _| ())?, built_ms: now_ms }))
+        let block = self.chain.build_on(&parent, draft, &mut |_, _| ())?;
+        Ok(Some(Template { block, built_ms: self.host.uptime_ms() }))
     }
 
     /// Whether peers are to see the branch of `best` now. Attackers are honest until a block is final.

@@ -54,6 +54,8 @@ pub(crate) struct Peer {
     /// Until it delivers a new block, or the next tick.
     is_asked: bool,
     answers: u32,
+    /// Of the last tip that it has told.
+    height: Option<Height>,
 }
 
 impl<S: Store, H: Host> Engine<S, H> {
@@ -70,16 +72,35 @@ impl<S: Store, H: Host> Engine<S, H> {
         self.peers.len()
     }
 
+    /// The peers that have told their tips.
+    pub fn heard_peers(&self) -> usize {
+        self.peers.values().filter(|peer| peer.height.is_some()).count()
+    }
+
     /// Once each second.
     pub fn tick(&mut self) {
-        for peer in std::mem::take(&mut self.peers).into_keys() {
-            self.peer_up(peer);
+        for peer in self.peers.values_mut() {
+            *peer = Peer { height: peer.height, ..Peer::default() };
         }
+        for peer in self.peers.keys().copied().collect::<Vec<_>>() {
+            self.send_tip(&peer);
+        }
+    }
+
+    /// A minority of peers that lie cannot raise the height that most have reached.
+    fn hear(&mut self, from: &PublicKey, height: Height) {
+        self.peers.entry(*from).and_modify(|peer| peer.height = Some(height));
+        let mut heights: Vec<Height> = self.peers.values().filter_map(|peer| peer.height).collect();
+        heights.sort_unstable();
+        self.peers_height = heights.get(heights.len().saturating_sub(1) / 2).copied().unwrap_or(0);
     }
 
     pub fn receive(&mut self, from: &PublicKey, message: Message) -> Result<(), StoreError> {
         match message {
-            Message::Tip { height, id } => self.seek(from, height, &id),
+            Message::Tip { height, id } => {
+                self.hear(from, height);
+                self.seek(from, height, &id);
+            }
             Message::Outline(outline) => {
                 let (height, id) = (outline.header().height, outline.header().id());
                 if !self.tree.knows(&id)

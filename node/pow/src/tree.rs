@@ -26,6 +26,20 @@ struct Place {
     /// Of its branch, since some final block.
     work: u64,
     next_difficulty: u32,
+    /// The branch has an [early](Timing::Early) block, and is not followed before it has so much work.
+    held_until_work: u64,
+}
+
+/// A block's time against this node's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Timing {
+    /// So are all blocks below it, since time never falls.
+    OnTime,
+    /// Ahead, but by no more than a step from its parent.
+    AsItsParent,
+    /// Its branch is followed once it has gained the work of half the final depth. Then most miners have taken
+    /// the block, and a node that waited for its own clock would be left behind.
+    Early,
 }
 
 impl Place {
@@ -38,6 +52,7 @@ impl Place {
             time_ms: header.time_ms,
             work: self.work + u64::from(difficulty),
             next_difficulty: work::next_difficulty(difficulty, took_ms, config.block_time_ms),
+            held_until_work: self.held_until_work,
         }
     }
 }
@@ -50,6 +65,7 @@ impl Tree {
             time_ms: chain.genesis_time_ms(),
             work: 0,
             next_difficulty: config.rules.first_difficulty,
+            held_until_work: 0,
         };
         // The next difficulty follows from the last two headers.
         for height in head.height.saturating_sub(1)..=head.height {
@@ -82,9 +98,18 @@ impl Tree {
         self.place(id).next_difficulty
     }
 
-    /// Of equals the first.
+    /// Of equals the first, and never a second one that is held for its time.
     pub fn heavier(&self, first: Hash, second: Hash) -> Hash {
-        if self.place(&second).work > self.place(&first).work { second } else { first }
+        let Place { work, held_until_work, .. } = self.place(&second);
+        if work > self.place(&first).work && work >= held_until_work { second } else { first }
+    }
+
+    pub fn height(&self, id: &Hash) -> Height {
+        self.place(id).height
+    }
+
+    pub fn time_ms(&self, id: &Hash) -> u64 {
+        self.place(id).time_ms
     }
 
     /// From `tip` down, without the final block.
@@ -116,9 +141,20 @@ impl Tree {
         }))
     }
 
-    pub fn add(&mut self, block: CheckedBlock) {
+    pub fn add(&mut self, block: CheckedBlock, timing: Timing) {
         let header = &block.block().header;
-        self.blocks.insert(block.id(), (self.place(&header.parent).then(header, &self.config), block));
+        let parent = self.place(&header.parent);
+        let mut place = parent.then(header, &self.config);
+        match timing {
+            Timing::OnTime => place.held_until_work = 0,
+            Timing::Early if parent.work >= parent.held_until_work => {
+                // In work, not in blocks: late times make a branch's blocks cheap.
+                let blocks = self.config.rules.final_depth.div_ceil(2);
+                place.held_until_work = place.work + blocks * u64::from(work::difficulty(header));
+            }
+            Timing::Early | Timing::AsItsParent => {}
+        }
+        self.blocks.insert(block.id(), (place, block));
     }
 
     /// Makes a child of the root the root. Returns it, and all blocks that do not descend from it.

@@ -14,7 +14,12 @@ pub(crate) fn difficulty(header: &Header) -> u32 {
 }
 
 pub(crate) fn is_solved(header: &Header) -> bool {
-    header.id().short().checked_mul(difficulty(header).into()).is_some()
+    header.id().short() <= target(difficulty(header))
+}
+
+/// The greatest hash that solves a block: one in `difficulty` hashes does.
+fn target(difficulty: u32) -> u64 {
+    u64::MAX / u64::from(difficulty.max(1))
 }
 
 pub(crate) fn check(header: &Header, expected: u32) -> Result<(), InvalidBlock> {

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
-use netsplit_core::ledger::{GenesisParts, StakeAction};
+use netsplit_core::ledger::{GenesisParts, Moment, StakeAction};
 use netsplit_core::{
     Action, Address, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction, TransactionBody,
     ValidatorSet, WholeBlock,
 };
-use netsplit_store::{Chain, CheckError, CheckedBlock, Draft, MemoryStore};
+use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, MemoryStore};
 
 use crate::fuse::Fuse;
 use crate::node::validator;
@@ -41,6 +41,10 @@ pub struct SimApp {
     fuse: Fuse,
     rng: Rng,
     checked: Option<CheckedBlock>,
+    /// When it got `checked`, by a correct clock.
+    checked_since_ms: u64,
+    /// The same for the last final block, or when it booted.
+    head_since_ms: u64,
 }
 
 impl SimApp {
@@ -54,7 +58,26 @@ impl SimApp {
         let chain =
             Chain::open(store, &shared.genesis).map_err(|error| Fatal::application("open", 0, error))?;
         let chain = chain.with_threads(std::num::NonZeroUsize::MIN);
-        Ok(Self { chain, evidence: None, node, shared, fuse, rng, checked: None })
+        let head_since_ms = shared.clock_ms.get();
+        Ok(Self {
+            chain,
+            evidence: None,
+            node,
+            shared,
+            fuse,
+            rng,
+            checked: None,
+            checked_since_ms: 0,
+            head_since_ms,
+        })
+    }
+
+    /// Returns the validators of the next height.
+    pub fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<ValidatorSet, Fatal> {
+        self.burn("restore")?;
+        self.chain.restore(snapshot).map_err(|error| self.failed("restore", error))?;
+        self.burn("restore")?;
+        Ok((*self.chain.validators(self.height() + 1)).clone())
     }
 
     /// The time by this node's clock.
@@ -118,9 +141,14 @@ impl Application for SimApp {
         self.burn("propose")?;
         let transfers = self.transfers()?;
         let proposer = validator(self.node);
+        let moment = Moment {
+            now_ms: self.now_ms(),
+            parent_ms: self.chain.head().time_ms,
+            waited_ms: self.shared.clock_ms.get() - self.head_since_ms,
+        };
         let draft = Draft {
             proposer,
-            time_ms: self.now_ms(),
+            time_ms: self.chain.revision().block_time(moment),
             transactions: transfers,
             last_commit: last_commit.clone(),
             evidence: self.evidence.iter().cloned().collect(),
@@ -129,6 +157,7 @@ impl Application for SimApp {
         let (block, checked) =
             self.chain.propose(draft, &mut |_, _| ()).map_err(|error| self.failed("build", error))?;
         self.checked = checked;
+        self.checked_since_ms = self.shared.clock_ms.get();
         Ok(block)
     }
 
@@ -137,6 +166,7 @@ impl Application for SimApp {
             Ok(checked) => {
                 let id = checked.id();
                 self.checked = Some(checked);
+                self.checked_since_ms = self.shared.clock_ms.get();
                 Ok(Verdict::Valid { id })
             }
             Err(CheckError::Invalid(reason)) => Ok(Verdict::Invalid { reason: reason.to_string() }),
@@ -147,6 +177,7 @@ impl Application for SimApp {
     fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         self.burn("decide")?;
         let known = self.checked.take().filter(|checked| checked.id() == commit.block);
+        self.head_since_ms = if known.is_some() { self.checked_since_ms } else { self.shared.clock_ms.get() };
         let checked = if let Some(checked) = known {
             checked
         } else {

@@ -128,6 +128,12 @@ impl Checker {
         }
     }
 
+    /// A node has lost all its data, or has replaced it with a snapshot: its chain begins at this height.
+    pub fn begins_anew(&mut self, node: usize, first: Height) {
+        self.claimed[node] = 0;
+        self.checked[node] = first as usize - 1;
+    }
+
     /// A node came up with a chain of this height.
     pub fn booted(&mut self, node: usize, height: Height) {
         if height < self.claimed[node] {

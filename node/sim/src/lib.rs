@@ -1,6 +1,6 @@
 //! The real consensus engine, log and ledger of many nodes in one thread, under virtual time: lossy and
-//! partitioned links, nodes that crash at any effect and forget what was not synced, and one Byzantine
-//! validator. A seed fixes all of it, so that a failure can be run again.
+//! partitioned links, nodes that crash at any effect and forget what was not synced, wrong clocks, a node that
+//! loses all its data and restores a snapshot, and one Byzantine validator. A seed fixes all of it, so that a failure can be run again.
 //!
 //! ```text
 //! seed -> Scenario -> World: events by virtual time -> Engine::step -> outputs -> network -> events
@@ -14,6 +14,7 @@ mod fuse;
 mod mining;
 mod network;
 mod node;
+mod outcome;
 mod rng;
 mod scenario;
 mod shrink;
@@ -26,9 +27,9 @@ use std::sync::Arc;
 use netsplit_bft::Verifier;
 use netsplit_core::ledger::Rules;
 
-pub use scenario::{Consensus, Mutation, Scenario, Topology};
+pub use outcome::Outcome;
+pub use scenario::{Consensus, Mutation, Scenario, Topology, Wipe};
 pub use shrink::shrink;
-pub use world::Outcome;
 
 /// Virtual microseconds.
 pub type Micros = u64;
@@ -39,11 +40,6 @@ pub const SECOND: Micros = 1_000_000;
 /// Runs one seed.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Outcome {
     run_scenario(Scenario::of(seed, mutation))
-}
-
-/// Runs one seed with clock offsets that end with the faults.
-pub fn run_with_clocks_off(seed: u64) -> Outcome {
-    run_scenario(Scenario::with_clocks_off(seed))
 }
 
 pub fn run_scenario(scenario: Scenario) -> Outcome {

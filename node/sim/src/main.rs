@@ -44,13 +44,15 @@ fn main() -> anyhow::Result<()> {
     let count = outcomes.len().max(1) as u64;
     println!("{count} seeds in {:.1} s", start.elapsed().as_secs_f64());
     println!(
-        "heights {}, virtual seconds {}, messages {}, syncs {}, crashes {} ({} in boot), forged {}, evidence {}, elections or reorganisations {}",
+        "heights {}, virtual seconds {}, messages {}, syncs {}, crashes {} ({} in boot), wipes {} ({} with a snapshot), forged {}, evidence {}, elections or reorganisations {}",
         sum(|o| o.heights),
         sum(|o| o.virtual_time) / SECOND,
         sum(|o| o.messages),
         sum(|o| o.syncs),
         sum(|o| o.crashes),
         sum(|o| o.crashes_in_boot),
+        sum(|o| o.wipes),
+        sum(|o| o.snapshots),
         sum(|o| o.forged),
         sum(|o| o.evidence),
         sum(|o| o.changes),

@@ -29,7 +29,10 @@ type SimChain = Arc<Chain<Arc<MemoryStore>>>;
 
 #[derive(Default)]
 struct Shared {
+    /// By a correct clock.
     now_ms: u64,
+    /// The current offset of each node's clock.
+    off_ms: Vec<i64>,
     transfers: Vec<Arc<SignedTransaction>>,
     sent: Vec<(usize, PublicKey, Message)>,
     finals: BTreeMap<Height, Hash>,
@@ -45,6 +48,11 @@ struct SimHost {
 
 impl Host for SimHost {
     fn now_ms(&self) -> u64 {
+        let shared = self.shared.borrow();
+        shared.now_ms.saturating_add_signed(shared.off_ms[self.node])
+    }
+
+    fn uptime_ms(&self) -> u64 {
         self.shared.borrow().now_ms
     }
 
@@ -63,7 +71,7 @@ impl Host for SimHost {
 
     /// They arrive one a second, so that forks hold different ones.
     fn take(&self) -> Vec<Arc<SignedTransaction>> {
-        let arrived = (self.now_ms() - self.chain.genesis_time_ms()) / 1000;
+        let arrived = (self.uptime_ms() - self.chain.genesis_time_ms()) / 1000;
         self.shared.borrow().transfers.iter().take(arrived as usize).cloned().collect()
     }
 
@@ -114,6 +122,7 @@ pub fn run(mut scenario: Scenario, rules: WorkRules) -> Outcome {
     };
     let shared = Rc::new(RefCell::new(Shared {
         now_ms: genesis.time_ms,
+        off_ms: scenario.clocks_off_ms.clone(),
         transfers: (0..TRANSFERS).flat_map(|nonce| ACCOUNTS.map(move |from| transfer(nonce, from))).collect(),
         byzantine: scenario.byzantine.map(peer_id),
         out: Outcome { seed: scenario.seed, ..Outcome::default() },
@@ -145,6 +154,15 @@ impl World {
             now += STEP;
             self.shared.borrow_mut().now_ms += STEP / 1000;
             self.shared.borrow_mut().out.virtual_time = now;
+            if now >= self.scenario.faults_until {
+                self.shared.borrow_mut().off_ms.fill(0);
+            }
+            // Spread over the run, so that some come after the first final block.
+            if self.scenario.wipe.is_some_and(|wipe| 4 * wipe.at / STEP == now / STEP) {
+                let node = self.engines.len() - 1;
+                self.engines[node] = self.boot(node, Arc::default())?;
+                self.shared.borrow_mut().out.wipes += 1;
+            }
             (0..self.engines.len()).try_for_each(|node| self.step(node, now))?;
             self.deliver(now)?;
         }

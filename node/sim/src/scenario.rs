@@ -80,6 +80,14 @@ impl Cut {
     }
 }
 
+/// The last node, which signs no votes, loses all its data.
+#[derive(Clone, Copy, Debug)]
+pub struct Wipe {
+    pub at: Micros,
+    /// It goes on from a neighbour's snapshot. Miners have none.
+    pub takes_snapshot: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub seed: u64,
@@ -101,6 +109,7 @@ pub struct Scenario {
     pub crashes: Vec<Vec<u64>>,
     /// All nodes crash at once.
     pub power_loss: Option<Micros>,
+    pub wipe: Option<Wipe>,
     pub block_time: Duration,
     pub part_bytes: usize,
     /// The offset of each node's clock in milliseconds, until `faults_until`.
@@ -138,8 +147,9 @@ impl Scenario {
             node.push(rng.range(1, most));
         }
         let low = rng.range(1, 20) * 1000;
-        Self {
+        let scenario = Self {
             seed,
+            wipe: None,
             rules: Rules::Fixed,
             mutation,
             powers,
@@ -156,24 +166,37 @@ impl Scenario {
             part_bytes: if rng.percent(30) { rng.range(200, 800) as usize } else { 192 * 1024 },
             clocks_off_ms: vec![0; n],
             rng,
+        };
+        match seed % 5 {
+            3 => scenario.with_clocks_off(),
+            4 => scenario.with_wipe(),
+            _ => scenario,
         }
     }
 
-    /// The scenario of a seed, with clock offsets far beyond what a proposal's time allows. Every
-    /// validator is honest.
-    pub fn with_clocks_off(seed: u64) -> Self {
-        let mut scenario = Self { byzantine: None, ..Self::of(seed, None) };
-        let one = scenario.rng.below(scenario.powers.len() as u64) as usize;
-        let off = |node: usize, rng: &mut Rng| match seed % 4 {
-            // One is behind; all but one are ahead; one is ahead; each has a time of its own.
+    /// With clock offsets far beyond what a block's time allows. Every validator is honest.
+    fn with_clocks_off(mut self) -> Self {
+        let one = self.rng.below(self.powers.len() as u64) as usize;
+        let kind = self.seed / 5 % 5;
+        let off = |node: usize, rng: &mut Rng| match kind {
+            // One is behind; all but one are ahead; one is ahead; each has a time of its own; all are ahead.
             0 if node == one => -30_000,
             1 if node != one => 60_000,
             2 if node == one => 3_600_000,
             3 => rng.range(0, 80_000) as i64 - 40_000,
+            4 => 600_000,
             _ => 0,
         };
-        scenario.clocks_off_ms = (0..scenario.nodes()).map(|node| off(node, &mut scenario.rng)).collect();
-        scenario
+        self.clocks_off_ms = (0..self.nodes()).map(|node| off(node, &mut self.rng)).collect();
+        Self { byzantine: None, ..self }
+    }
+
+    fn with_wipe(mut self) -> Self {
+        self.full_nodes = 1;
+        self.crashes.resize(self.nodes(), Vec::new());
+        self.clocks_off_ms.resize(self.nodes(), 0);
+        let at = self.rng.range(3 * SECOND, self.faults_until);
+        Self { wipe: Some(Wipe { at, takes_snapshot: self.rng.percent(70) }), ..self }
     }
 
     /// The same faults under another consensus.

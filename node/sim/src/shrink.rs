@@ -33,6 +33,8 @@ fn simpler(scenario: &Scenario) -> Vec<Scenario> {
         with(&|s| s.byzantine = None),
         with(&|s| s.loss_percent = 0),
         with(&|s| s.power_loss = None),
+        with(&|s| s.wipe = None),
+        with(&|s| s.clocks_off_ms.fill(0)),
         with(&|s| s.crashes.fill(Vec::new())),
         with(&|s| s.topology = Topology::Mesh),
     ];
@@ -63,6 +65,12 @@ impl fmt::Display for Scenario {
         )?;
         self.byzantine.iter().try_for_each(|node| writeln!(f, "node {node} is Byzantine"))?;
         self.power_loss.iter().try_for_each(|at| writeln!(f, "all nodes crash ({} ms)", at / 1000))?;
+        if let Some(wipe) = self.wipe {
+            writeln!(f, "node {} loses its data ({} ms)", self.nodes() - 1, wipe.at / 1000)?;
+        }
+        if self.clocks_off_ms.iter().any(|off| *off != 0) {
+            writeln!(f, "clocks are off by {:?} ms", self.clocks_off_ms)?;
+        }
         for cut in &self.cuts {
             let side: Vec<_> = (0..self.nodes()).filter(|node| cut.separates(0, *node)).collect();
             writeln!(f, "nodes {side:?} are cut off from {} to {} ms", cut.from / 1000, cut.until / 1000)?;

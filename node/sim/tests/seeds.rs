@@ -2,9 +2,7 @@
 
 use std::time::Instant;
 
-use netsplit_sim::{
-    Consensus, Mutation, Outcome, SECOND, Scenario, run, run_many, run_with_clocks_off, shrink,
-};
+use netsplit_sim::{Consensus, Mutation, Outcome, SECOND, Scenario, run, run_many, shrink};
 
 /// `make soak` runs ten thousand.
 const SEEDS: u64 = 140;
@@ -29,20 +27,12 @@ fn every_seed_agrees() {
     assert!(sum(|o| o.heights) >= 30 * SEEDS);
     assert!(sum(|o| o.crashes) > SEEDS, "crashes");
     assert!(sum(|o| o.crashes_in_boot) > SEEDS / 50, "crashes while booting");
+    assert!(sum(|o| o.snapshots) > SEEDS / 30, "snapshots");
     assert!(sum(|o| o.forged) > 10 * SEEDS, "forgeries");
     assert!(sum(|o| o.evidence) > SEEDS, "double votes are proven");
     assert!(outcomes.iter().any(|o| o.max_round >= 4), "rounds");
     let recovery = sum(|o| o.recovery) / SEEDS;
     assert!(recovery < 3 * SECOND, "mean recovery {recovery} us");
-}
-
-/// A decided block is valid on every clock: no node stops, and all follow once the clocks are right.
-#[test]
-fn no_clock_stops_a_node_or_the_chain() {
-    for seed in 0..60 {
-        let outcome = run_with_clocks_off(seed);
-        assert_eq!(outcome.failure, None, "seed {seed}");
-    }
 }
 
 /// Runs seeds until one fails; says why it did.
@@ -91,6 +81,7 @@ fn elected_validators_and_miners_agree() {
             assert_eq!(outcome.failure, None, "{consensus:?}, seed {}", outcome.seed);
         }
         let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
+        assert!(sum(|o| o.wipes) > 3, "{consensus:?}");
         assert!(
             sum(|o| o.changes) > 20 && sum(|o| o.crashes) > 20 && sum(|o| o.evidence) > 0,
             "{consensus:?}"

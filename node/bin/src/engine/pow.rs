@@ -30,6 +30,7 @@ pub(crate) struct Host<S> {
     pub net: NetHandle,
     /// To the relay.
     pub accepted: mpsc::Sender<Accepted>,
+    pub started: Instant,
 }
 
 pub(crate) struct Pow<S> {
@@ -40,6 +41,8 @@ pub(crate) struct Pow<S> {
     first_peers: usize,
     /// The budget until then is spent.
     mined_until: Instant,
+    /// At the last tick.
+    was_behind: bool,
 }
 
 fn fatal(error: StoreError) -> Fatal {
@@ -64,6 +67,7 @@ impl<S: Store> Pow<S> {
             hashes_per_second: node.hashes_per_second.unwrap_or(0),
             first_peers: node.peer.peers.len().div_ceil(2).max(node.peer.discovery.is_some().into()),
             mined_until: Instant::now(),
+            was_behind: false,
         })
     }
 
@@ -75,10 +79,19 @@ impl<S: Store> Pow<S> {
         let hashes = |time: Duration| time.div_duration_f64(one_hash) as u32;
         let due = hashes(self.mined_until.elapsed());
         self.mined_until += one_hash * due;
-        if self.engine.tip().is_none() && self.engine.peers() < self.first_peers {
+        if self.engine.tip().is_none() && self.engine.heard_peers() < self.first_peers {
             return Ok(());
         }
         self.engine.mine(due.min(hashes(LONGEST_SLICE) + 1).into())
+    }
+
+    fn tick(&mut self) {
+        self.engine.tick();
+        let is_behind = self.engine.is_behind();
+        if is_behind && !self.was_behind {
+            warn!("most peers are far ahead: no block is mined until one of them has sent the missing ones");
+        }
+        self.was_behind = is_behind;
     }
 
     fn receive(&mut self, peer: &PublicKey, frame: &[u8]) -> Result<(), StoreError> {
@@ -105,7 +118,7 @@ impl<S: Store> Consensus for Pow<S> {
             Stimulus::Net(NetEvent::Frame(frame)) => {
                 self.receive(&frame.peer, &frame.bytes).map_err(fatal)?;
             }
-            Stimulus::Tick => self.engine.tick(),
+            Stimulus::Tick => self.tick(),
             // Without a lag no snapshot is fetched.
             Stimulus::Restore(_) => {}
         }
@@ -158,6 +171,10 @@ impl<S: Store> Consensus for Pow<S> {
 impl<S: Store> netsplit_pow::Host for Host<S> {
     fn now_ms(&self) -> u64 {
         (self.app.clock)()
+    }
+
+    fn uptime_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
     }
 
     fn send(&mut self, to: &PublicKey, message: &Message) {

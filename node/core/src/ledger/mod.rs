@@ -16,6 +16,7 @@ mod record;
 mod revision;
 mod rules;
 mod stake;
+mod time;
 mod token;
 
 pub use account::{Account, account_key, read_account};
@@ -33,4 +34,5 @@ pub use record::{Record, created_by};
 pub use revision::Revision;
 pub use rules::{Rules, StakeRules, WorkRules};
 pub use stake::{Candidate, Delegation, StakeAction, StakeError, Staking, Standing};
+pub use time::Moment;
 pub use token::{Holding, Token, TokenAction, balance, pay};

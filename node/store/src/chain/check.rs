@@ -200,10 +200,7 @@ impl<S: Store> Chain<S> {
             });
         }
         let max_ms = self.limits.max_time_ahead_ms;
-        // The least time that the block can have is valid on every clock. Otherwise a chain whose validators'
-        // clocks were ahead for a while would halt until the right clocks have caught up.
-        let least_ms = head.time_ms.saturating_add(1);
-        if header.time_ms > now_ms.saturating_add(max_ms).max(least_ms) {
+        if header.time_ms > self.revision.latest_time(&self.limits, head.time_ms, now_ms) {
             return Err(InvalidBlock::TimeAhead { time_ms: header.time_ms, now_ms, max_ms });
         }
         Ok(())

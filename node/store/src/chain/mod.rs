@@ -126,6 +126,11 @@ impl<S: Store> Chain<S> {
         self.genesis_time_ms
     }
 
+    /// The revision of its rules.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
     pub fn limits(&self) -> &Limits {
         &self.limits
     }

@@ -1,12 +1,14 @@
 //! Virtual time: events in their order, and what they do.
 
+mod wipe;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netsplit_bft::{Application, Input, Message, Output, PeerId, TimerId, Verifier};
+use netsplit_bft::{Application, Fatal, Input, Message, Output, PeerId, TimerId, Verifier};
 use netsplit_core::{Block, Height};
 
 use crate::app::{Shared, SimApp};
@@ -16,36 +18,12 @@ use crate::fuse::Fuse;
 use crate::network::Network;
 use crate::node::{self, Durable, Slot, peer_id, validator_key};
 use crate::scenario::{ACCOUNTS, Mutation, Scenario};
-use crate::{Micros, SECOND};
+use crate::{Micros, Outcome, SECOND};
 
 /// Heights that every honest node must reach.
 pub const HEIGHTS: Height = 30;
 /// How long after the last fault every honest node must have decided three more heights (and [`HEIGHTS`]).
 const BOUND: Micros = 60 * SECOND;
-
-/// The result of a run.
-#[derive(Clone, Debug, Default)]
-pub struct Outcome {
-    pub seed: u64,
-    pub failure: Option<String>,
-    /// Equal for equal histories.
-    pub trace: u64,
-
-    /// Least height of an honest node at the end.
-    pub heights: Height,
-    pub virtual_time: Micros,
-    /// From the last fault until every honest node had three more heights.
-    pub recovery: Micros,
-    pub crashes: u64,
-    pub crashes_in_boot: u64,
-    pub messages: u64,
-    pub syncs: u64,
-    pub forged: u64,
-    pub evidence: u64,
-    pub max_round: u32,
-    /// Changes of who validates; with proof of work, reorganisations.
-    pub changes: u64,
-}
 
 enum Event {
     Deliver {
@@ -67,6 +45,7 @@ enum Event {
     Session(usize, usize),
     Byzantine,
     PowerLoss,
+    Wipe,
 }
 
 pub struct World {
@@ -86,6 +65,8 @@ pub struct World {
     sequence: u64,
     now: Micros,
     last_fault: Micros,
+    /// For the next boot of the node that has lost its data.
+    snapshot: Option<wipe::Snapshot>,
     checker: Checker,
     out: Outcome,
 }
@@ -126,6 +107,7 @@ impl World {
             sessions: vec![BTreeMap::new(); n],
             queue: BTreeMap::new(),
             sequence: 0,
+            snapshot: None,
             now: 0,
             last_fault: scenario.faults_until,
             out: Outcome { seed: scenario.seed, ..Outcome::default() },
@@ -144,6 +126,9 @@ impl World {
         }
         if let Some(at) = self.scenario.power_loss {
             self.push(at, Event::PowerLoss);
+        }
+        if let Some(wipe) = self.scenario.wipe {
+            self.push(wipe.at, Event::Wipe);
         }
         for cut in self.scenario.cuts.clone().into_iter().filter(|cut| cut.ends_sessions) {
             for (i, j) in self.links() {
@@ -190,6 +175,7 @@ impl World {
                 break;
             }
         }
+        self.check_block_time();
         self.out.heights = self.heights().min().unwrap_or(0);
         self.out.virtual_time = self.now;
         self.out.syncs = self.durables().map(|durable| durable.disk.borrow().syncs).sum();
@@ -198,6 +184,19 @@ impl World {
         self.out.changes = self.checker.elections;
         self.out.failure = self.checker.failure;
         self.out
+    }
+
+    /// Whatever the clocks have done, the last three blocks have together added at least the block time.
+    fn check_block_time(&mut self) {
+        let Some(Slot::Up(live, _)) = self.slots.first().filter(|_| self.scenario.byzantine.is_none()) else {
+            return;
+        };
+        let chain = &live.engine.app().chain;
+        let Ok(Some(earlier)) = chain.header(chain.height().saturating_sub(3)) else { return };
+        let added_ms = chain.head().time_ms - earlier.time_ms;
+        if u128::from(added_ms) < self.scenario.block_time.as_millis() {
+            self.checker.fail(format!("time: the last three blocks have added {added_ms} ms"));
+        }
     }
 
     fn describe(&self, i: usize) -> Option<String> {
@@ -281,6 +280,7 @@ impl World {
                 self.wake_byzantine(|byzantine, build, out| byzantine.tick(build, out));
                 self.push(self.now + 150_000, Event::Byzantine);
             }
+            Event::Wipe => self.wipe(),
             Event::PowerLoss => {
                 for node in 0..self.slots.len() {
                     if matches!(self.slots[node], Slot::Up(..)) {
@@ -372,6 +372,7 @@ impl World {
                     self.push(self.now + far, Event::Session(other, node));
                 }
                 self.perform(node, outputs);
+                self.restore(node);
             }
             Err(_) if fuse.is_burnt() => {
                 self.slots[node] = Slot::Down(durable);
@@ -388,6 +389,12 @@ impl World {
             live.fuse.disarm();
         }
         let result = live.engine.step(Duration::from_micros(self.now), input);
+        self.go_on(node, result);
+    }
+
+    /// Checks a node after a step of its engine, and does what that has asked for.
+    fn go_on(&mut self, node: usize, result: Result<Vec<Output>, Fatal>) {
+        let Slot::Up(live, _) = &mut self.slots[node] else { return };
         let burnt = live.fuse.is_burnt();
         self.out.max_round = self.out.max_round.max(live.engine.round_state().round.unwrap_or(0));
         self.check_chain(node);

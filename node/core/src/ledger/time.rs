@@ -1,0 +1,71 @@
+//! The time of a block. It never falls, so after a fault of most clocks it can be far ahead of all of them.
+//!
+//! Under the first rules it then gains 1 ms a block until the clocks have caught up, and all that depends on it
+//! stands still: epochs, unbonding, locks, the difficulty. Under later rules it goes on at seven eighths of real
+//! time, so that the clocks catch up by degrees.
+
+use super::{Limits, Revision};
+
+/// The most that one block adds to a time that is ahead.
+const MAX_STEP_MS: u64 = 60_000;
+
+/// What a node knows when it makes a block.
+#[derive(Clone, Copy, Debug)]
+pub struct Moment {
+    /// By its wall clock.
+    pub now_ms: u64,
+    pub parent_ms: u64,
+    /// How long it has had the parent, final or not, by a monotonic clock.
+    pub waited_ms: u64,
+}
+
+impl Revision {
+    /// The time for a new block. It is valid on the clock of its maker.
+    pub fn block_time(self, moment: Moment) -> u64 {
+        let Moment { now_ms, parent_ms, waited_ms } = moment;
+        let step_ms = if self == Self::First { 0 } else { waited_ms - waited_ms / 8 };
+        now_ms.max(parent_ms.saturating_add(step_ms.clamp(1, MAX_STEP_MS)))
+    }
+
+    /// The latest time that a node with this clock accepts for a child of this parent.
+    ///
+    /// A step beyond the clock's limit needs a parent that is beyond it already, which takes the wrong clocks of a
+    /// quorum. So no minority can push the time ahead.
+    pub fn latest_time(self, limits: &Limits, parent_ms: u64, now_ms: u64) -> u64 {
+        let limit_ms = now_ms.saturating_add(limits.max_time_ahead_ms);
+        let step_ms = if self > Self::First && parent_ms > limit_ms { MAX_STEP_MS } else { 1 };
+        limit_ms.max(parent_ms.saturating_add(step_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: Limits =
+        Limits { max_block_bytes: 0, max_block_transactions: 0, max_time_ahead_ms: 10_000 };
+
+    /// The chain's time after so many blocks of 400 ms, from a lead of a minute. Each must be valid.
+    fn lead_after(revision: Revision, blocks: u64) -> u64 {
+        let mut parent_ms = 60_000;
+        for now_ms in (1..=blocks).map(|block| 400 * block) {
+            let time_ms = revision.block_time(Moment { now_ms, parent_ms, waited_ms: 400 });
+            assert!(time_ms > parent_ms && time_ms <= revision.latest_time(&LIMITS, parent_ms, now_ms));
+            parent_ms = time_ms;
+        }
+        parent_ms - 400 * blocks
+    }
+
+    #[test]
+    fn a_time_that_is_ahead_goes_on_and_the_clocks_catch_up() {
+        assert_eq!(lead_after(Revision::First, 100), 20_100);
+        assert_eq!(lead_after(Revision::Second, 100), 55_000);
+        assert_eq!(lead_after(Revision::Second, 1_200), 0);
+    }
+
+    #[test]
+    fn a_proposer_cannot_step_beyond_the_limit_of_right_clocks() {
+        assert_eq!(Revision::Second.latest_time(&LIMITS, 10_000, 0), 10_001);
+        assert_eq!(Revision::Second.latest_time(&LIMITS, 10_000, 400), 10_400);
+    }
+}

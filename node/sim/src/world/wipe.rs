@@ -1,0 +1,66 @@
+//! The last node loses all its data, and may go on from the snapshot of a neighbour.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use netsplit_bft::Application as _;
+use netsplit_core::{CommitError, Height};
+use netsplit_store::InvalidSnapshot;
+
+use super::{World, chain_of};
+use crate::app::SimApp;
+use crate::node::{Durable, Slot};
+
+pub(super) struct Snapshot {
+    donor: usize,
+    height: Height,
+    bytes: Bytes,
+}
+
+impl World {
+    fn app(&self, node: usize) -> Option<&SimApp> {
+        let Slot::Up(live, _) = &self.slots[node] else { return None };
+        Some(live.engine.app())
+    }
+
+    pub(super) fn wipe(&mut self) {
+        let node = self.slots.len() - 1;
+        if self.app(node).is_some() {
+            self.crash(node);
+        }
+        self.slots[node] = Slot::Down(Durable::default());
+        self.checker.begins_anew(node, 1);
+        self.out.wipes += 1;
+        let of_donor = |&donor: &usize| {
+            let (height, bytes) = self.app(donor)?.chain.snapshot(usize::MAX).ok()??;
+            Some(Snapshot { donor, height, bytes })
+        };
+        let takes_snapshot = self.scenario.wipe.is_some_and(|wipe| wipe.takes_snapshot);
+        self.snapshot = self.neighbours[node].iter().filter(|_| takes_snapshot).find_map(of_donor);
+    }
+
+    /// After a boot. Without the header that proves the snapshot, the node fetches all blocks.
+    pub(super) fn restore(&mut self, node: usize) {
+        let is_wiped = node + 1 == self.slots.len();
+        let Some(Snapshot { donor, height, bytes }) = self.snapshot.take_if(|_| is_wiped) else { return };
+        let next = self.app(donor).and_then(|donor| donor.chain.certified_header(height + 1).ok()?);
+        let (Some(next), Slot::Up(live, _)) = (next, &mut self.slots[node]) else { return };
+        let snapshot = match live.engine.app().chain.check_snapshot(&bytes, &next) {
+            Ok(snapshot) => snapshot,
+            // Elections have replaced too many of the validators that the node knows.
+            Err(InvalidSnapshot::Commit(CommitError::Strangers(_))) => return,
+            Err(error) => {
+                return self.checker.fail(format!("snapshot: node {node} refused it: {}", chain_of(&error)));
+            }
+        };
+        let commit = snapshot.last_block().1.clone();
+        let now = Duration::from_micros(self.now);
+        let restored = live.engine.app_mut().restore(snapshot);
+        let result = restored.and_then(|validators| live.engine.skip_to(now, commit, validators));
+        if live.engine.app().height() == height {
+            self.checker.begins_anew(node, height);
+            self.out.snapshots += 1;
+        }
+        self.go_on(node, result);
+    }
+}
