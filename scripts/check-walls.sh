@@ -23,13 +23,19 @@ forbid netsplit-files tokio tonic rocksdb prometheus
 forbid netsplit-discovery tokio tonic rocksdb prometheus
 forbid netsplit-bft tonic rocksdb prometheus
 forbid netsplit-pow tokio tonic prometheus
+forbid netsplit-store netsplit-vm jmt tokio
+forbid netsplit-chain tokio tonic prometheus
+# An honest node's protocols know neither its API nor an attack.
+for package in netsplit-node-{runtime,peers,relay,sync}; do
+    forbid "$package" netsplit-node-api netsplit-node-attacks
+done
 forbid netsplit-spec tokio kube-client tonic
 forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 for package in netsplit-{spec,plan,chains,builtin,declared,links,observe,node-shim,backend,engine,monitor,web,controller,host,supervisor,report} netsplit; do
-    forbid "$package" netsplit-net netsplit-store netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
+    forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
 forbid netsplit-engine clap maud prometheus

@@ -7,27 +7,28 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow};
 use netsplit_bft::Engine;
 use netsplit_bft::wal::file::FileStorage;
+use netsplit_chain::{Chain, Retention};
 use netsplit_core::ledger::Rules;
-use netsplit_store::{Chain, Retention, RocksStore};
+use netsplit_store::RocksStore;
 use tokio::sync::mpsc;
 use tracing::{error, info};
 
-use crate::admission::{self, Admission};
-use crate::api::{ApiContext, NodeService};
-use crate::application::ChainApplication;
-use crate::byzantine::Attacker;
+use crate::engine::application::ChainApplication;
 use crate::engine::bft::Bft;
 use crate::engine::pow::{self, Pow};
+use crate::engine::settings::engine_config;
 use crate::engine::{self, EngineThread, Links};
-use crate::feed::Feed;
+use crate::faults::disk::Measured;
 use crate::files::Files;
-use crate::pool::Pool;
-use crate::proofs;
-use crate::relay::Relay;
 use crate::services::Services;
-use crate::settings::engine_config;
-use crate::setup::Setup;
-use crate::wal::Measured;
+use netsplit_node_api::{ApiContext, NodeService};
+use netsplit_node_attacks::Attacker;
+use netsplit_node_relay::Relay;
+use netsplit_node_relay::admission::{self, Admission};
+use netsplit_node_relay::pool::Pool;
+use netsplit_node_runtime::feed::Feed;
+use netsplit_node_runtime::setup::Setup;
+use netsplit_node_sync as proofs;
 
 /// Batches of accepted transactions that may wait for the relay.
 const MAX_ACCEPTED: usize = 1024;
@@ -44,7 +45,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
 
     let (mut services, listeners, mut inbound) = Services::start(setup, feed.head()).await?;
     let (about, metrics) = (services.about.clone(), services.metrics.clone());
-    let attacker = Attacker::start(setup, &feed, &mut services, &mut inbound);
+    let attacker = Attacker::start(setup, &feed, &about.net, &mut services.tasks, &mut inbound);
     let net = match &attacker {
         Some(attacker) => about.net.clone().intercepted_by(attacker.clone()),
         None => about.net.clone(),
@@ -95,8 +96,10 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
 
     let client = proofs::Client::new(net.clone(), metrics.clone());
     let max_lag = config.retention.snapshot_lag.unwrap_or(u64::MAX).min(config.retention.blocks);
-    services.spawn("serving proofs", proofs::serve(questions, chain.clone(), feed.head(), client.clone()));
-    services.spawn(
+    services
+        .tasks
+        .spawn("serving proofs", proofs::serve(questions, chain.clone(), feed.head(), client.clone()));
+    services.tasks.spawn(
         "fetching snapshots",
         proofs::snapshot::keep_up(max_lag, chain.clone(), client, engine.handle.clone()),
     );
@@ -118,7 +121,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         services.gossip.clone(),
         config.peer.discovery.is_some(),
     );
-    services.spawn("the relay", async {
+    services.tasks.spawn("the relay", async {
         relay.run(inbound.relay, news).await;
         Ok(())
     });
@@ -134,7 +137,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
     });
     let service = NodeService::new(api.clone(), setup.stop.clone());
     let others = service.others(files);
-    services.serve(listeners, (service, others), api).await;
+    services.serve(listeners, service, others, api).await;
 
     let ended = until_stop(setup, &mut services, engine).await;
     services.stop().await;

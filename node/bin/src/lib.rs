@@ -10,36 +10,14 @@
 //! the threads that check signatures and the engine; its lock is never held across a check, an execution or a
 //! write.
 
-mod admin;
-pub mod admission;
-mod api;
-mod application;
-mod byzantine;
-mod clock;
-mod discovery;
 mod engine;
-mod feed;
-mod file;
+mod faults;
 mod files;
-mod forget;
 mod full;
-mod http;
-mod inbox;
 mod light;
-mod limit;
-mod metrics;
-mod pool;
-mod priority;
-mod proofs;
-mod relay;
 mod run;
-mod scrape;
 mod services;
-mod settings;
-mod setup;
-mod unread;
-mod wal;
 
-pub use clock::{Clock, system_clock};
+pub use netsplit_node_runtime::clock::{Clock, system_clock};
+pub use netsplit_node_runtime::setup::Identity;
 pub use run::run;
-pub use setup::Identity;

@@ -4,9 +4,10 @@ use anyhow::{Context as _, anyhow};
 use netsplit_config::{Genesis, NodeConfig};
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::Clock;
-use crate::setup::{Identity, Setup};
-use crate::{forget, full, light};
+use crate::faults::wipe;
+use crate::{full, light};
+use netsplit_node_runtime::clock::Clock;
+use netsplit_node_runtime::setup::{Identity, Setup};
 
 /// Runs a node until `stop` is cancelled, or until its store, log or consensus fails, which is an error.
 pub async fn run(
@@ -21,7 +22,7 @@ pub async fn run(
     std::fs::create_dir_all(data)
         .with_context(|| format!("cannot make the data folder {}", data.display()))?;
     if identity.validator.is_none() {
-        forget::finish(data)?;
+        wipe::finish(data)?;
     }
     anyhow::ensure!(
         !(config.is_light() && parts.rules.is_work()),

@@ -13,20 +13,20 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
 
-use crate::api::{self, About};
-use crate::clock::Adjustable;
-use crate::discovery::{self, Gossip};
-use crate::forget::Forget;
-use crate::http::{self, HttpContext, Watched};
-use crate::metrics::Metrics;
-use crate::settings::net_config;
-use crate::setup::Setup;
-use crate::{admin, limit};
+use crate::faults::admin;
+use crate::faults::clock::Adjustable;
+use crate::faults::wipe::Forget;
+use netsplit_node_api::http::{self, HttpContext, Watched};
+use netsplit_node_api::{self as api, About, Others, limit};
+use netsplit_node_peers::net_config;
+use netsplit_node_peers::{self as discovery, Gossip};
+use netsplit_node_runtime::metrics::Metrics;
+use netsplit_node_runtime::setup::Setup;
+use netsplit_node_runtime::tasks::Tasks;
 
 const READY_EVERY: Duration = Duration::from_millis(250);
 
@@ -35,10 +35,9 @@ pub(crate) struct Services<'a> {
     pub metrics: Arc<Metrics>,
     pub adjustable: Arc<Adjustable>,
     pub gossip: Gossip,
+    pub tasks: Tasks,
     setup: &'a Setup,
     net: Net,
-    /// An error of one stops the node.
-    tasks: JoinSet<anyhow::Result<()>>,
     /// They end by themselves when the node stops.
     servers: JoinSet<anyhow::Result<()>>,
 }
@@ -92,28 +91,21 @@ impl<'a> Services<'a> {
         });
         let (metrics, (gossip, gossiped)) = (Arc::new(Metrics::new()?), Gossip::channel());
         let mut services =
-            Self { about, metrics, adjustable, gossip, setup, net, tasks: JoinSet::new(), servers };
+            Self { about, metrics, adjustable, gossip, setup, net, tasks: Tasks::default(), servers };
         if let Some(settings) = &config.peer.discovery {
             let host =
                 discovery::Host::bind(config, settings, (genesis, chain_id), &identity.node, &services.net)
                     .await?;
-            services.spawn("discovery", host.run(gossiped, head, services.metrics.clone()));
+            services.tasks.spawn("discovery", host.run(gossiped, head, services.metrics.clone()));
         }
         Ok((services, listeners, inbound))
-    }
-
-    pub(crate) fn spawn(
-        &mut self,
-        what: &'static str,
-        task: impl Future<Output = anyhow::Result<()>> + Send + 'static,
-    ) {
-        self.tasks.spawn(async move { task.await.with_context(|| format!("{what} stopped")) });
     }
 
     pub(crate) async fn serve(
         &mut self,
         listeners: Listeners,
-        service: (impl Node, Routes),
+        service: impl Node,
+        others: Others,
         node: Arc<dyn Watched>,
     ) {
         let (health, stop) = (HealthReporter::new(), &self.setup.stop);
@@ -127,19 +119,17 @@ impl<'a> Services<'a> {
             ready: Arc::new(AtomicBool::new(false)),
         });
         self.servers.spawn(watch_readiness(context.clone(), health.clone(), stop.clone()));
-        self.servers.spawn(api::serve(listeners.api, service, health, stop.clone()));
+        self.servers.spawn(api::serve(listeners.api, service, others, health, stop.clone()));
         self.servers.spawn(http::serve(listeners.http, context, stop.clone()));
     }
 
     /// Returns when the node is to stop.
     pub(crate) async fn watch(&mut self) -> anyhow::Result<()> {
         let net_ended = self.net.stopping();
-        loop {
-            tokio::select! {
-                () = self.setup.stop.cancelled() => return Ok(()),
-                () = net_ended.cancelled() => return Err(anyhow!("the peer network ended")),
-                Some(ended) = self.tasks.join_next() => ended??,
-            }
+        tokio::select! {
+            () = self.setup.stop.cancelled() => Ok(()),
+            () = net_ended.cancelled() => Err(anyhow!("the peer network ended")),
+            error = self.tasks.failure() => Err(error),
         }
     }
 

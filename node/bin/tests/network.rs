@@ -140,8 +140,16 @@ async fn liveness_readiness_and_reflection_are_served() {
     let answers = reflection.server_reflection_info(tokio_stream::once(list)).await.unwrap();
     let answer = answers.into_inner().next().await.unwrap().unwrap().message_response;
     let Some(MessageResponse::ListServicesResponse(listed)) = answer else { panic!("{answer:?}") };
-    let names: Vec<&str> = listed.service.iter().map(|service| service.name.as_str()).collect();
-    assert!(names.contains(&SERVICE) && names.contains(&"grpc.health.v1.Health"), "{names:?}");
+    let mut names: Vec<&str> = listed.service.iter().map(|service| service.name.as_str()).collect();
+    names.sort_unstable();
+    let served = [
+        "grpc.health.v1.Health",
+        "grpc.reflection.v1.ServerReflection",
+        "netsplit.files.v1.Files",
+        "netsplit.ledger.v1.Ledger",
+        SERVICE,
+    ];
+    assert_eq!(names, served);
 }
 
 #[tokio::test]

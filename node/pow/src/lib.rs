@@ -12,9 +12,10 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use netsplit_chain::{Chain, CheckError, CheckedBlock, InvalidBlock};
 use netsplit_core::ledger::{Revision, WorkRules};
 use netsplit_core::{Address, Block, Commit, Hash, Header, Height, PublicKey, SignedTransaction, WholeBlock};
-use netsplit_store::{Chain, CheckError, CheckedBlock, InvalidBlock, Store, StoreError};
+use netsplit_store::{Store, StoreError};
 
 pub use mine::Strategy;
 pub use peers::Message;

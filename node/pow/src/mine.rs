@@ -1,8 +1,9 @@
 //! Finding blocks, and when to show them.
 
+use netsplit_chain::Draft;
 use netsplit_core::ledger::Moment;
 use netsplit_core::{Block, Commit, Hash, Seal};
-use netsplit_store::{Draft, Store, StoreError};
+use netsplit_store::{Store, StoreError};
 
 use crate::{Engine, Host, work};
 

@@ -3,8 +3,9 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
+use netsplit_chain::CheckedBlock;
 use netsplit_core::{Block, Hash, Height, Outline, PublicKey, decode, encode};
-use netsplit_store::{CheckedBlock, Column, Store, StoreError};
+use netsplit_store::{Column, Store, StoreError};
 
 use crate::{Engine, Host};
 

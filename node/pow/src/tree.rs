@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use netsplit_chain::{Chain, CheckedBlock, HeadInfo, Parent};
 use netsplit_core::ledger::Diff;
 use netsplit_core::{Hash, Header, Height};
-use netsplit_store::{Chain, CheckedBlock, HeadInfo, Parent, Store, StoreError};
+use netsplit_store::{Store, StoreError};
 
 use crate::{Config, work};
 

@@ -1,7 +1,7 @@
 //! How much work a block takes.
 
+use netsplit_chain::InvalidBlock;
 use netsplit_core::{Header, Seal};
-use netsplit_store::InvalidBlock;
 
 /// Each block corrects one part in so many of the error, so twice as many blocks correct most of it.
 const SMOOTHING: u64 = 10;

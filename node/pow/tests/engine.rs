@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
+use netsplit_chain::{Chain, CheckedBlock, InvalidBlock};
 use netsplit_core::ledger::{GenesisParts, Limits, Rules, WorkRules};
 use netsplit_core::{
     Block, Commit, Hash, PROTOCOL_VERSION, PublicKey, Seal, SecretKey, SignedTransaction, Validator,
     ValidatorSet,
 };
 use netsplit_pow::{Config, Engine, Host, Message, Strategy};
-use netsplit_store::{Chain, CheckedBlock, InvalidBlock, MemoryStore, StoreError};
+use netsplit_store::{MemoryStore, StoreError};
 use netsplit_testkit::decoders;
 
 const RULES: WorkRules = WorkRules { first_difficulty: 100, final_depth: 8, reward: 1, halving_blocks: 1000 };

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
+use netsplit_chain::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft};
 use netsplit_core::ledger::{GenesisParts, Moment, StakeAction};
 use netsplit_core::{
     Action, Address, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction, TransactionBody,
     ValidatorSet, WholeBlock,
 };
-use netsplit_store::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, MemoryStore};
+use netsplit_store::MemoryStore;
 
 use crate::fuse::Fuse;
 use crate::node::validator;

@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use netsplit_chain::{Chain, CheckedBlock, InvalidBlock};
 use netsplit_core::ledger::WorkRules;
 use netsplit_core::{Action, Commit, Hash, Height, PublicKey, Seal, SignedTransaction, TransactionBody};
 use netsplit_pow::{Config, Engine, Host, Message, Strategy};
-use netsplit_store::{Chain, CheckedBlock, InvalidBlock, MemoryStore, StoreError};
+use netsplit_store::{MemoryStore, StoreError};
 
 use crate::network::Network;
 use crate::node::{peer_id, validator, validator_key};

@@ -5,16 +5,17 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use netsplit_bft::{Application, Engine, Fatal, Input, LogStorage, Message, Output, RoundState};
+use netsplit_chain::CheckedSnapshot;
 use netsplit_net::{Class, NetEvent, NetHandle, PeerKind};
 use netsplit_proto::node as wire;
-use netsplit_store::{CheckedSnapshot, Store};
+use netsplit_store::Store;
 use tracing::{debug, info, warn};
 
 use super::stall::StallLog;
 use super::{Consensus, Stimulus};
-use crate::application::ChainApplication;
-use crate::inbox::Inbox;
-use crate::metrics::Metrics;
+use crate::engine::application::ChainApplication;
+use crate::engine::inbox::Inbox;
+use netsplit_node_runtime::metrics::Metrics;
 
 /// Heights whose proposers a status names.
 const FORESEEN: u64 = 64;

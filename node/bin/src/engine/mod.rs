@@ -3,8 +3,11 @@
 //! One input at a time, in the order that the inbox gives. The engine's clock is monotonic and starts with
 //! the thread.
 
+pub(crate) mod application;
 pub(crate) mod bft;
+mod inbox;
 pub(crate) mod pow;
+pub(crate) mod settings;
 pub(crate) mod stall;
 
 use std::sync::Arc;
@@ -12,60 +15,20 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use netsplit_bft::{Fatal, RoundState, TimerId};
+use netsplit_chain::CheckedSnapshot;
 use netsplit_net::{Frame, NetEvent, NetHandle, PeerKind};
 use netsplit_proto::node as wire;
-use netsplit_store::CheckedSnapshot;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{debug, error, info, warn};
 
-use crate::inbox::{Control, Event, Inbox};
-use crate::metrics::Metrics;
-use crate::proofs::wire::is_proof;
+use self::inbox::{Event, Inbox};
+use netsplit_node_runtime::engine::{Control, EngineHandle};
+use netsplit_node_runtime::metrics::Metrics;
+use netsplit_node_sync::wire::is_proof;
 
-/// Requests of status that may wait; more find the engine busy.
-const MAX_CONTROL: usize = 64;
 /// A step that takes longer is logged: rounds are about to time out.
 const SLOW_STEP: Duration = Duration::from_millis(500);
-
-/// A handle to the engine, which answers between two steps.
-#[derive(Clone, Debug)]
-pub(crate) struct EngineHandle {
-    control: mpsc::Sender<Control>,
-    /// See [`Consensus::lag`].
-    pub lag: watch::Receiver<u64>,
-}
-
-impl EngineHandle {
-    /// `None` when the engine has stopped or is too busy to answer within a second.
-    pub(crate) async fn round_state(&self) -> Option<RoundState> {
-        self.ask(Control::RoundState).await
-    }
-
-    /// As [`Self::round_state`], with [`Consensus::details`].
-    pub(crate) async fn details(&self) -> Option<(RoundState, wire::Status)> {
-        self.ask(Control::Details).await
-    }
-
-    async fn ask<T>(&self, question: fn(oneshot::Sender<T>) -> Control) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
-        self.control.try_send(question(reply)).ok()?;
-        tokio::time::timeout(Duration::from_secs(1), answer).await.ok()?.ok()
-    }
-
-    /// Returns when it is done, or the engine has stopped.
-    pub(crate) async fn restore(&self, snapshot: CheckedSnapshot) {
-        let (reply, done) = oneshot::channel();
-        if self.control.send(Control::Restore(Box::new(snapshot), reply)).await.is_ok() {
-            done.await.ok();
-        }
-    }
-
-    pub(crate) async fn stop(&self) {
-        // The engine may have stopped already.
-        self.control.send(Control::Stop).await.ok();
-    }
-}
 
 /// The running thread.
 pub(crate) struct EngineThread {
@@ -114,20 +77,21 @@ pub(crate) fn spawn<C: Consensus>(
     make: impl FnOnce() -> Result<C, Fatal> + Send + 'static,
     links: Links,
 ) -> std::io::Result<EngineThread> {
-    let ((control, controls), (end, ended), (lag, lags)) =
-        (mpsc::channel(MAX_CONTROL), oneshot::channel(), watch::channel(0));
+    let (end, ended) = oneshot::channel();
+    let (lag, lags) = watch::channel(0);
+    let (handle, controls) = EngineHandle::new(lags);
     let Links { consensus, bulk, proofs, net, metrics } = links;
     let mut driver =
         Driver { inbox: Inbox::new(controls, consensus, bulk, Handle::current()), proofs, net, metrics, lag };
     let thread = std::thread::Builder::new().name("engine".into()).spawn(move || {
         let result = make().and_then(|consensus| driver.run(consensus));
         if let Err(fatal) = &result {
-            error!(error = %crate::application::chain_of(fatal), "consensus stopped");
+            error!(error = %netsplit_node_runtime::chain_of(fatal), "consensus stopped");
         }
         // Without a receiver the process is ending anyway.
         end.send(result).ok();
     })?;
-    Ok(EngineThread { handle: EngineHandle { control, lag: lags }, ended, thread })
+    Ok(EngineThread { handle, ended, thread })
 }
 
 struct Driver {

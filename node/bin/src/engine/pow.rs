@@ -5,21 +5,23 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use netsplit_bft::{Application as _, Fatal, Misbehaviour, RoundState, TimerId};
+use netsplit_chain::{CheckedBlock, InvalidBlock};
 use netsplit_config::Attack;
 use netsplit_core::ledger::WorkRules;
 use netsplit_core::{Commit, Hash, PublicKey, SignedTransaction};
 use netsplit_net::{Class, NetEvent, NetHandle};
 use netsplit_pow::{Config, Engine, Message, Strategy};
 use netsplit_proto::node as wire;
-use netsplit_store::{CheckedBlock, InvalidBlock, Store, StoreError};
+use netsplit_store::{Store, StoreError};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::{Consensus, Stimulus};
-use crate::admission::Accepted;
-use crate::application::{ChainApplication, chain_of};
-use crate::inbox::Inbox;
-use crate::setup::Setup;
+use crate::engine::application::ChainApplication;
+use crate::engine::inbox::Inbox;
+use netsplit_node_relay::admission::Accepted;
+use netsplit_node_runtime::chain_of;
+use netsplit_node_runtime::setup::Setup;
 
 const SLICE: Duration = Duration::from_millis(10);
 /// A miner that was paused does not make up for more.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_bft::Application as _;
+use netsplit_chain::InvalidSnapshot;
 use netsplit_core::{CommitError, Height};
-use netsplit_store::InvalidSnapshot;
 
 use super::{World, chain_of};
 use crate::app::SimApp;

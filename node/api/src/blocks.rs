@@ -1,0 +1,98 @@
+//! Final blocks for the API: from memory when they are new, from the chain when they are not.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use netsplit_chain::Chain;
+use netsplit_core::{Block, Commit, Height};
+use netsplit_store::Store;
+use tokio::sync::Semaphore;
+use tonic::Status;
+use tracing::error;
+
+use netsplit_node_runtime::feed::{Feed, FinalBlock, Own};
+
+/// Blocks that are read from the chain at a time, for all clients: each is in memory whole,
+/// and once more decoded.
+const READERS: usize = 4;
+
+pub(crate) struct Blocks<S> {
+    chain: Arc<Chain<S>>,
+    feed: Arc<Feed>,
+    readers: Arc<Semaphore>,
+}
+
+impl<S: Store + 'static> Blocks<S> {
+    pub(crate) fn new(chain: Arc<Chain<S>>, feed: Arc<Feed>) -> Self {
+        Self { chain, feed, readers: Arc::new(Semaphore::new(READERS)) }
+    }
+
+    /// A final block, as followers receive it; `NOT_FOUND` above the head and below what is kept.
+    pub(crate) async fn get(&self, height: Height) -> Result<Arc<FinalBlock>, Status> {
+        if let Some(block) = self.feed.get(height) {
+            return Ok(block);
+        }
+        let own = self.feed.own(height);
+        self.read(move |chain| load(chain, height, own)).await.map(Arc::new)
+    }
+
+    /// A block's canonical bytes; `None` if it is not kept.
+    pub(crate) async fn bytes(&self, height: Height) -> Result<Option<Bytes>, Status> {
+        self.read(move |chain| Ok(stored(chain, height)?.map(|(bytes, _)| bytes))).await
+    }
+
+    /// A transaction's canonical bytes, by its place.
+    pub(crate) async fn transaction(&self, height: Height, index: u32) -> Result<Option<Bytes>, Status> {
+        self.read(move |chain| {
+            let Some((bytes, _)) = stored(chain, height)? else { return Ok(None) };
+            let block = Block::from_bytes(&bytes).map_err(|error| store_error(&error))?;
+            Ok(block.transactions.get(index as usize).map(|transaction| transaction.to_bytes()))
+        })
+        .await
+    }
+
+    /// On a thread that may block: a block of thousands of transactions takes a while to read and to hash.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Chain<S>) -> Result<T, Status> + Send + 'static,
+    ) -> Result<T, Status> {
+        let reader = self.readers.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let chain = self.chain.clone();
+        let read = tokio::task::spawn_blocking(move || {
+            // Held until the work is done, also when the caller is gone.
+            let _reader = reader;
+            work(&chain)
+        });
+        read.await.map_err(|_| Status::internal("reading the block failed"))?
+    }
+}
+
+fn stored<S: Store>(chain: &Chain<S>, height: Height) -> Result<Option<(Bytes, Commit)>, Status> {
+    chain.block(height).map_err(|error| store_error(&error))
+}
+
+pub(crate) fn missing<S: Store>(chain: &Chain<S>, height: Height) -> Status {
+    Status::not_found(format!(
+        "this node has no block {height}, only {} to {}",
+        chain.first_block(),
+        chain.height()
+    ))
+}
+
+fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<FinalBlock, Status> {
+    let (bytes, commit) = stored(chain, height)?.ok_or_else(|| missing(chain, height))?;
+    let block = Block::from_bytes(&bytes).map_err(|error| store_error(&error))?;
+    let ids = block.transactions.iter().map(|transaction| transaction.id()).collect();
+    if own.executed_root.is_none() {
+        own.executed_root = chain.state_root(height).map_err(|error| store_error(&error))?;
+    }
+    let failed =
+        netsplit_node_runtime::feed::failed(&chain.receipts(height).map_err(|error| store_error(&error))?);
+    Ok(FinalBlock { failed, ..FinalBlock::new(&block.header, &commit, bytes.len(), ids, own) })
+}
+
+/// The details are for the operator's log, not for the user.
+pub(crate) fn store_error(error: &dyn std::error::Error) -> Status {
+    error!(error = netsplit_node_runtime::chain_of(error), "the store failed under a request");
+    Status::internal("the node's store failed; see its log")
+}

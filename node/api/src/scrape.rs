@@ -1,0 +1,186 @@
+//! The metrics that are read for a scrape, and cost nothing without one.
+
+use std::path::Path;
+use std::{fs, io};
+
+use netsplit_bft::RoundState;
+use netsplit_core::{Address, Height};
+use netsplit_metrics::Registry;
+use netsplit_net::{Class, Direction, PeerStatus, Traffic};
+use nix::sys::statvfs::statvfs;
+use prometheus::Result;
+
+/// The node at the time of a scrape.
+#[derive(Debug, Default)]
+pub struct Reading {
+    pub height: Height,
+    pub first_height: Height,
+    pub validator: Option<Address>,
+    /// `None` while the engine is too busy to answer.
+    pub round: Option<RoundState>,
+    /// Transactions and bytes.
+    pub mempool: (usize, usize),
+    pub peers: Vec<PeerStatus>,
+    /// By class.
+    pub traffic: [Traffic; 3],
+    pub disk: Option<Disk>,
+}
+
+/// Sizes in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disk {
+    database: u64,
+    log: u64,
+    available: u64,
+    size: u64,
+}
+
+impl Disk {
+    pub(crate) fn read(data: &Path) -> io::Result<Self> {
+        // A file may be deleted while its folder is read.
+        let used = |folder| -> io::Result<u64> {
+            // A light node has neither folder.
+            if !data.join(folder).exists() {
+                return Ok(0);
+            }
+            Ok(fs::read_dir(data.join(folder))?
+                .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()))
+                .sum())
+        };
+        let system = statvfs(data)?;
+        Ok(Self {
+            database: used("db")?,
+            log: used("wal")?,
+            available: system.blocks_available() * system.fragment_size(),
+            size: system.blocks() * system.fragment_size(),
+        })
+    }
+
+    fn register(self, all: &mut Registry) -> Result<()> {
+        let used = all.gauges(
+            "netsplit_storage_used_bytes",
+            &["part"],
+            "Size of the files of the database and of the log.",
+        )?;
+        used.with_label_values(&["database"]).set(self.database as i64);
+        used.with_label_values(&["log"]).set(self.log as i64);
+        all.gauge("netsplit_storage_disk_available_bytes", "Free space on the disk of the node's data.")?
+            .set(self.available as i64);
+        all.gauge("netsplit_storage_disk_size_bytes", "Size of the disk of the node's data.")?
+            .set(self.size as i64);
+        Ok(())
+    }
+}
+
+impl Reading {
+    pub(crate) fn metrics(&self) -> Result<Registry> {
+        let mut all = Registry::default();
+        all.gauges("netsplit_build_info", &["version"], "Always 1.")?
+            .with_label_values(&[env!("CARGO_PKG_VERSION")])
+            .set(1);
+        all.gauge("netsplit_chain_height", "Height of the last final block.")?.set(self.height as i64);
+        all.gauge("netsplit_chain_first_height", "Height of the oldest block that is kept.")?
+            .set(self.first_height as i64);
+        all.gauge("netsplit_consensus_height", "Height that consensus works on.")?
+            .set(self.height as i64 + 1);
+        all.gauge("netsplit_mempool_transactions", "Transactions in the mempool.")?
+            .set(self.mempool.0 as i64);
+        all.gauge("netsplit_mempool_bytes", "Encoded bytes in the mempool.")?.set(self.mempool.1 as i64);
+        self.register_peers(&mut all)?;
+        if let Some(round) = &self.round {
+            self.register_round(round, &mut all)?;
+        }
+        if let Some(disk) = self.disk {
+            disk.register(&mut all)?;
+        }
+        Ok(all)
+    }
+
+    fn register_round(&self, round: &RoundState, all: &mut Registry) -> Result<()> {
+        all.gauge("netsplit_consensus_round", "Round that consensus works on.")?
+            .set(round.round.unwrap_or(0).into());
+        all.gauge("netsplit_consensus_proposer", "1 while this node is the round's proposer.")?
+            .set((self.validator == Some(round.proposer)).into());
+        let votes = all.float_gauges(
+            "netsplit_consensus_vote_power_ratio",
+            &["kind"],
+            "Share of the voting power whose prevote or precommit of this round is held.",
+        )?;
+        for (kind, power) in [("prevote", round.prevote_power), ("precommit", round.precommit_power)] {
+            votes.with_label_values(&[kind]).set(power as f64 / round.total_power as f64);
+        }
+        all.float_gauge(
+            "netsplit_sync_lag_blocks",
+            "Blocks by which the furthest peer has proven to be ahead.",
+        )?
+        .set(round.best_peer_height.saturating_sub(round.height) as f64);
+        Ok(())
+    }
+
+    fn register_peers(&self, all: &mut Registry) -> Result<()> {
+        let count =
+            |is: &dyn Fn(&PeerStatus) -> bool| self.peers.iter().filter(|peer| is(peer)).count() as i64;
+        all.gauge("netsplit_peer_sessions", "Peers with a session.")?
+            .set(count(&|peer| peer.address.is_some()));
+        let peers = all.gauges(
+            "netsplit_peers",
+            &["state", "direction"],
+            "Peers that are connected (inbound, outbound) or disconnected (none).",
+        )?;
+        for direction in [Some(Direction::Inbound), Some(Direction::Outbound), None] {
+            let labels = direction.map_or(["disconnected", "none"], |up| ["connected", up.name()]);
+            peers.with_label_values(&labels).set(count(&|peer| peer.direction == direction));
+        }
+        let connections = all.gauges(
+            "netsplit_peer_connections",
+            &["class"],
+            "Connections to peers that are up, by class of traffic: consensus, relay, bulk.",
+        )?;
+        let sent = all.counters("netsplit_peer_sent_bytes_total", &["class"], "Payload queued for peers.")?;
+        let received =
+            all.counters("netsplit_peer_received_bytes_total", &["class"], "Payload received from peers.")?;
+        for (class, traffic) in Class::ALL.into_iter().zip(self.traffic) {
+            let label = [class.name()];
+            connections.with_label_values(&label).set(count(&|peer| peer.classes.contains(&class)));
+            sent.with_label_values(&label).inc_by(traffic.sent);
+            received.with_label_values(&label).inc_by(traffic.received);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_core::SecretKey;
+    use netsplit_metrics::Process;
+    use netsplit_testkit::assert_generated;
+
+    use super::*;
+    use netsplit_node_runtime::metrics::Metrics;
+
+    #[test]
+    fn the_generated_docs_list_every_metric() {
+        let round = RoundState {
+            height: 1,
+            round: None,
+            step: "propose",
+            proposer: SecretKey::from_seed([1; 32]).public(),
+            prevote_power: 0,
+            precommit_power: 0,
+            total_power: 1,
+            locked_round: None,
+            valid_round: None,
+            peers: 0,
+            best_peer_height: 0,
+            guard_refusals: 0,
+        };
+        let whole = Reading { round: Some(round), disk: Some(Disk::default()), ..Reading::default() };
+        for (section, registry) in [
+            ("node state", whole.metrics().unwrap()),
+            ("node work", Metrics::new().unwrap().registry),
+            ("process", Process::started_now().read().unwrap()),
+        ] {
+            assert_generated("docs/metrics.md", section, &registry.reference());
+        }
+    }
+}

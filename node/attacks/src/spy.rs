@@ -1,0 +1,60 @@
+//! Notes from which peer each transaction is first heard of.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
+use netsplit_core::SignedTransaction;
+use netsplit_net::{Frame, NetEvent};
+use netsplit_proto::node::Sighting;
+use tokio::sync::mpsc;
+
+use crate::Attacker;
+use netsplit_node_relay::pool::Generations;
+use netsplit_node_relay::wire::RelayMessage;
+
+/// Sightings that wait to be taken; further ones are not noted.
+const MAX_SIGHTINGS: usize = 16_384;
+
+#[derive(Debug, Default)]
+pub(crate) struct Spy(Mutex<Vec<Sighting>>);
+
+impl Spy {
+    pub(crate) fn take(&self) -> Vec<Sighting> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// Reads the relay's frames on their way to it.
+pub(crate) async fn listen(
+    attacker: Arc<Attacker>,
+    mut events: mpsc::Receiver<NetEvent>,
+    relay: mpsc::Sender<NetEvent>,
+) -> anyhow::Result<()> {
+    let mut seen = Generations::new(4 * MAX_SIGHTINGS);
+    while let Some(event) = events.recv().await {
+        if let NetEvent::Frame(frame) = &event {
+            note(&attacker, frame, &mut seen);
+        }
+        relay.send(event).await?;
+    }
+    Ok(())
+}
+
+fn note(attacker: &Attacker, frame: &Frame, seen: &mut Generations) {
+    let ids = match RelayMessage::from_bytes(&frame.bytes) {
+        Ok(RelayMessage::Announce(ids)) => ids,
+        Ok(RelayMessage::Stem(transactions)) => transactions.iter().map(SignedTransaction::id).collect(),
+        _ => return,
+    };
+    let time_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+    let mut sightings = attacker.spy.0.lock().unwrap_or_else(PoisonError::into_inner);
+    for id in ids.iter().filter(|id| seen.insert(id)).take(MAX_SIGHTINGS - sightings.len()) {
+        attacker.count();
+        sightings.push(Sighting {
+            transaction_id: Bytes::copy_from_slice(id.as_bytes()),
+            peer: frame.peer.to_string(),
+            time_us,
+        });
+    }
+}

@@ -1,0 +1,105 @@
+//! What a test can set while the node runs, under a lease, and the clock that shows it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use netsplit_node_runtime::clock::Clock;
+pub(crate) use netsplit_proto::admin::SetClockRequest as Setting;
+
+/// What a test sets in this node, and the clock that shows it.
+pub(crate) struct Adjustable {
+    right: Clock,
+    set: Mutex<Option<Set>>,
+}
+
+#[derive(Clone, Copy)]
+struct Set {
+    /// With a lease of 0: `until` counts.
+    setting: Setting,
+    /// On the monotonic clock, which no fault sets.
+    until: Instant,
+    delayed_writes: u64,
+}
+
+/// What is set now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Reading {
+    pub time_ms: u64,
+    pub setting: Setting,
+    pub delayed_writes: u64,
+    pub lease_left: Duration,
+}
+
+impl Adjustable {
+    pub(crate) fn new(right: Clock) -> Arc<Self> {
+        Arc::new(Self { right, set: Mutex::new(None) })
+    }
+
+    /// The clock that all other parts of the node read.
+    pub(crate) fn clock(self: &Arc<Self>) -> Clock {
+        let adjustable = Arc::clone(self);
+        Arc::new(move || adjustable.read().time_ms)
+    }
+
+    pub(crate) fn read(&self) -> Reading {
+        let now = Instant::now();
+        let set = self.lock().filter(|set| set.until > now);
+        let setting = set.map(|set| set.setting).unwrap_or_default();
+        Reading {
+            time_ms: (self.right)().saturating_add_signed(setting.offset_ms),
+            setting,
+            delayed_writes: set.map_or(0, |set| set.delayed_writes),
+            lease_left: set.map_or(Duration::ZERO, |set| set.until.saturating_duration_since(now)),
+        }
+    }
+
+    /// Replaces what was set before, until the lease of the setting ends; the default unsets it.
+    pub(crate) fn set(&self, setting: Setting) {
+        let until = Instant::now() + Duration::from_millis(setting.lease_ms);
+        let setting = Setting { lease_ms: 0, ..setting };
+        let mut set = self.lock();
+        let before = set.filter(|set| set.setting.write_delay_ms == setting.write_delay_ms);
+        let delayed_writes = before.map_or(0, |set| set.delayed_writes);
+        *set = (setting != Setting::default()).then_some(Set { setting, until, delayed_writes });
+    }
+
+    /// Counts a write that `delay_ms` has delayed.
+    pub(crate) fn count_delayed(&self, delay_ms: u32) {
+        if let Some(set) = self.lock().as_mut().filter(|set| set.setting.write_delay_ms == delay_ms) {
+            set.delayed_writes += 1;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Set>> {
+        self.set.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offset_ends_with_its_lease() {
+        let adjustable = Adjustable::new(Arc::new(|| 1_000));
+        let set = |offset_ms, lease_ms| adjustable.set(Setting { offset_ms, lease_ms, ..Setting::default() });
+        let clock = adjustable.clock();
+        assert_eq!(clock(), 1_000);
+        set(2_000, 60_000);
+        assert_eq!((clock(), adjustable.read().setting.offset_ms), (3_000, 2_000));
+        assert!(adjustable.read().lease_left > Duration::from_secs(50));
+        // Before 1970 there is no time.
+        set(-2_000, 60_000);
+        assert_eq!(clock(), 0);
+        set(0, 60_000);
+        let right = Reading {
+            time_ms: 1_000,
+            setting: Setting::default(),
+            delayed_writes: 0,
+            lease_left: Duration::ZERO,
+        };
+        assert_eq!(adjustable.read(), right);
+        set(500, 0);
+        assert_eq!(adjustable.read(), right, "its lease was not renewed");
+    }
+}

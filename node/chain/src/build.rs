@@ -1,0 +1,158 @@
+//! Building the next block.
+
+use std::sync::Arc;
+
+use netsplit_core::ledger::{
+    BlockContext, ExecuteError, MAX_BLOCK_FUEL, Overlay, Stacked, TransactionError, execute_transaction,
+};
+use netsplit_core::{
+    Address, Block, Commit, Evidence, Hash, Header, Seal, SignedTransaction, WholeBlock, encode,
+};
+
+use crate::check::{Executed, MAX_EVIDENCE};
+use crate::{Chain, CheckError, CheckedBlock, Parent, Receipts};
+use netsplit_store::Store;
+use netsplit_store::StoreError;
+
+/// What a proposer or a miner would like in its block.
+#[derive(Debug)]
+pub struct Draft {
+    pub proposer: Address,
+    pub time_ms: u64,
+    pub transactions: Vec<Arc<SignedTransaction>>,
+    pub last_commit: Commit,
+    /// Verified, and of earlier heights. It is left out unless it costs stake.
+    pub evidence: Vec<Evidence>,
+    pub seal: Seal,
+}
+
+impl<S: Store> Chain<S> {
+    /// The block after the head with those of `transactions`, in their order, that apply and fit. Their
+    /// signatures must have been verified. `time_ms` is the proposer's clock; the block's time is raised
+    /// above its parent's where the clock is behind.
+    pub fn build(
+        &self,
+        proposer: Address,
+        time_ms: u64,
+        transactions: Vec<Arc<SignedTransaction>>,
+        last_commit: Commit,
+    ) -> Result<Block, StoreError> {
+        let draft =
+            Draft { proposer, time_ms, transactions, last_commit, evidence: Vec::new(), seal: Seal::Bft };
+        self.build_on(&self.as_parent(), draft, &mut |_, _| ())
+    }
+
+    /// As [`Chain::build`]; calls `refused` for each transaction that does not apply, so that the
+    /// mempool can drop it.
+    pub fn build_on(
+        &self,
+        parent: &Parent,
+        draft: Draft,
+        refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
+    ) -> Result<Block, StoreError> {
+        Ok(self.fill(parent, draft, refused)?.0)
+    }
+
+    /// As [`Chain::build_on`] the head and then [`Chain::check`], but each transaction is executed once. A block
+    /// that fails the check is still returned: it costs its proposer a round, which is no reason to stop.
+    pub fn propose(
+        &self,
+        draft: Draft,
+        refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
+    ) -> Result<(WholeBlock, Option<CheckedBlock>), StoreError> {
+        let parent = self.as_parent();
+        let (block, executed) = self.fill(&parent, draft, refused)?;
+        let block = WholeBlock::new(block).expect("the roots were made from this body");
+        match self.check_with(&parent, &block, u64::MAX, || Ok(executed)) {
+            Err(CheckError::Store(error)) => Err(error),
+            checked => Ok((block, checked.ok())),
+        }
+    }
+
+    fn fill(
+        &self,
+        parent: &Parent,
+        draft: Draft,
+        refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
+    ) -> Result<(Block, Executed), StoreError> {
+        let Draft { proposer, time_ms, transactions, last_commit, mut evidence, seal } = draft;
+        let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
+        let slashable = self.slashable(&evidence)?.unwrap_or_default();
+        evidence.retain(|proof| slashable.contains(&proof.first.validator));
+        evidence.truncate(MAX_EVIDENCE);
+        let head = parent.head;
+        let validators_hash = self.validators(head.height + 1).hash();
+        let mut header = Header {
+            protocol_version: self.revision.number(),
+            chain_id: self.id,
+            height: head.height + 1,
+            parent: head.id,
+            time_ms: time_ms.max(head.time_ms.saturating_add(1)),
+            proposer,
+            tx_root: Hash::ZERO,
+            state_root: head.state_root,
+            validators_hash,
+            next_validators_hash: validators_hash,
+            last_commit_hash: last_commit.hash(),
+            evidence_root: Block::evidence_root(&evidence),
+            seal,
+        };
+        let context = self.context(&header);
+
+        let mut room = self
+            .limits
+            .max_block_bytes
+            .saturating_sub(size_of::<u32>() + encode(&(&header, &last_commit, &evidence)).len());
+        let mut included = Vec::with_capacity(transactions.len());
+        let (mut receipts, mut fuel) = (Receipts::new(), 0);
+        for transaction in transactions {
+            if included.len() == self.limits.max_block_transactions || fuel >= MAX_BLOCK_FUEL {
+                break;
+            }
+            let size = transaction.encoded_len();
+            if size > room {
+                continue;
+            }
+            let Ok(body) = transaction.decode_body() else {
+                refused(&transaction, Refused::Malformed);
+                continue;
+            };
+            match execute_transaction(&mut state, &context, &self.vm, &transaction.signer(), &body) {
+                Ok(receipt) => {
+                    fuel += receipt.as_ref().map_or(0, |receipt| receipt.fuel);
+                    receipts.extend(receipt.map(|receipt| (included.len() as u32, receipt)));
+                    room -= size;
+                    included.push(transaction);
+                }
+                Err(ExecuteError::Transaction(error)) => refused(&transaction, Refused::DoesNotApply(error)),
+                Err(ExecuteError::State(error)) => return Err(error.into()),
+            }
+        }
+        header.tx_root = Block::tx_root(&included);
+        let mut block = Block { header, transactions: included, last_commit, evidence };
+        let elected = self.rules.end_block(&mut state, &block, self.revision).map_err(StoreError::Reward)?;
+        if let Some(elected) = &elected {
+            block.header.next_validators_hash = elected.hash();
+        }
+        Ok((block, Executed { changes: state.into_diff(), receipts, elected }))
+    }
+
+    pub(crate) fn context(&self, header: &Header) -> BlockContext {
+        BlockContext {
+            chain_id: self.id,
+            height: header.height,
+            time_ms: header.time_ms,
+            proposer: header.proposer,
+            revision: self.revision,
+        }
+    }
+}
+
+/// Why a transaction was left out of a block for good.
+#[derive(Debug, thiserror::Error)]
+pub enum Refused {
+    #[error("the transaction's body cannot be read")]
+    Malformed,
+    #[error(transparent)]
+    DoesNotApply(TransactionError),
+}

@@ -1,0 +1,111 @@
+//! What users read beside blocks and accounts: receipts, lists of records, and what an operation would do.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use borsh::BorshSerialize;
+use bytes::Bytes;
+use netsplit_core::ledger::{BlockContext, MAX_FUEL, Receipt, Record, perform};
+use netsplit_core::{Address, DecodeError, Height, Operation, decode, encode};
+
+use crate::Chain;
+use netsplit_store::StoreError;
+use netsplit_store::{Batch, Column, Store};
+
+/// Of one block, by the places of their transactions.
+pub type Receipts = BTreeMap<u32, Receipt>;
+
+/// The newest height is first. No height begins with an address's first byte.
+fn event_key(contract: &Address, height: Height) -> Vec<u8> {
+    [&contract.to_bytes()[..], &(!height).to_be_bytes()].concat()
+}
+
+fn event_keys(height: Height, receipts: &Receipts) -> impl Iterator<Item = Vec<u8>> {
+    let contracts: BTreeSet<_> =
+        receipts.values().flat_map(|receipt| &receipt.events).map(|event| &event.contract).collect();
+    contracts.into_iter().map(move |contract| event_key(contract, height))
+}
+
+fn corrupt(column: Column) -> impl Fn(DecodeError) -> StoreError {
+    move |source| StoreError::Corrupt { column, source }
+}
+
+pub(crate) fn put_receipts(batch: &mut Batch, height: Height, receipts: &Receipts) {
+    if !receipts.is_empty() {
+        batch.put(Column::Receipts, height.to_be_bytes(), encode(receipts));
+        event_keys(height, receipts).for_each(|key| batch.put(Column::Receipts, key, Bytes::new()));
+    }
+}
+
+impl<S: Store> Chain<S> {
+    /// Empty for a block that this node has not executed.
+    pub fn receipts(&self, height: Height) -> Result<Receipts, StoreError> {
+        let bytes = self.store.get(Column::Receipts, &height.to_be_bytes())?;
+        bytes.map_or(Ok(Receipts::new()), |bytes| {
+            decode("receipts", &bytes).map_err(corrupt(Column::Receipts))
+        })
+    }
+
+    pub(crate) fn delete_receipts(&self, height: Height, batch: &mut Batch) -> Result<(), StoreError> {
+        let receipts = self.receipts(height)?;
+        if !receipts.is_empty() {
+            batch.delete(Column::Receipts, height.to_be_bytes());
+            event_keys(height, &receipts).for_each(|key| batch.delete(Column::Receipts, key));
+        }
+        Ok(())
+    }
+
+    /// The heights up to `newest` at which the contract has emitted events, the newest first.
+    pub fn event_heights(
+        &self,
+        contract: &Address,
+        newest: Height,
+        limit: usize,
+    ) -> Result<Vec<Height>, StoreError> {
+        let found = self.store.scan(
+            Column::Receipts,
+            &event_key(contract, newest),
+            &event_key(contract, 0),
+            limit,
+        )?;
+        Ok(found.iter().filter_map(|(key, _)| Some(!Height::from_be_bytes(*key.last_chunk()?))).collect())
+    }
+
+    /// The records whose keys begin with `group`, in the order of the encoded keys.
+    pub fn records<R: Record>(
+        &self,
+        group: &impl BorshSerialize,
+        after: Option<&R::Key>,
+        limit: usize,
+    ) -> Result<Vec<(R::Key, R)>, StoreError> {
+        let from = after.map_or(encode(&(R::PREFIX, group)), |key| encode(&(R::PREFIX, key, 0_u8)));
+        let found =
+            self.store.scan(Column::State, &from, &encode(&(R::PREFIX, group, [u8::MAX; 64])), limit)?;
+        let read = found.iter().map(|(key, value)| Ok((decode("key", &key[1..])?, decode("record", value)?)));
+        read.collect::<Result<_, _>>().map_err(corrupt(Column::State))
+    }
+
+    /// As the first transaction after the final block. Changes nothing.
+    pub fn try_out(
+        &self,
+        signer: &Address,
+        operation: &Operation,
+        time_ms: u64,
+    ) -> Result<Receipt, StoreError> {
+        let block = BlockContext {
+            chain_id: self.id,
+            height: self.height() + 1,
+            time_ms,
+            proposer: *signer,
+            revision: self.revision,
+        };
+        Ok(perform(
+            &self.state(),
+            &block,
+            &self.vm,
+            (signer, self.account(signer)?.nonce),
+            operation,
+            MAX_FUEL,
+        )?
+        .0)
+    }
+}

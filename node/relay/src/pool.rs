@@ -1,0 +1,283 @@
+//! Transactions that wait, shared by the threads that admit them, the relay, the API and the engine.
+//!
+//! Every transaction in the pool has a verified signature, so a block that holds it is not verified again.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use ahash::{HashMap, HashSet};
+use netsplit_core::ledger::Account;
+use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
+use netsplit_core::{Address, Hash, Height, Signature, SignedTransaction};
+
+/// Ids remembered after they left the pool, or never entered it; twice as many at most.
+const REMEMBERED: usize = 32_768;
+
+/// The mempool, shared between threads.
+#[derive(Debug)]
+pub struct Pool(Mutex<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    mempool: Mempool,
+    /// Id and arrival of the mempool's transactions, and for a while of those that it dropped by itself.
+    by_short_id: HashMap<u64, (Hash, Instant)>,
+    /// Decided, or found not to apply: not requested from peers again. Not those with a bad signature: an id
+    /// does not cover it, so a bad copy must not keep the good one out.
+    settled: Generations,
+    height: Height,
+}
+
+/// Room for what the mempool dropped by itself (expired, replaced by a decided nonce) before the index is
+/// swept.
+const SLACK: usize = 4096;
+
+impl Pool {
+    /// An empty one.
+    pub fn new(chain_id: Hash, limits: MempoolLimits) -> Self {
+        Self(Mutex::new(Inner {
+            mempool: Mempool::new(chain_id, limits),
+            by_short_id: HashMap::default(),
+            settled: Generations::new(REMEMBERED),
+            height: 0,
+        }))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What insertion would refuse, for each transaction with its signer's account, under one lock.
+    pub(crate) fn precheck<'a>(
+        &self,
+        items: impl Iterator<Item = (&'a SignedTransaction, Account)>,
+    ) -> Vec<Result<(), Refusal>> {
+        let inner = self.lock();
+        items.map(|(transaction, account)| inner.mempool.precheck(transaction, &account)).collect()
+    }
+
+    /// Takes transactions whose signatures were verified, each with its signer's account.
+    pub fn insert(
+        &self,
+        items: impl Iterator<Item = (Arc<SignedTransaction>, Account)>,
+    ) -> Vec<Result<Hash, Refusal>> {
+        let mut inner = self.lock();
+        let (height, now) = (inner.height, Instant::now());
+        items
+            .map(|(transaction, account)| {
+                let id = inner.mempool.insert(transaction, &account, height)?;
+                inner.by_short_id.insert(id.short(), (id, now));
+                Ok(id)
+            })
+            .collect()
+    }
+
+    /// Which of `ids` are neither in the pool nor known to be settled.
+    pub(crate) fn unknown(&self, ids: &[Hash]) -> Vec<Hash> {
+        let inner = self.lock();
+        ids.iter()
+            .filter(|id| !inner.by_short_id.contains_key(&id.short()) && !inner.settled.contains(id))
+            .copied()
+            .collect()
+    }
+
+    /// Those of `ids` that wait here.
+    pub(crate) fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
+        let inner = self.lock();
+        ids.iter().filter_map(|id| inner.mempool.get(id).cloned()).collect()
+    }
+
+    /// A transaction that waits here.
+    pub fn get(&self, id: &Hash) -> Option<Arc<SignedTransaction>> {
+        self.lock().mempool.get(id).cloned()
+    }
+
+    /// The same by [`Hash::short`] of its id.
+    pub fn get_by_short_id(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
+        let inner = self.lock();
+        inner.mempool.get(&inner.by_short_id.get(&short_id)?.0).cloned()
+    }
+
+    /// The nonce after those of the sender's waiting transactions.
+    pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
+        self.lock().mempool.next_nonce(sender, account_nonce)
+    }
+
+    /// How long a transaction has been here.
+    pub fn age(&self, id: &Hash) -> Option<Duration> {
+        self.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())
+    }
+
+    /// Up to `max` of the ids that wait.
+    pub(crate) fn ids(&self, max: usize) -> Vec<Hash> {
+        self.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
+    }
+
+    /// Whether this same signature of the transaction was verified here.
+    pub fn is_verified(&self, id: &Hash, signature: &Signature) -> bool {
+        self.lock().mempool.get(id).is_some_and(|held| held.signature == *signature)
+    }
+
+    /// For the next block.
+    pub fn take(&self, max_count: usize, max_bytes: usize) -> Vec<Arc<SignedTransaction>> {
+        self.lock().mempool.take(max_count, max_bytes)
+    }
+
+    /// Drops transactions that do not apply any more.
+    pub fn remove(&self, transactions: &[Arc<SignedTransaction>]) {
+        let mut inner = self.lock();
+        for transaction in transactions {
+            let id = transaction.id();
+            inner.mempool.remove(transaction);
+            inner.by_short_id.remove(&id.short());
+            inner.settled.insert(&id);
+        }
+    }
+
+    /// A block was decided: `ids` are those of `transactions`.
+    pub fn decided(&self, height: Height, ids: &[Hash], transactions: &[Arc<SignedTransaction>]) {
+        let mut inner = self.lock();
+        inner.height = height;
+        inner.mempool.remove_committed(height, transactions);
+        for id in ids {
+            inner.by_short_id.remove(&id.short());
+            inner.settled.insert(id);
+        }
+        let Inner { mempool, by_short_id, .. } = &mut *inner;
+        if by_short_id.len() > mempool.len() + SLACK {
+            by_short_id.retain(|_, (id, _)| mempool.contains(id));
+        }
+        if by_short_id.is_empty() && by_short_id.capacity() > SLACK {
+            by_short_id.shrink_to(SLACK);
+        }
+    }
+
+    /// After a snapshot it is not known which transactions the skipped blocks held.
+    pub fn clear(&self, height: Height) {
+        let mut inner = self.lock();
+        inner.mempool.drain();
+        inner.by_short_id.clear();
+        inner.height = height;
+    }
+
+    /// After a reorganisation nonces go back, so all is admitted anew. Returns those of `undone` that wait again.
+    pub fn take_back<E>(
+        &self,
+        undone: Vec<Arc<SignedTransaction>>,
+        account: impl Fn(&Address) -> Result<Account, E>,
+    ) -> Result<Vec<Hash>, E> {
+        let (waiting, count) = (self.lock().mempool.drain(), undone.len());
+        let with_account = |transaction: Arc<SignedTransaction>| {
+            account(&transaction.signer()).map(|account| (transaction, account))
+        };
+        let all = undone.into_iter().chain(waiting).map(with_account).collect::<Result<Vec<_>, E>>()?;
+        // The new branch has most of those that are refused.
+        Ok(self.insert(all.into_iter()).into_iter().take(count).flatten().collect())
+    }
+
+    /// Transactions and encoded bytes.
+    pub fn size(&self) -> (usize, usize) {
+        let inner = self.lock();
+        (inner.mempool.len(), inner.mempool.bytes())
+    }
+}
+
+/// A set of ids that drops the oldest half when it is full. Holds 64 bits of each id: after a collision this
+/// node only fails to relay a transaction.
+#[derive(Debug)]
+pub struct Generations {
+    size: usize,
+    new: HashSet<u64>,
+    old: HashSet<u64>,
+}
+
+impl Generations {
+    /// One that remembers at least the last `size` ids.
+    pub fn new(size: usize) -> Self {
+        Self { size, new: HashSet::default(), old: HashSet::default() }
+    }
+
+    /// True when it was not there.
+    pub fn insert(&mut self, id: &Hash) -> bool {
+        let short = id.short();
+        if self.old.contains(&short) || !self.new.insert(short) {
+            return false;
+        }
+        if self.new.len() >= self.size {
+            self.old = std::mem::take(&mut self.new);
+        }
+        true
+    }
+
+    /// Whether it still remembers the id.
+    pub fn contains(&self, id: &Hash) -> bool {
+        let short = id.short();
+        self.new.contains(&short) || self.old.contains(&short)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_core::{Action, Domain, SecretKey, TransactionBody};
+
+    use super::*;
+
+    const CHAIN: Hash = Hash::from_bytes([1; 32]);
+
+    fn transfer(nonce: u64) -> Arc<SignedTransaction> {
+        let key = SecretKey::from_seed([1; 32]);
+        let action = Action::Transfer { to: SecretKey::from_seed([2; 32]).public(), amount: 1 };
+        let body = TransactionBody { chain_id: CHAIN, nonce, fee: 1, gas_limit: 0, action };
+        Arc::new(SignedTransaction::sign(&body, &key))
+    }
+
+    fn account() -> Account {
+        Account { balance: 1_000_000, nonce: 0 }
+    }
+
+    #[test]
+    fn generations_forget_the_oldest_and_stay_bounded() {
+        let mut set = Generations::new(100);
+        let id = |number: u32| Hash::of(Domain::Seed, &number.to_le_bytes());
+        for number in 0..1000 {
+            assert!(set.insert(&id(number)));
+            assert!(set.new.len() + set.old.len() <= 200);
+        }
+        assert!(set.contains(&id(999)) && set.contains(&id(920)) && !set.contains(&id(0)));
+        assert!(!set.insert(&id(999)));
+    }
+
+    #[test]
+    fn a_decided_transaction_leaves_and_is_not_fetched_again() {
+        let pool = Pool::new(CHAIN, MempoolLimits::default());
+        let transaction = transfer(0);
+        let id = transaction.id();
+        assert_eq!(pool.unknown(&[id]), [id]);
+        pool.insert([(transaction.clone(), account())].into_iter()).remove(0).unwrap();
+        assert!(pool.unknown(&[id]).is_empty() && pool.is_verified(&id, &transaction.signature));
+        assert_eq!(pool.get_many(&[id]).len(), 1);
+        pool.decided(1, &[id], &[transaction]);
+        assert_eq!(pool.size(), (0, 0));
+        assert!(pool.get(&id).is_none() && pool.unknown(&[id]).is_empty());
+    }
+
+    #[test]
+    fn another_signature_of_a_held_transaction_is_not_verified() {
+        let pool = Pool::new(CHAIN, MempoolLimits::default());
+        let transaction = transfer(0);
+        pool.insert([(transaction.clone(), account())].into_iter()).remove(0).unwrap();
+        assert!(!pool.is_verified(&transaction.id(), &Signature::from_bytes([0; 64])));
+    }
+
+    #[test]
+    fn transactions_that_expire_in_the_mempool_are_swept() {
+        let limits = MempoolLimits { max_age_blocks: 1, ..MempoolLimits::default() };
+        let pool = Pool::new(CHAIN, limits);
+        let count = SLACK as u64 + 2;
+        let all = (0..count).map(|nonce| (transfer(nonce), Account { balance: u64::MAX, nonce: 0 }));
+        assert!(pool.insert(all).iter().all(Result::is_ok));
+        pool.decided(10, &[], &[]);
+        assert_eq!(pool.size().0, 0);
+        assert!(pool.lock().by_short_id.is_empty());
+    }
+}

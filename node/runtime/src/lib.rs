@@ -1,0 +1,24 @@
+//! What the parts of a running node share: what it starts from, its clock, its metrics, its final blocks, and the
+//! way to its consensus.
+#![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
+
+pub mod clock;
+pub mod engine;
+pub mod feed;
+pub mod file;
+pub mod metrics;
+pub mod priority;
+pub mod setup;
+pub mod tasks;
+
+/// The error and its causes in one line.
+pub fn chain_of(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(error) = source {
+        text.push_str(": ");
+        text.push_str(&error.to_string());
+        source = error.source();
+    }
+    text
+}

@@ -1,0 +1,196 @@
+//! The metrics that the node counts as it works; `scrape` has those that are read for a scrape. Names are
+//! `netsplit_<area>_<what>_<unit>`; labels come from closed sets.
+
+use netsplit_bft::Misbehaviour;
+use netsplit_metrics::Registry;
+use netsplit_net::Class;
+use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+
+/// Each one's description is in [`Metrics::new`], from which docs/metrics.md is generated.
+#[derive(Debug)]
+pub struct Metrics {
+    pub registry: Registry,
+    pub transactions: IntCounter,
+    pub failed: IntCounter,
+    pub fuel: IntCounter,
+    pub blocks: IntCounter,
+    pub block_bytes: Histogram,
+    pub block_interval: Histogram,
+    pub block_propagation: Histogram,
+    pub finality: Histogram,
+    pub step: Histogram,
+    pub round_step: HistogramVec,
+    pub rounds: IntCounter,
+    pub proposed: IntCounter,
+    pub messages: IntCounterVec,
+    pub sync_requests: IntCounter,
+    pub store_commit: Histogram,
+    pub wal_syncs: IntCounter,
+    pub wal_sync: Histogram,
+    pub wal_bytes: IntCounter,
+    pub evidence: IntCounter,
+    pub hashes: IntCounter,
+    pub difficulty: IntGauge,
+    pub stale_blocks: IntCounter,
+    pub reorganisations: Histogram,
+    pub undone: IntCounter,
+    pub files_sent: IntCounter,
+    pub files_received: IntCounter,
+    pub files_choked: IntCounter,
+    pub files_stored: IntGauge,
+    pub sessions_lost: IntCounter,
+    pub known_nodes: IntGaugeVec,
+    pub malformed: IntCounter,
+    pub relay_dropped: IntCounter,
+    send_dropped: IntCounterVec,
+    misbehaviour: IntCounterVec,
+    accepted: IntCounter,
+    refused: IntCounterVec,
+}
+
+/// From 0.1 ms, the time of a sync, to 5 s, the longest round.
+const SECONDS: [f64; 14] =
+    [0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.06, 0.1, 0.2, 0.4, 0.7, 1.2, 2.5, 5.0];
+/// For what waits for the network, also through a partition.
+const NETWORK_SECONDS: [f64; 11] = [0.003, 0.01, 0.03, 0.06, 0.12, 0.3, 0.6, 1.2, 2.5, 10.0, 60.0];
+const BYTES: [f64; 8] = [1e3, 4e3, 16e3, 64e3, 256e3, 1e6, 4e6, 16e6];
+
+impl Metrics {
+    /// Registers them all, at 0.
+    pub fn new() -> prometheus::Result<Self> {
+        let mut all = Registry::default();
+        let metrics = Self {
+            transactions: all
+                .counter("netsplit_chain_transactions_total", "Transactions in blocks made final.")?,
+            failed: all.counter(
+                "netsplit_chain_failed_transactions_total",
+                "Those of them that have only paid their fee.",
+            )?,
+            fuel: all
+                .counter("netsplit_chain_fuel_total", "Fuel that contracts have burnt in final blocks.")?,
+            blocks: all.counter("netsplit_chain_blocks_total", "Blocks made final since the start.")?,
+            block_bytes: all.histogram("netsplit_chain_block_bytes", &BYTES, "Size of final blocks.")?,
+            block_interval: all.histogram(
+                "netsplit_chain_block_interval_seconds",
+                &NETWORK_SECONDS,
+                "From one final block's own time to that of the next.",
+            )?,
+            block_propagation: all.histogram(
+                "netsplit_chain_block_propagation_seconds",
+                &NETWORK_SECONDS,
+                "From the own time of another node's block to this node holding all of it.",
+            )?,
+            finality: all.histogram(
+                "netsplit_consensus_finality_seconds",
+                &SECONDS,
+                "From a block's own time to this node seeing it final.",
+            )?,
+            step: all.histogram(
+                "netsplit_consensus_step_seconds",
+                &SECONDS,
+                "Time that the engine needs for one message or timer.",
+            )?,
+            round_step: all.histograms(
+                "netsplit_consensus_round_step_seconds",
+                &["step"],
+                &NETWORK_SECONDS,
+                "Time in a step of a round: propose (with the wait for the block time), prevote, precommit.",
+            )?,
+            rounds: all
+                .counter("netsplit_consensus_rounds_total", "Rounds that the final blocks have needed.")?,
+            proposed: all.counter(
+                "netsplit_consensus_proposed_blocks_total",
+                "Final blocks that this node has proposed.",
+            )?,
+            messages: all.counters(
+                "netsplit_consensus_received_messages_total",
+                &["kind"],
+                "Messages from peers: vote, proposal, block_part, status, sync_response and others.",
+            )?,
+            sync_requests: all.counter(
+                "netsplit_sync_requests_total",
+                "Requests for final blocks that this node lacked.",
+            )?,
+            store_commit: all.histogram(
+                "netsplit_storage_commit_seconds",
+                &SECONDS,
+                "Time to write a final block and its state.",
+            )?,
+            wal_syncs: all.counter("netsplit_wal_syncs_total", "Syncs of the consensus log.")?,
+            wal_sync: all.histogram(
+                "netsplit_wal_sync_seconds",
+                &SECONDS,
+                "Time of one sync of the consensus log.",
+            )?,
+            wal_bytes: all
+                .counter("netsplit_wal_written_bytes_total", "Bytes appended to the consensus log.")?,
+            evidence: all.counter("netsplit_consensus_evidence_total", "Proofs of double signing found.")?,
+            hashes: all.counter("netsplit_pow_hashes_total", "Nonces that this miner has tried.")?,
+            difficulty: all
+                .gauge("netsplit_pow_difficulty", "Hashes that the next block takes, on average.")?,
+            stale_blocks: all
+                .counter("netsplit_pow_stale_blocks_total", "Mined blocks that have lost for good.")?,
+            reorganisations: all.histogram(
+                "netsplit_pow_reorganisation_blocks",
+                &[1.0, 2.0, 4.0, 8.0, 16.0],
+                "Blocks that a reorganisation has undone.",
+            )?,
+            undone: all
+                .counter("netsplit_pow_undone_transactions_total", "Transactions returned to the mempool.")?,
+            files_sent: all.counter("netsplit_files_sent_bytes_total", "Pieces of files sent to peers.")?,
+            files_received: all
+                .counter("netsplit_files_received_bytes_total", "Verified pieces from peers.")?,
+            files_choked: all
+                .counter("netsplit_files_choked_total", "Requests declined since their peer is in debt.")?,
+            files_stored: all.gauge("netsplit_files_stored_bytes", "Verified pieces on the disk.")?,
+            sessions_lost: all
+                .counter("netsplit_peer_sessions_lost_total", "Sessions with peers that have ended.")?,
+            known_nodes: all.gauges(
+                "netsplit_discovery_records",
+                &["table"],
+                "With discovery: nodes in the address book, new and tried.",
+            )?,
+            malformed: all
+                .counter("netsplit_peer_malformed_total", "Frames from peers that could not be read.")?,
+            relay_dropped: all
+                .counter("netsplit_relay_dropped_total", "Batches that the relay could not take.")?,
+            send_dropped: all.counters(
+                "netsplit_peer_send_dropped_total",
+                &["class"],
+                "Messages not sent because a peer's queue was full or its session gone.",
+            )?,
+            misbehaviour: all.counters(
+                "netsplit_consensus_misbehaviour_total",
+                &["kind"],
+                "Messages that no correct peer sends.",
+            )?,
+            accepted: all
+                .counter("netsplit_mempool_accepted_total", "Transactions taken into the mempool.")?,
+            refused: all.counters("netsplit_mempool_refused_total", &["reason"], "Transactions refused.")?,
+            registry: all,
+        };
+        // `rate` misses the first increase of a series that did not exist before.
+        for class in Class::ALL {
+            metrics.send_dropped.with_label_values(&[class.name()]);
+        }
+        Ok(metrics)
+    }
+
+    /// `refused` has the reason of each refusal, from a closed set.
+    pub fn admitted(&self, accepted: usize, refused: impl Iterator<Item = &'static str>) {
+        self.accepted.inc_by(accepted as u64);
+        for reason in refused {
+            self.refused.with_label_values(&[reason]).inc();
+        }
+    }
+
+    /// Counts what a peer has done wrong.
+    pub fn misbehaved(&self, kind: Misbehaviour) {
+        self.misbehaviour.with_label_values(&[kind.label()]).inc();
+    }
+
+    /// Counts a message that could not be sent.
+    pub fn dropped(&self, class: Class) {
+        self.send_dropped.with_label_values(&[class.name()]).inc();
+    }
+}

@@ -1,0 +1,63 @@
+//! Asks peers, and matches their answers.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use netsplit_bft::{Misbehaviour, PeerId};
+use netsplit_net::{Class, NetHandle, PeerKind};
+use rand::seq::SliceRandom as _;
+use tokio::sync::oneshot;
+use tracing::warn;
+
+use crate::wire::{Answer, LONG_POLL, ProofMessage, Question};
+use netsplit_node_runtime::metrics::Metrics;
+
+type Open = HashMap<(PeerId, u64), oneshot::Sender<Answer>>;
+
+/// The open questions to all peers.
+pub struct Client {
+    pub net: NetHandle,
+    metrics: Arc<Metrics>,
+    open: Mutex<Open>,
+}
+
+impl Client {
+    /// Answers reach it through [`crate::serve`] or [`crate::light::read`].
+    pub fn new(net: NetHandle, metrics: Arc<Metrics>) -> Arc<Self> {
+        Arc::new(Self { net, metrics, open: Mutex::default() })
+    }
+
+    fn open(&self) -> MutexGuard<'_, Open> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The peers that answer questions, in random order.
+    pub(crate) fn servers(&self) -> Vec<PeerId> {
+        let mut peers = self.net.connected_of(PeerKind::Full);
+        peers.shuffle(&mut rand::rng());
+        peers
+    }
+
+    /// `None` without an answer in time.
+    pub async fn ask(&self, peer: PeerId, question: Question) -> Option<Answer> {
+        let (number, (reply, answer)) = (rand::random(), oneshot::channel());
+        self.open().retain(|_, reply| !reply.is_closed());
+        self.open().insert((peer, number), reply);
+        self.net.send(&peer, Class::Bulk, ProofMessage::Question(number, question).to_bytes()).ok()?;
+        tokio::time::timeout(2 * (LONG_POLL + self.net.round_trip(&peer)), answer).await.ok()?.ok()
+    }
+
+    pub(crate) fn answered(&self, peer: PeerId, number: u64, answer: Answer) {
+        if let Some(reply) = self.open().remove(&(peer, number)) {
+            // The asker may have given up.
+            reply.send(answer).ok();
+        }
+    }
+
+    pub(crate) fn blame(&self, peer: &PeerId, what: &str, error: &dyn Display) {
+        warn!(%peer, what, %error, "peer sent a forged proof");
+        self.metrics.misbehaved(Misbehaviour::ForgedProof);
+        self.net.ban(peer);
+    }
+}

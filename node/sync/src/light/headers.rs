@@ -1,0 +1,162 @@
+//! Follows the headers. Every peer is asked, so one honest peer is enough; each header is verified once.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use netsplit_bft::PeerId;
+use netsplit_core::{CertifiedHeader, CommitError, Hash, ValidatorSet, decode, encode};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::Light;
+use crate::wire::{Answer, Question};
+use netsplit_node_runtime::clock::Clock;
+use netsplit_node_runtime::feed::{FinalBlock, Own};
+use netsplit_node_runtime::metrics::Metrics;
+use netsplit_node_runtime::setup::Setup;
+
+/// Between two looks for new peers, and before a peer without news is asked again.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Headers are skipped when no peer has had the next one for so long: all have pruned it.
+const SKIP_AFTER: Duration = Duration::from_secs(1);
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// So many new headers at once show that the node is behind.
+const BEHIND: u64 = 8;
+
+/// Feeds a [`Light`] with verified headers.
+pub struct Follower {
+    light: Arc<Light>,
+    chain_id: Hash,
+    /// Those of the newest header, and the hash of those of the next.
+    validators: ValidatorSet,
+    next_validators: Hash,
+    clock: Clock,
+    metrics: Arc<Metrics>,
+    /// Has a recent header, so that no peer can show a restarted node an older state.
+    file: PathBuf,
+    unsaved: Option<CertifiedHeader>,
+    /// Since when peers offer only later headers than the next.
+    gap_since: Option<Instant>,
+}
+
+impl Follower {
+    /// Goes on from the stored header, else from the genesis.
+    pub fn open(
+        setup: &Setup,
+        light: Arc<Light>,
+        clock: Clock,
+        metrics: Arc<Metrics>,
+    ) -> anyhow::Result<Self> {
+        let file = setup.config.data_dir.join("header");
+        let stored = match std::fs::read(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            read => Some(read.with_context(|| format!("cannot read {}", file.display()))?),
+        };
+        let mut follower = Self {
+            light,
+            chain_id: setup.parts.chain_id,
+            validators: setup.parts.first_validators(),
+            next_validators: Hash::ZERO,
+            clock,
+            metrics,
+            file,
+            unsaved: None,
+            gap_since: None,
+        };
+        if let Some(bytes) = stored
+            && let Err(error) = follower.restore(&bytes)
+        {
+            let file = follower.file.display();
+            warn!(%file, %error, "the stored header is damaged or of another chain: starting from the genesis");
+        }
+        Ok(follower)
+    }
+
+    fn restore(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
+        Ok(self.accept(decode("header", bytes)?, true)?)
+    }
+
+    /// Ends only with an error, which stops the node.
+    pub async fn run(mut self) -> anyhow::Result<()> {
+        let (mut asked, mut answers, mut saved) = (BTreeSet::new(), JoinSet::new(), Instant::now());
+        loop {
+            for peer in self.light.client.servers().into_iter().filter(|peer| asked.insert(*peer)) {
+                answers.spawn(ask(self.light.clone(), peer));
+            }
+            if answers.is_empty() {
+                sleep(PAUSE).await;
+            }
+            if let Ok(Some(answered)) = timeout(PAUSE, answers.join_next()).await {
+                let (peer, headers) = answered?;
+                asked.remove(&peer);
+                let has_news = !headers.is_empty();
+                match self.take(headers) {
+                    Ok(()) if has_news => self.light.client.net.commend(&peer),
+                    Ok(()) => {}
+                    Err(error) => self.light.client.blame(&peer, "header", &error),
+                }
+            }
+            if let Some(header) = self.unsaved.take_if(|_| saved.elapsed() >= SAVE_EVERY) {
+                netsplit_node_runtime::file::replace(&self.file, &encode(&header)).await?;
+                saved = Instant::now();
+            }
+        }
+    }
+
+    fn take(&mut self, headers: Vec<CertifiedHeader>) -> Result<(), CommitError> {
+        let before = self.light.height();
+        for certified in headers {
+            let (height, next) = (certified.header.height, self.light.height() + 1);
+            if height == next
+                || (height > next && self.gap_since.get_or_insert_with(Instant::now).elapsed() >= SKIP_AFTER)
+            {
+                let is_foretold = certified.header.validators_hash == self.next_validators;
+                match self.accept(certified, is_foretold) {
+                    // An honest peer may have pruned the elections in between.
+                    Err(error @ CommitError::Strangers(_)) if height > next => {
+                        warn!(%error, "cannot skip to a header");
+                        break;
+                    }
+                    accepted => accepted?,
+                }
+            }
+        }
+        self.light.is_catching_up.store(self.light.height() - before >= BEHIND, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn accept(&mut self, certified: CertifiedHeader, trusts_its_validators: bool) -> Result<(), CommitError> {
+        certified.verify(
+            &self.chain_id,
+            if trusts_its_validators { &certified.validators } else { &self.validators },
+        )?;
+        let CertifiedHeader { header, commit, validators } = &certified;
+        (self.validators, self.next_validators) = (validators.clone(), header.next_validators_hash);
+        if header.height > self.light.height() + 1 {
+            self.light.feed.join_at(header.height);
+        }
+        let own = Own { final_at_ms: (self.clock)(), executed_root: None };
+        self.light.feed.publish(FinalBlock::new(header, commit, 0, Vec::new(), own));
+        self.metrics.blocks.inc();
+        (self.unsaved, self.gap_since) = (Some(certified), None);
+        Ok(())
+    }
+}
+
+async fn ask(light: Arc<Light>, peer: PeerId) -> (PeerId, Vec<CertifiedHeader>) {
+    let from = light.height() + 1;
+    let headers = match light.client.ask(peer, Question::Headers { from }).await {
+        Some(Answer::Headers(headers)) => headers,
+        _ => Vec::new(),
+    };
+    if headers.first().is_none_or(|first| first.header.height != from) {
+        sleep(PAUSE).await;
+    }
+    (peer, headers)
+}
