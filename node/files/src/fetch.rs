@@ -85,20 +85,27 @@ impl<H: Host> Swarm<H> {
         let Some(file) = self
             .files
             .get_mut(&id)
-            .filter(|file| file.is_fetched() && (file.stored.is_some() || piece == LAST))
+            .filter(|file| file.is_fetched() && (file.is_size_proven || piece == LAST))
         else {
             return Ok(());
         };
-        if file.stored.is_none() && proves_size(&id, size, proven) {
-            match self.shelf.reserve(size) {
-                Ok(room) => file.stored = Some(self.shelf.place(&id, &room)?),
+        if !file.is_size_proven && proves_size(&id, size, proven) {
+            let is_resized = file.stored.as_ref().is_some_and(|stored| stored.size() != size);
+            match self.shelf.make_room(&id, size) {
+                Ok(stored) => file.stored = Some(stored),
                 Err(refusal) => {
                     file.problem = Some(refusal.to_string());
                     return Ok(());
                 }
             }
+            if is_resized {
+                // With the right size more of them may turn out sound.
+                file.verify()?;
+            }
+            file.is_size_proven = true;
         }
-        if let Some(stored) = &mut file.stored
+        if file.is_size_proven
+            && let Some(stored) = &mut file.stored
             && let piece = piece.min(stored.pieces() - 1)
             && stored.write(piece, proven)?
         {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use netsplit_core::{Hash, PublicKey};
 use rand::{RngExt as _, rngs::SmallRng};
+use tracing::warn;
 
 use crate::bits::Bits;
 use crate::shelf::{PIECE_BYTES, Stored};
@@ -21,8 +22,10 @@ const PARTS: u32 = 64;
 #[derive(Debug, Default)]
 pub(crate) struct File {
     pub name: String,
-    /// Once its size is proven.
     pub stored: Option<Stored>,
+    /// Only the last piece proves it. Until then no other is fetched: with a wrong size, honest peers' pieces would
+    /// look forged.
+    pub is_size_proven: bool,
     pub have: Bits,
     pub peers: BTreeMap<PublicKey, Bits>,
     /// If it is only here for others: until when.
@@ -70,11 +73,41 @@ impl File {
         Body::Have { name: self.name.clone(), pieces: self.have.clone(), wants_reply }
     }
 
+    /// Finds out which pieces the disk has. It deletes nothing: what is sound may be the only copy.
+    pub fn verify(&mut self) -> io::Result<()> {
+        let Some(stored) = &mut self.stored else { return Ok(()) };
+        let mut lacking = stored.lacking()?;
+        if !lacking.is_empty() && stored.mend_tree()? {
+            lacking.clear();
+        }
+        self.have = Bits::default();
+        for piece in 0..stored.pieces() {
+            self.have.set(piece, lacking.binary_search(&piece).is_err());
+        }
+        self.is_size_proven = self.have.has(stored.pieces() - 1);
+        if let Some(first) = lacking.first() {
+            warn!(
+                file = %stored.id(), count = lacking.len(), of = stored.pieces(), first,
+                "pieces of a file are missing or damaged, and will be fetched"
+            );
+        }
+        Ok(())
+    }
+
     /// With its proof. A damaged piece is fetched again.
     pub fn read(&mut self, piece: u32) -> io::Result<Option<Vec<u8>>> {
-        let Some(stored) = &self.stored else { return Ok(None) };
+        let was_whole = self.is_whole();
+        let Some(stored) = &mut self.stored else { return Ok(None) };
         let piece = piece.min(stored.pieces() - 1);
-        stored.read(piece).inspect(|proven| self.have.set(piece, proven.is_some()))
+        let mut proven = stored.read(piece)?;
+        if proven.is_none() && was_whole && stored.mend_tree()? {
+            proven = stored.read(piece)?;
+        }
+        if proven.is_none() && self.have.has(piece) {
+            warn!(file = %stored.id(), piece, "a piece of a file is damaged, and will be fetched");
+        }
+        self.have.set(piece, proven.is_some());
+        Ok(proven)
     }
 
     pub fn arrived(&mut self, piece: u32, from: PublicKey, now: Duration) {
@@ -87,7 +120,7 @@ impl File {
     /// The rarest piece to ask `peer` for.
     pub fn choose(&self, peer: &PublicKey, asked: &[u32], random: &mut SmallRng) -> Option<u32> {
         let theirs = self.peers.get(peer)?;
-        let Some(pieces) = self.stored.as_ref().map(Stored::pieces) else {
+        let Some(pieces) = self.stored.as_ref().filter(|_| self.is_size_proven).map(Stored::pieces) else {
             return (asked.is_empty() && theirs.count() > 0).then_some(LAST);
         };
         let mut open = Bits::default();

@@ -18,8 +18,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use file::File;
 pub use file::Progress;
-use file::{File, LAST};
 use netsplit_core::{Hash, PublicKey};
 use pace::Pacer;
 use rand::{SeedableRng as _, rngs::SmallRng};
@@ -101,17 +101,15 @@ fn plain(name: &str) -> String {
 impl<H: Host> Swarm<H> {
     /// Reads and verifies all that is stored.
     pub fn open(config: Config, host: H) -> io::Result<Self> {
-        let (shelf, mut files) = (Shelf { folder: config.folder, limit: config.disk_bytes }, BTreeMap::new());
+        let shelf = Shelf { folder: config.folder, limit: config.disk_bytes };
+        let mut files = BTreeMap::new();
         for (id, name) in shelf.load()? {
-            let (file, folder): (&mut File, _) = (files.entry(id).or_default(), shelf.folder_of(&id));
-            file.name = name;
+            let folder = shelf.folder_of(&id);
+            let mut file = File::default();
+            file.name = plain(&name);
             file.stored = folder.join("data").exists().then(|| Stored::open(&folder, &id)).transpose()?;
-            // With a wrong size, honest peers' pieces would look forged.
-            if file.read(LAST)?.is_none() && file.stored.take().is_some() {
-                std::fs::remove_file(folder.join("data"))?;
-            }
-            (0..file.stored.as_ref().map_or(0, Stored::pieces))
-                .try_for_each(|piece| file.read(piece).map(drop))?;
+            file.verify()?;
+            files.insert(id, file);
         }
         Ok(Self {
             host,
@@ -159,7 +157,10 @@ impl<H: Host> Swarm<H> {
         self.fetch(id)?;
         let (file, stored) = (self.files.entry(id).or_default(), self.shelf.place(&id, upload)?);
         (0..stored.pieces()).for_each(|piece| file.have.set(piece, true));
-        (file.name, file.stored, file.problem) = (plain(name), Some(stored), None);
+        file.name = plain(name);
+        file.stored = Some(stored);
+        file.is_size_proven = true;
+        file.problem = None;
         self.shelf.name(&id, &file.name)?;
         self.shelf.sync(&id)?;
         Ok(file.progress(id, self.host.now()))

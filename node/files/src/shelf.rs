@@ -13,13 +13,15 @@ use bao_tree::io::{DecodeError, EncodeError};
 use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
 use netsplit_core::Hash;
 use tempfile::TempDir;
+use tracing::warn;
 
 use crate::FileError;
 
 pub const PIECE_BYTES: u64 = 128 << 10;
 const PIECE: BlockSize = BlockSize::from_chunk_log(7);
-/// 64 GiB.
 pub(crate) const MAX_PIECES: u32 = 1 << 19;
+/// 64 GiB.
+const MAX_BYTES: u64 = MAX_PIECES as u64 * PIECE_BYTES;
 /// Of the disk, for the chain.
 const KEPT_FREE: u64 = 256 << 20;
 
@@ -62,8 +64,8 @@ impl Shelf {
         if self.folder_of(id).exists() { fs::remove_dir_all(self.folder_of(id)) } else { Ok(()) }
     }
 
-    /// Takes all of its space at once, so that no later write finds the disk full.
-    pub fn reserve(&self, size: u64) -> Result<Upload, FileError> {
+    /// Whether a file of which `present` bytes are on the disk can have this size.
+    fn check_room(&self, size: u64, present: u64) -> Result<(), FileError> {
         let used: u64 = self
             .folders()?
             .iter()
@@ -71,16 +73,33 @@ impl Shelf {
             .sum();
         let disk = nix::sys::statvfs::statvfs(&self.folder).map_err(io::Error::from)?;
         let free = (disk.blocks_available() * disk.fragment_size()).saturating_sub(KEPT_FREE);
-        let room = self.limit.saturating_sub(used).min(free).min(u64::from(MAX_PIECES) * PIECE_BYTES);
+        let room = (present + self.limit.saturating_sub(used).min(free)).min(MAX_BYTES);
         if size > room {
             return Err(FileError::NoRoom { size, room });
         }
+        Ok(())
+    }
+
+    /// Room for a file that a user adds.
+    pub fn reserve(&self, size: u64) -> Result<Upload, FileError> {
+        self.check_room(size, 0)?;
         let folder = TempDir::new_in(&self.folder)?;
         let data = File::create_new(folder.path().join("data"))?;
-        if size > 0 {
-            nix::fcntl::posix_fallocate(&data, 0, size as i64).map_err(io::Error::from)?;
-        }
+        allocate(&data, size)?;
         Ok(Upload { folder, data, size, written: 0 })
+    }
+
+    /// Room for a download. What the disk has of the file stays.
+    pub fn make_room(&self, id: &Hash, size: u64) -> Result<Stored, FileError> {
+        let folder = self.folder_of(id);
+        let path = folder.join("data");
+        if path.try_exists()? {
+            self.check_room(size, path.metadata()?.len())?;
+            allocate(&File::options().write(true).open(path)?, size)?;
+            Ok(Stored::open(&folder, id)?)
+        } else {
+            Ok(self.place(id, &self.reserve(size)?)?)
+        }
     }
 
     pub fn place(&self, id: &Hash, upload: &Upload) -> io::Result<Stored> {
@@ -98,6 +117,14 @@ impl Shelf {
             .into_iter()
             .try_for_each(|path| File::open(path)?.sync_all())
     }
+}
+
+/// Takes all of its space at once, so that no later write finds the disk full.
+fn allocate(data: &File, size: u64) -> io::Result<()> {
+    if size > 0 {
+        nix::fcntl::posix_fallocate(data, 0, size as i64)?;
+    }
+    data.set_len(size)
 }
 
 /// A file on its way in from a user; deleted if dropped.
@@ -174,8 +201,13 @@ impl Stored {
         let hashes =
             File::options().read(true).write(true).create(true).truncate(false).open(folder.join("tree"))?;
         let tree = BaoTree::new(data.metadata()?.len(), PIECE);
-        hashes.set_len(tree.outboard_size())?;
+        // Never shorter: it may be the data whose size is wrong.
+        hashes.set_len(tree.outboard_size().max(hashes.metadata()?.len()))?;
         Ok(Self { data, tree: PreOrderOutboard { root: (*id.as_bytes()).into(), tree, data: hashes } })
+    }
+
+    pub fn id(&self) -> Hash {
+        Hash::from_bytes(self.tree.root.into())
     }
 
     pub fn size(&self) -> u64 {
@@ -197,6 +229,33 @@ impl Stored {
             Err(EncodeError::Io(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
             verified => Ok(verified.is_ok().then_some(proven)),
         }
+    }
+
+    /// The pieces that are missing or damaged, in order.
+    pub fn lacking(&self) -> io::Result<Vec<u32>> {
+        let mut lacking = Vec::new();
+        for piece in 0..self.pieces() {
+            if self.read(piece)?.is_none() {
+                lacking.push(piece);
+            }
+        }
+        Ok(lacking)
+    }
+
+    /// Writes the hashes anew if all of the data is sound, and says whether it is.
+    pub fn mend_tree(&mut self) -> io::Result<bool> {
+        let tree = self.tree.tree;
+        let root = self.tree.root;
+        self.data.rewind()?;
+        if self.data.metadata()?.len() != self.size()
+            || outboard(&self.data, tree, EmptyOutboard { tree, root })? != root
+        {
+            return Ok(false);
+        }
+        self.data.rewind()?;
+        outboard(&self.data, tree, &mut self.tree)?;
+        warn!(file = %self.id(), "the hashes of a file were damaged, and are written anew");
+        Ok(true)
     }
 
     /// False if it is not this piece. Only what is verified gets written.

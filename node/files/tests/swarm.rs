@@ -94,6 +94,12 @@ impl World {
         self.nodes[node].add(self.id, "a\x1b.bin", &upload).unwrap();
     }
 
+    /// `part` is `data` or `tree`.
+    fn on_disk(&self, node: u8, part: &str) -> std::fs::File {
+        let path = self.folder.path().join(format!("{node}/{}/{part}", self.id));
+        std::fs::File::options().write(true).open(path).unwrap()
+    }
+
     fn fetch(&mut self, node: usize) -> Progress {
         self.nodes[node].fetch(self.id).unwrap()
     }
@@ -179,10 +185,7 @@ fn a_restart_fetches_only_what_is_missing_or_damaged() {
     world.until(|world| world.nodes[1].list()[0].is_whole);
     assert!(world.nodes[1].counts.received_bytes < 15 * PIECE_BYTES);
 
-    let data = std::fs::File::options()
-        .write(true)
-        .open(world.folder.path().join(format!("1/{}/data", world.id)))
-        .unwrap();
+    let data = world.on_disk(1, "data");
     data.write_all_at(b"damage", 5).unwrap();
     assert!(matches!(world.nodes[1].read(world.id, 0), Err(FileError::NotWhole)));
     world.download(1..2);
@@ -202,4 +205,50 @@ fn a_download_waits_for_room() {
     world.until(|world| world.fetch(1).problem.is_some());
     world.nodes[1].remove(other).unwrap();
     world.download(1..2);
+}
+
+#[test]
+fn two_damaged_copies_mend_each_other_piece_by_piece() {
+    const SIZE: u64 = 6 * PIECE_BYTES - 100;
+    let damages: [fn(&std::fs::File) -> std::io::Result<()>; 6] = [
+        |data| data.write_all_at(b"damage", 3 * PIECE_BYTES),
+        |data| data.write_all_at(b"damage", SIZE - 10),
+        |data| data.set_len(SIZE - 1),
+        |data| data.set_len(SIZE + 1),
+        |data| data.set_len(5 * PIECE_BYTES),
+        |data| data.set_len(3 * SIZE),
+    ];
+    for (case, damage) in damages.into_iter().enumerate() {
+        let mut world = World::new(2, 1, SIZE as usize);
+        world.download(1..2);
+        world.on_disk(0, "data").write_all_at(b"damage", 10).unwrap();
+        damage(&world.on_disk(1, "data")).unwrap();
+        world.nodes = vec![world.open(0, vec![1]), world.open(1, vec![0])];
+        world.download(0..2);
+        world.download(1..2);
+        for node in &world.nodes {
+            assert!(node.counts.received_bytes < 2 * PIECE_BYTES, "case {case}: {:?}", node.counts);
+        }
+        assert!(world.wires.borrow().blamed.is_empty(), "case {case}");
+    }
+}
+
+#[test]
+fn an_emptied_copy_is_not_whole() {
+    let mut world = World::new(2, 1, 2 * PIECE);
+    world.download(1..2);
+    world.on_disk(1, "data").set_len(0).unwrap();
+    world.nodes[1] = world.open(1, vec![0]);
+    assert!(!world.fetch(1).is_whole);
+    world.download(1..2);
+}
+
+#[test]
+fn the_only_copy_outlives_damage_to_its_hashes() {
+    let mut world = World::new(1, 1, 5 * PIECE);
+    world.on_disk(0, "tree").write_all_at(b"damage", 0).unwrap();
+    world.download(0..1);
+    world.on_disk(0, "tree").set_len(0).unwrap();
+    world.nodes[0] = world.open(0, Vec::new());
+    world.download(0..1);
 }
