@@ -283,7 +283,7 @@ fn an_offer_is_filled_at_its_price_once_and_until_it_expires() {
         world.fails(1, fill(20, wrong), "another price");
     }
     world.ok(1, fill(20, 7));
-    world.fails(2, fill(20, 7), "only 10 units");
+    world.fails(2, fill(20, 7), "only 0.1 GOLD left");
     world.fails(2, Operation::Market(MarketAction::Cancel(offer)), "only its seller");
     world.block.time_ms = 5;
     world.fails(2, fill(3, 1), "expired");

@@ -75,7 +75,10 @@ pub(super) fn execute(
             let mut offer = Offer::read(state, id)?.ok_or(Failure::NoOffer(*id))?;
             Failure::unless(now_ms < offer.expires_ms, "the offer has expired")?;
             Failure::unless(gets.symbol == offer.sells.symbol, "the offer sells another token")?;
-            offer.left = offer.left.checked_sub(gets.units).ok_or(Failure::TooFewLeft(offer.left))?;
+            if gets.units > offer.left {
+                return Err(Failure::TooFewLeft(Token::text(state, &Amount::new(offer.left, &gets.symbol))?));
+            }
+            offer.left -= gets.units;
             let price = Offer::price(gets.units, (offer.sells.units, offer.wants.units));
             Failure::unless(*pays == Amount::new(price, &offer.wants.symbol), "the offer has another price")?;
             if offer.left == 0 {

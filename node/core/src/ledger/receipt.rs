@@ -2,7 +2,7 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::{Amount, StateError, Value};
+use super::{StateError, Value};
 use crate::{Address, Hash};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
@@ -26,8 +26,9 @@ pub enum Failure {
     /// The node's fault, not the transaction's.
     #[error(transparent)]
     State(#[from] StateError),
-    #[error("{holder} has {held} units of {}, and {} are needed", needed.symbol, needed.units)]
-    TooLittle { holder: Address, held: u64, needed: Amount },
+    /// Amounts are as [`super::Token::text`] writes them.
+    #[error("{holder} has {held}, and needs {needed}")]
+    TooLittle { holder: Address, held: String, needed: String },
     #[error("an amount would exceed 64 bits")]
     Overflow,
     #[error("there is no token {0}")]
@@ -36,8 +37,8 @@ pub enum Failure {
     SymbolTaken(String),
     #[error("offer {0} is sold out or cancelled, or was never made")]
     NoOffer(Hash),
-    #[error("the offer has only {0} units left")]
-    TooFewLeft(u64),
+    #[error("the offer has only {0} left")]
+    TooFewLeft(String),
     #[error("there is no contract {0}")]
     NoContract(Address),
     #[error("the fuel has run out")]

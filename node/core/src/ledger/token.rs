@@ -51,6 +51,22 @@ impl Token {
     /// A whole token still fits 64 bits.
     pub const MAX_DECIMALS: u8 = 18;
 
+    /// An amount for people, with the decimals that its token has in this state: `12.5 GOLD`.
+    pub fn text(state: &impl StateView, amount: &Amount) -> Result<String, StateError> {
+        let decimals = Self::read(state, &amount.symbol)?.map_or(0, |token| token.decimals);
+        Ok(Self::text_with_decimals(amount, decimals))
+    }
+
+    /// As [`Self::text`], for a token that may not exist yet.
+    pub fn text_with_decimals(amount: &Amount, decimals: u8) -> String {
+        let decimals = usize::from(decimals);
+        let digits = format!("{:0width$}", amount.units, width = decimals + 1);
+        let (whole, fraction) = digits.split_at(digits.len() - decimals);
+        let fraction = fraction.trim_end_matches('0');
+        let point = if fraction.is_empty() { "" } else { "." };
+        format!("{whole}{point}{fraction} {}", amount.symbol.escape_debug())
+    }
+
     pub(super) fn find(state: &impl StateView, symbol: &String) -> Result<Self, Failure> {
         Self::read(state, symbol)?.ok_or_else(|| Failure::NoToken(symbol.clone()))
     }
@@ -124,13 +140,18 @@ pub(super) fn take(
     holder: &Address,
     amount: &Amount,
 ) -> Result<(), Failure> {
-    change(state, holder, &amount.symbol, |held| {
-        held.checked_sub(amount.units).ok_or_else(|| Failure::TooLittle {
+    let held = balance(state, holder, &amount.symbol)?;
+    let Some(rest) = held.checked_sub(amount.units) else {
+        return Err(Failure::TooLittle {
             holder: *holder,
-            held,
-            needed: amount.clone(),
-        })
-    })
+            held: Token::text(state, &Amount::new(held, &amount.symbol))?,
+            needed: Token::text(state, amount)?,
+        });
+    };
+    if rest != held {
+        set_balance(state, holder, &amount.symbol, rest)?;
+    }
+    Ok(())
 }
 
 pub(super) fn give(
@@ -138,23 +159,53 @@ pub(super) fn give(
     holder: &Address,
     amount: &Amount,
 ) -> Result<(), Failure> {
-    change(state, holder, &amount.symbol, |held| held.checked_add(amount.units).ok_or(Failure::Overflow))
+    let held = balance(state, holder, &amount.symbol)?;
+    let sum = held.checked_add(amount.units).ok_or(Failure::Overflow)?;
+    if sum != held {
+        set_balance(state, holder, &amount.symbol, sum)?;
+    }
+    Ok(())
 }
 
-fn change(
+fn set_balance(
     state: &mut Overlay<impl StateView>,
     holder: &Address,
     symbol: &str,
-    new: impl FnOnce(u64) -> Result<u64, Failure>,
-) -> Result<(), Failure> {
-    let held = balance(state, holder, symbol)?;
-    match new(held)? {
-        same if same == held => {}
-        balance if symbol == COIN => {
-            write_account(state, holder, &Account { balance, ..read_account(state, holder)? });
-        }
-        0 => Holding::remove(state, &(*holder, symbol.to_owned())),
-        units => Holding(units).write(state, &(*holder, symbol.to_owned())),
+    units: u64,
+) -> Result<(), StateError> {
+    if symbol == COIN {
+        write_account(state, holder, &Account { balance: units, ..read_account(state, holder)? });
+    } else if units == 0 {
+        Holding::remove(state, &(*holder, symbol.to_owned()));
+    } else {
+        Holding(units).write(state, &(*holder, symbol.to_owned()));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ledger::EmptyState;
+
+    #[test]
+    fn an_amount_is_written_with_its_decimals() {
+        let text = |units, decimals| Token::text_with_decimals(&Amount::new(units, "A"), decimals);
+        assert_eq!(text(100, 0), "100 A");
+        assert_eq!(text(0, 2), "0 A");
+        assert_eq!(text(7, 2), "0.07 A");
+        assert_eq!(text(1000, 2), "10 A");
+        assert_eq!(text(u64::MAX, 18), "18.446744073709551615 A");
+        assert!(text(1, u8::MAX).ends_with("01 A"));
+    }
+
+    #[test]
+    fn a_failure_has_the_decimals_of_its_token() {
+        let mut state = Overlay::new(EmptyState);
+        let holder = Address::ed25519([1; 32]);
+        let token = Token { name: String::new(), decimals: 2, supply: 150, minter: None };
+        execute(&mut state, &holder, &TokenAction::Create { symbol: "GOLD".to_owned(), token }).unwrap();
+        let failure = execute(&mut state, &holder, &TokenAction::Burn(Amount::new(200, "GOLD"))).unwrap_err();
+        assert_eq!(failure.to_string(), format!("{holder} has 1.5 GOLD, and needs 2 GOLD"));
+    }
 }
