@@ -1,5 +1,5 @@
 //! Accounts in a file. Names and addresses are open, so that only signing needs the passphrase. Each key is sealed with
-//! XChaCha20-Poly1305, under Argon2id of the passphrase.
+//! XChaCha20-Poly1305, under Argon2id of the passphrase in Unicode's form NFKC: keyboards differ in how they spell `é`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,6 +10,7 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead as _, KeyInit as _};
+use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use netsplit_core::{Address, SecretKey};
 use serde::{Deserialize, Serialize};
 
@@ -65,13 +66,11 @@ impl Keys {
         let lock = fs::create_dir_all(folder).and_then(|()| File::open(folder)).map_err(failed)?;
         lock.lock().map_err(failed)?;
 
-        let (mut keys, key) = (Self::read(&file)?, SecretKey::from_seed(rand::random()));
-        keys.accounts.values().next().map(|first| first.open(passphrase)).transpose()?;
-        if keys
-            .accounts
-            .insert(name.to_owned(), Account::seal(&key, passphrase).ok_or(KeyError::Passphrase)?)
-            .is_some()
-        {
+        let mut keys = Self::read(&file)?;
+        keys.check_passphrase(passphrase)?;
+        let key = SecretKey::from_seed(rand::random());
+        let account = Account::seal(&key, &normalized(passphrase)).ok_or(KeyError::Passphrase)?;
+        if keys.accounts.insert(name.to_owned(), account).is_some() {
             return Err(KeyError::Taken(name.to_owned()));
         }
         let write = || {
@@ -83,6 +82,14 @@ impl Keys {
         };
         write().map(|()| key.public()).map_err(failed)
     }
+
+    /// Any will do for an empty wallet.
+    fn check_passphrase(&self, passphrase: &str) -> Result<(), KeyError> {
+        match self.accounts.values().next() {
+            Some(first) => first.open(passphrase).map(drop),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Account {
@@ -92,17 +99,37 @@ impl Account {
         Some(Self { address: key.public(), sealed: BASE64_STANDARD.encode([&salt[..], &seed].concat()) })
     }
 
+    /// The account's key.
     pub fn open(&self, passphrase: &str) -> Result<SecretKey, KeyError> {
-        let open = || {
+        let open = |passphrase: &String| {
             let bytes = BASE64_STANDARD.decode(&self.sealed).ok()?;
             let (salt, seed) = bytes.split_first_chunk::<24>()?;
             cipher(passphrase, salt)?.decrypt(salt.into(), seed).ok()?.try_into().ok()
         };
-        open()
+        spellings(passphrase)
+            .iter()
+            .find_map(open)
             .map(SecretKey::from_seed)
             .filter(|key| key.public() == self.address)
             .ok_or(KeyError::Passphrase)
     }
+}
+
+fn normalized(passphrase: &str) -> String {
+    ComposingNormalizerBorrowed::new_nfkc().normalize(passphrase).into_owned()
+}
+
+/// The normal form, then those under which earlier programs have sealed a key: they took the bytes as typed.
+fn spellings(passphrase: &str) -> Vec<String> {
+    let mut all = vec![normalized(passphrase)];
+    let composed = ComposingNormalizerBorrowed::new_nfc().normalize(passphrase);
+    let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(passphrase);
+    for spelling in [passphrase, &composed, &decomposed] {
+        if !all.iter().any(|known| known == spelling) {
+            all.push(spelling.to_owned());
+        }
+    }
+    all
 }
 
 /// The costs are part of the format: 19 MiB, two passes.
@@ -119,6 +146,22 @@ mod tests {
     use std::os::unix::fs::MetadataExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_passphrase_opens_however_it_is_spelled_and_however_it_was_sealed() {
+        let composed = "caf\u{e9} \u{b2}";
+        let decomposed = "cafe\u{301} \u{b2}";
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("wallet.json");
+        Keys::add(&file, "new", decomposed).unwrap();
+        let new = Keys::read(&file).unwrap().accounts.remove("new").unwrap();
+        assert!(new.open("caf\u{e9} 2").is_ok() && new.open("cafe 2").is_err());
+
+        let as_typed = |typed| Account::seal(&SecretKey::from_seed([1; 32]), typed).unwrap();
+        for account in [new, as_typed(composed), as_typed(decomposed)] {
+            assert!(account.open(composed).is_ok() && account.open(decomposed).is_ok());
+        }
+    }
 
     #[test]
     fn no_key_is_lost_or_open_to_others() {
