@@ -99,16 +99,23 @@ pub(super) async fn called<T>(
 
 /// Separates failures of the network from errors of the node. tonic reports what it cannot classify, such as
 /// a broken connection, as `Unknown`.
+#[allow(clippy::needless_pass_by_value, reason = "callers have no further use for it")]
 pub(super) fn failed(node: &str, call: &'static str, status: Status) -> ClientError {
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
-            ClientError::unreachable(node, call, status)
+            ClientError::unreachable(node, call, reason(&status))
         }
-        code => ClientError::Refused {
-            node: node.to_owned(),
-            call,
-            message: format!("{} ({code:?})", status.message()),
-        },
+        _ => ClientError::Refused { node: node.to_owned(), call, message: reason(&status) },
+    }
+}
+
+/// Why a call has failed, in words: the first cause of a broken connection, or else what the node has said.
+pub(super) fn reason(status: &Status) -> String {
+    let causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
+    match causes.last() {
+        Some(first) => first.to_string(),
+        None if status.message().is_empty() => status.code().description().to_lowercase(),
+        None => status.message().to_owned(),
     }
 }
 

@@ -1,16 +1,33 @@
 //! A client of one node's shared files.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 pub use netsplit_proto::files::File;
 use netsplit_proto::files::{AddRequest, FileId, ListRequest, files_client::FilesClient};
 use tonic::{Status, transport::Channel};
 
+use super::answers::gather;
 use super::client::{called, channel, failed};
 use netsplit_chains::{ClientError, Connector};
 
 /// The most of one chunk that is added.
 pub const CHUNK_BYTES: usize = 128 << 10;
+
+/// Once a node has answered, the others have this long: one of them may hang.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// Makes one call of each node at once, and does not wait for those that hang. The answers are in the order of `nodes`.
+pub async fn ask_all<'a, T, F: Future<Output = Result<T, ClientError>>>(
+    nodes: &'a [Files],
+    call: impl Fn(&'a Files) -> F,
+) -> Vec<Result<T, ClientError>> {
+    let answers = gather(nodes.iter().map(call), GRACE, |_, answer| answer.is_ok()).await;
+    let late =
+        |client: &Files| Err(ClientError::unreachable(&client.node, "its files", "it does not answer"));
+    nodes.iter().zip(answers).map(|(client, answer)| answer.unwrap_or_else(|| late(client))).collect()
+}
 
 #[derive(Clone, Debug)]
 pub struct Files {

@@ -1,6 +1,7 @@
 //! The built-in chain, whose node is `netsplit-node`, as the operator and its users see it.
 
 mod accounts;
+mod answers;
 mod client;
 mod download;
 mod explorer;

@@ -13,7 +13,7 @@ use crate::units::Duration;
 pub struct FilesArgs {
     #[command(subcommand)]
     pub command: Command,
-    /// Comma-separated nodes, groups, role:R or region:R [default: all; for `get` the honest ones, for `add` the first]
+    /// Comma-separated nodes, groups, role:R or region:R [default: all that answer; for `get` the honest ones, for `add` the first]
     #[arg(long, alias = "node", global = true)]
     pub nodes: Option<String>,
     /// Name of the testnet; not needed when one runs
@@ -27,12 +27,15 @@ pub struct FilesArgs {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Copy a file to a node, and print its id: its BLAKE3 hash
-    Add { file: PathBuf },
+    Add {
+        /// `-` reads standard input
+        file: PathBuf,
+    },
     /// Have nodes fetch a file from their peers. They go on after Ctrl-C and after a restart, until `rm`
     Get {
         /// Its first digits will do
         id: String,
-        /// Also copy it to this new file
+        /// Also copy it to this new file; `-` is standard output
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
         /// Stop waiting when nothing has arrived for this time

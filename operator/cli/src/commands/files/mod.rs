@@ -1,21 +1,24 @@
 //! `netsplit files`.
 
+mod add;
 mod args;
-mod transfer;
+mod get;
+mod progress;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
-use anyhow::{Result, bail, ensure};
-use futures::future::join_all;
+use anyhow::{Context as _, Result, bail, ensure};
+use futures::future::try_join_all;
 use indicatif::DecimalBytes;
-use netsplit_builtin::files::{File, Files};
+use netsplit_builtin::files::{File, Files, ask_all};
+use netsplit_chains::ClientError;
 use netsplit_engine::table;
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_spec::{Chain, Role};
 use serde::Serialize;
 
-use self::args::Command;
 pub use self::args::FilesArgs;
+use self::{add::Source, args::Command, get::Download};
 use crate::{
     problem::Usage,
     targets::{self, Target},
@@ -29,7 +32,17 @@ struct Held<'a> {
     file: File,
 }
 
+/// Whether the path means standard input or output.
+fn is_standard(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
 pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
+    let prints_file = matches!(&args.command, Command::Get { output: Some(path), .. } if is_standard(path));
+    ensure!(
+        !(prints_file && args.json),
+        Usage("standard output takes the file or JSON: leave out `--json`, or name a file".to_owned())
+    );
     let found = targets::find(target, args.testnet.as_deref()).await?;
     let spec = found.handle.current_spec().await?;
     let (plan, port) = (plan_testnet(&spec), netsplit_builtin::API_PORT);
@@ -57,16 +70,19 @@ pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
 
     let held = match &args.command {
         Command::Add { file } => {
-            transfer::add(if named.is_some() { &nodes } else { &nodes[..1] }, file).await?
+            let source = Source::open(file)?;
+            source.add(if named.is_some() { &nodes } else { first_that_answers(&nodes).await? }).await?
         }
         Command::Get { id, output, timeout } => {
-            transfer::get(&nodes, &complete(id, &clients(&|_| true)).await?, output.as_deref(), timeout.0)
-                .await?
+            let id = complete(id, &clients(&|_| true)).await?;
+            let download = Download { nodes: &nodes, id, needs_all: named.is_some(), patience: timeout.0 };
+            download.run(output.as_deref()).await?
         }
         Command::List => list(&nodes).await,
         Command::Rm { id } => remove(&nodes, &complete(id, &nodes).await?).await?,
     };
     match args.command {
+        _ if prints_file => {}
         _ if args.json => println!("{:#}", serde_json::json!({ "files": held })),
         Command::Add { .. } => println!("{}", held[0].file.id),
         Command::Rm { .. } => println!("removed from {} of {} nodes", held.len(), nodes.len()),
@@ -81,10 +97,22 @@ pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
     Ok(())
 }
 
+/// What a node refuses is the user's to change.
+fn explained(error: ClientError) -> anyhow::Error {
+    if matches!(error, ClientError::Refused { .. }) { Usage(error.to_string()).into() } else { error.into() }
+}
+
+/// As a list of one.
+async fn first_that_answers(nodes: &[Files]) -> Result<&[Files]> {
+    let place = ask_all(nodes, Files::list).await.iter().position(Result::is_ok);
+    let place = place.context("no node answers: see `netsplit status`")?;
+    Ok(&nodes[place..=place])
+}
+
 /// Names the nodes that do not answer, and leaves them out.
 async fn list(nodes: &[Files]) -> Vec<Held<'_>> {
     let mut all = Vec::new();
-    for (client, listed) in nodes.iter().zip(join_all(nodes.iter().map(Files::list)).await) {
+    for (client, listed) in nodes.iter().zip(ask_all(nodes, Files::list).await) {
         match listed {
             Ok(files) => all.extend(files.into_iter().map(|file| Held { node: &client.node, file })),
             Err(error) => eprintln!("warning: {error}"),
@@ -112,10 +140,9 @@ async fn complete(start: &str, nodes: &[Files]) -> Result<String> {
 async fn remove<'a>(nodes: &'a [Files], id: &str) -> Result<Vec<Held<'a>>> {
     let mut held = list(nodes).await;
     held.retain(|held| held.file.id == id);
-    ensure!(!held.is_empty(), Usage(format!("none of these nodes has file {id}")));
-    for node in nodes.iter().filter(|client| held.iter().any(|held| held.node == client.node)) {
-        node.remove(id).await?;
-    }
+    ensure!(!held.is_empty(), Usage(format!("none of the nodes that answer has file {id}")));
+    let holders = nodes.iter().filter(|client| held.iter().any(|held| held.node == client.node));
+    try_join_all(holders.map(|node| node.remove(id))).await?;
     Ok(held)
 }
 

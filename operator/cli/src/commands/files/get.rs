@@ -1,0 +1,215 @@
+//! A file's way from node to node, and back to the user.
+
+use std::{
+    fs::{self, Permissions},
+    io::{self, IsTerminal as _, Seek as _, Write as _},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    pin::pin,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use futures::TryStreamExt as _;
+use indicatif::DecimalBytes;
+use netsplit_builtin::files::{File, Files, ask_all};
+use netsplit_chains::ClientError;
+use netsplit_spec::format_duration;
+
+use super::{Held, explained, is_standard, progress::Progress, state};
+use crate::{
+    output::Verbatim,
+    problem::Usage,
+    shutdown::{Interrupt, Signal},
+};
+
+const POLL: Duration = Duration::from_millis(200);
+/// A node that was not named is left out when it has been silent for so long.
+const SILENCE: Duration = Duration::from_secs(1);
+/// The node of a copy may die, or find a damaged piece and fetch it again.
+const COPIES_TRIED: u32 = 10;
+
+/// Nodes that fetch one file.
+pub struct Download<'a> {
+    pub nodes: &'a [Files],
+    pub id: String,
+    /// Whether to wait for nodes that do not answer.
+    pub needs_all: bool,
+    /// How long nothing may arrive.
+    pub patience: Duration,
+}
+
+/// What a node has last said.
+struct Report<'a> {
+    node: &'a Files,
+    file: File,
+    at: Instant,
+    /// Why it has not answered since.
+    silence: Option<ClientError>,
+}
+
+impl Report<'_> {
+    fn is_whole(&self) -> bool {
+        self.file.is_whole && self.silence.is_none()
+    }
+
+    fn text(&self) -> String {
+        match &self.silence {
+            Some(error) => error.to_string(),
+            None => format!("{}: {}", self.node.node, state(&self.file)),
+        }
+    }
+}
+
+impl<'a> Download<'a> {
+    /// Returns the nodes that have it whole, when `output` has it, too.
+    pub async fn run(&self, output: Option<&Path>) -> Result<Vec<Held<'a>>> {
+        if let Some(path) = output {
+            check_output(path)?;
+        }
+        let mut progress = Progress::new();
+        let held = self.wait(&mut progress).await?;
+        match output {
+            None => {}
+            Some(path) if is_standard(path) => {
+                let mut copy = tempfile::tempfile().context("cannot make a temporary file: set TMPDIR")?;
+                self.copy(&held, &mut copy, &mut progress)
+                    .await
+                    .context("cannot copy it to a temporary file")?;
+                drop(progress);
+                copy.rewind()?;
+                let mut out = Verbatim::lock();
+                io::copy(&mut copy, &mut out)
+                    .and_then(|_| out.flush())
+                    .context("cannot write to standard output")?;
+            }
+            Some(path) => {
+                let saved = self.save(&held, path, &mut progress).await;
+                saved.with_context(|| format!("cannot copy it to {}", path.display()))?;
+            }
+        }
+        Ok(held)
+    }
+
+    async fn wait(&self, progress: &mut Progress) -> Result<Vec<Held<'a>>> {
+        let mut moved = Instant::now();
+        let mut reports: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|node| Report { node, file: File::default(), at: moved, silence: None })
+            .collect();
+        loop {
+            let answers = ask_all(self.nodes, |node| node.fetch(&self.id)).await;
+            for (report, answer) in reports.iter_mut().zip(answers) {
+                match answer {
+                    Ok(File { problem: Some(problem), .. }) => {
+                        bail!(Usage(format!("{}: {problem}", report.node.node)))
+                    }
+                    Ok(file) => {
+                        if file.bytes != report.file.bytes {
+                            moved = Instant::now();
+                        }
+                        *report = Report { node: report.node, file, at: Instant::now(), silence: None };
+                    }
+                    Err(error @ ClientError::Unreachable { .. }) => report.silence = Some(error),
+                    Err(error) => return Err(explained(error)),
+                }
+            }
+            let whole = reports.iter().filter(|report| report.is_whole()).count();
+            let now = Instant::now();
+            let is_gone = |report: &Report<'_>| report.silence.is_some() && now >= report.at + SILENCE;
+            ensure!(self.needs_all || !reports.iter().all(is_gone), "no node answers: see `netsplit status`");
+            let awaited =
+                reports.iter().filter(|report| !report.is_whole() && (self.needs_all || !is_gone(report)));
+            let Some(last) = awaited.min_by_key(|report| (report.silence.is_none(), report.file.bytes))
+            else {
+                break;
+            };
+            let news = format!("{whole} of {} nodes have it; {}", reports.len(), last.text());
+            ensure!(
+                moved.elapsed() < self.patience,
+                "nothing has arrived for {}: {news}\nthe nodes go on until `netsplit files rm {:.12}`",
+                format_duration(self.patience),
+                self.id
+            );
+            progress.tell(&news);
+            tokio::time::sleep(POLL).await;
+        }
+        for report in reports.extract_if(.., |report| !report.is_whole()) {
+            progress.warn(&format!("{}, and is left out", report.text()));
+        }
+        Ok(reports.into_iter().map(|report| Held { node: &report.node.node, file: report.file }).collect())
+    }
+
+    /// The file appears whole and verified, or not at all.
+    async fn save(&self, held: &[Held<'a>], path: &Path, progress: &mut Progress) -> Result<()> {
+        // Caught first, so that Ctrl-C leaves no partial copy.
+        let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
+        let mut copy = beside(path)?;
+        interrupt.unless_asked(self.copy(held, copy.as_file_mut(), progress)).await??;
+        copy.persist_noclobber(path)?;
+        Ok(())
+    }
+
+    async fn copy(&self, held: &[Held<'a>], to: &mut fs::File, progress: &mut Progress) -> Result<()> {
+        let mut holder = held.last().map(|held| held.node);
+        let mut tried = 0;
+        loop {
+            let node =
+                self.nodes.iter().find(|node| Some(&*node.node) == holder).context("no node has it")?;
+            tried += 1;
+            match self.copy_from(node, to, progress).await {
+                Err(error) if error.is::<ClientError>() && tried < COPIES_TRIED => {
+                    progress.warn(&error.to_string())
+                }
+                copied => return copied,
+            }
+            holder = self.wait(progress).await?.last().map(|held| held.node);
+        }
+    }
+
+    async fn copy_from(&self, node: &Files, to: &mut fs::File, progress: &mut Progress) -> Result<()> {
+        to.set_len(0)?;
+        to.rewind()?;
+        let mut hasher = blake3::Hasher::new();
+        let mut chunks = pin!(node.read(&self.id).await?);
+        while let Some(chunk) = chunks.try_next().await? {
+            to.write_all(&chunk)?;
+            progress.tell(&format!(
+                "{} copied from {}",
+                DecimalBytes(hasher.update(&chunk).count()),
+                node.node
+            ));
+        }
+        ensure!(hasher.finalize().to_hex().as_str() == self.id, "{} has sent other bytes", node.node);
+        Ok(())
+    }
+}
+
+/// Refuses before the download what would fail after it.
+fn check_output(path: &Path) -> Result<()> {
+    if is_standard(path) {
+        ensure!(
+            !io::stdout().is_terminal(),
+            Usage(
+                "a file's bytes could steer the terminal: send them into a pipe, or name a file".to_owned()
+            )
+        );
+    } else {
+        ensure!(!path.exists(), Usage(format!("{} exists: remove it, or name another file", path.display())));
+        beside(path)?;
+    }
+    Ok(())
+}
+
+fn beside(path: &Path) -> Result<tempfile::NamedTempFile, Usage> {
+    let made = tempfile::Builder::new()
+        .permissions(Permissions::from_mode(0o666))
+        .tempfile_in(path.parent().unwrap_or(path));
+    made.map_err(|error| {
+        Usage(match error.kind() {
+            io::ErrorKind::NotFound => format!("cannot write {}: its folder does not exist", path.display()),
+            kind => format!("cannot write {}: {kind}", path.display()),
+        })
+    })
+}
