@@ -40,6 +40,7 @@ pub fn people_trade_and_call_contracts_beside_a_mixed_load(place: &impl Place) {
     fails(lab, "send bob 1000 --from alice", exit::USAGE, "account holds 1000");
     fails(lab, "send bob 1 --nonce 0", exit::USAGE, "nonce 0 was used");
     one_of_two_buyers_keeps_the_money(place);
+    commands_at_once_all_arrive_and_price_and_fee_are_enough(place);
     a_contract_outlives_its_nodes_process(place);
 }
 
@@ -60,8 +61,26 @@ fn one_of_two_buyers_keeps_the_money(place: &impl Place) {
     let mut endings = [(codes[0], coins[0]), (codes[1], coins[1])];
     endings.sort_unstable();
     assert_eq!(endings, [(Some(exit::PASSED), Some(699)), (Some(exit::FAILED), Some(999))]);
+    assert_eq!(wallet(lab, "locks")["offers"][0]["id"], offer);
     wallet(lab, &format!("cancel {offer}"));
     assert_eq!(wallet(lab, "balance")["balances"][1]["text"], "98.5 GOLD");
+    fails(lab, "burn 99GOLD", exit::USAGE, "has 98.5 GOLD, and needs 99 GOLD");
+}
+
+fn commands_at_once_all_arrive_and_price_and_fee_are_enough(place: &impl Place) {
+    let lab = place.lab();
+    wallet(lab, "new carol");
+    // Each node gives out the same nonce.
+    let sends = [0, 1, 2].map(|node| lab.start(&words(&format!("send carol 10 --node validator-{node}"))));
+    for send in sends {
+        let ended = send.wait(2 * place.limit());
+        assert!(
+            ended.code == Some(exit::PASSED) && ended.stderr.contains("sending transaction"),
+            "{ended:#?}"
+        );
+    }
+    fails(lab, "offer 30 1GOLD --from carol", exit::USAGE, "with its fee of 1 COIN");
+    wallet(lab, "offer 29 1GOLD --from carol");
 }
 
 fn a_contract_outlives_its_nodes_process(place: &impl Place) {

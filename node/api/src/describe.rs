@@ -1,10 +1,10 @@
 //! The ledger's records and transactions, as its service shows them.
 
 use netsplit_core::ledger::{
-    Amount, Contract, ContractAction, Event, FUEL_A_COIN, Lock, LockAction, LockState, MarketAction, Offer,
-    Receipt, Record as _, StakeAction, StateView, Token, TokenAction, Value, created_by,
+    Amount, ContractAction, Event, FUEL_A_COIN, Lock, LockAction, LockState, MarketAction, Offer, Receipt,
+    StakeAction, StateView, Token, TokenAction, Value,
 };
-use netsplit_core::{Action, Address, Hash, Height, Operation, SignedTransaction, encode};
+use netsplit_core::{Action, Hash, Height, Operation, SignedTransaction, encode};
 use netsplit_proto::ledger as wire;
 use tonic::Result;
 
@@ -14,15 +14,9 @@ use crate::blocks::store_error;
 pub(crate) struct Describer<V>(pub V);
 
 impl<V: StateView> Describer<V> {
-    pub fn amount(&self, Amount { symbol, units }: Amount) -> Result<wire::Amount> {
-        let decimals = Token::read(&self.0, &symbol)
-            .map_err(|error| store_error(&error))?
-            .map_or(0, |token| token.decimals);
-        let one = 10_u64.pow(decimals.into());
-        let number = format!("{}.{:02$}", units / one, units % one, decimals.into());
-        let text =
-            format!("{} {}", number.trim_end_matches('0').trim_end_matches('.'), symbol.escape_debug());
-        Ok(wire::Amount { symbol, units, text })
+    pub fn amount(&self, amount: Amount) -> Result<wire::Amount> {
+        let text = Token::text(&self.0, &amount).map_err(|error| store_error(&error))?;
+        Ok(wire::Amount { symbol: amount.symbol, units: amount.units, text })
     }
 
     pub fn token(&self, (symbol, token): (String, Token)) -> Result<wire::Token> {
@@ -50,7 +44,7 @@ impl<V: StateView> Describer<V> {
         })
     }
 
-    pub fn lock(&self, lock: Lock) -> Result<wire::Lock> {
+    pub fn lock(&self, (id, lock): (Hash, Lock)) -> Result<wire::Lock> {
         let state = match lock.state {
             LockState::Open => "open",
             LockState::Noticed { .. } => "noticed",
@@ -58,6 +52,7 @@ impl<V: StateView> Describer<V> {
             LockState::Refunded => "refunded",
         };
         Ok(wire::Lock {
+            id: id.to_string(),
             record: encode(&lock),
             from: lock.from.to_string(),
             to: lock.terms.to.to_string(),
@@ -84,7 +79,7 @@ impl<V: StateView> Describer<V> {
             signer: signed.signer().to_string(),
             nonce: body.nonce,
             fee: body.fee + done.as_ref().map_or(0, |done| done.fuel.div_ceil(FUEL_A_COIN)),
-            created: created(&signed.signer(), body.nonce, &body.action).filter(|_| has_succeeded),
+            created: body.creates(&signed.signer()).filter(|_| has_succeeded),
             summary: self.summary(body.action)?,
             receipt: done.map(|done| receipt(done, height)),
         })
@@ -109,7 +104,8 @@ impl<V: StateView> Describer<V> {
         };
         Ok(match operation {
             Operation::Token(TokenAction::Create { symbol, token }) => {
-                format!("create {}", text(Amount { symbol, units: token.supply })?)
+                let supply = Amount { symbol, units: token.supply };
+                format!("create {}", Token::text_with_decimals(&supply, token.decimals))
             }
             Operation::Token(TokenAction::Mint { to, amount }) => format!("mint {} for {to}", text(amount)?),
             Operation::Token(TokenAction::Transfer { to, amount }) => {
@@ -139,18 +135,6 @@ impl<V: StateView> Describer<V> {
                 with(call.send)?
             ),
         })
-    }
-}
-
-fn created(signer: &Address, nonce: u64, action: &Action) -> Option<String> {
-    let Action::Operation(operation) = action else { return None };
-    match &**operation {
-        Operation::Market(MarketAction::Offer { .. }) => Some(created_by(signer, nonce).to_string()),
-        Operation::Lock(LockAction::Lock(terms)) => Some(Lock::id(signer, &terms.hash).to_string()),
-        Operation::Contract(ContractAction::Deploy { .. }) => {
-            Some(Contract::address(signer, nonce).to_string())
-        }
-        _ => None,
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use netsplit_chain::StoredState;
 use netsplit_core::ledger::{Amount, COIN, Call, Contract, ContractAction, Holding, Record};
-use netsplit_core::{Address, Block, Hash, Height, Operation, decode};
+use netsplit_core::{Address, Block, Hash, Height, Operation, TransactionBody, decode};
 use netsplit_proto::ledger::{self as wire, ledger_server::Ledger};
 use netsplit_store::{RocksStore, StoreError};
 use tonic::{Request, Response, Result, Status};
@@ -68,7 +68,18 @@ impl Ledger for LedgerService {
     }
 
     async fn get_lock(&self, request: Request<wire::Key>) -> Result<Response<wire::Lock>> {
-        self.answer(request, |node, asked| node.describer().lock(node.one("lock", &asked)?.1)).await
+        self.answer(request, |node, asked| node.describer().lock(node.one("lock", &asked)?)).await
+    }
+
+    async fn list_locks(&self, request: Request<wire::Key>) -> Result<Response<wire::Locks>> {
+        self.answer(request, |node, after| {
+            Ok(wire::Locks { locks: node.page(&after, |lock| node.describer().lock(lock))? })
+        })
+        .await
+    }
+
+    async fn list_waiting(&self, request: Request<wire::Key>) -> Result<Response<wire::Transactions>> {
+        self.answer(request, |node, asked| node.waiting(&parse(&asked.key)?)).await
     }
 
     async fn describe_block(&self, request: Request<wire::Key>) -> Result<Response<wire::Block>> {
@@ -103,7 +114,17 @@ impl Ledger for LedgerService {
         self.answer(request, |node, asked| {
             let operation = decode("the operation", &asked.operation)
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
-            node.try_out(&parse(&asked.signer)?, &operation)
+            let signer = parse(&asked.signer)?;
+            let Some(fuel) = asked.fuel else { return node.try_out(&signer, &operation) };
+            let body = TransactionBody {
+                chain_id: Hash::ZERO,
+                nonce: 0,
+                fee: asked.fee,
+                gas_limit: fuel,
+                action: operation.into(),
+            };
+            let receipt = node.chain.try_out_paying(&signer, &body, (node.about.clock)()).map_err(failed)?;
+            Ok(describe::receipt(receipt, 0))
         })
         .await
     }
@@ -197,6 +218,17 @@ impl Node {
             height,
             receipt,
         )
+    }
+
+    /// In the order of their nonces.
+    fn waiting(&self, signer: &Address) -> Result<wire::Transactions> {
+        let all = self.pool.get_many(&self.pool.ids(usize::MAX));
+        let own = all.iter().filter(|waiting| waiting.signer() == *signer);
+        let mut transactions =
+            own.map(|waiting| self.describer().transaction(waiting, 0, None)).collect::<Result<Vec<_>>>()?;
+        transactions.sort_by_key(|transaction| transaction.nonce);
+        transactions.truncate(PAGE);
+        Ok(wire::Transactions { transactions })
     }
 
     fn events(&self, contract: &Address, newest: Height) -> Result<wire::Events> {

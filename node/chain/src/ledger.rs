@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use borsh::BorshSerialize;
 use bytes::Bytes;
-use netsplit_core::ledger::{BlockContext, MAX_FUEL, Receipt, Record, perform};
-use netsplit_core::{Address, DecodeError, Height, Operation, decode, encode};
+use netsplit_core::ledger::{
+    Account, BlockContext, COIN, MAX_FUEL, Overlay, Receipt, Record, StateView, account_key, perform,
+};
+use netsplit_core::{Action, Address, DecodeError, Height, Operation, TransactionBody, decode, encode};
 
 use crate::Chain;
 use netsplit_store::StoreError;
@@ -84,28 +86,46 @@ impl<S: Store> Chain<S> {
         read.collect::<Result<_, _>>().map_err(corrupt(Column::State))
     }
 
-    /// As the first transaction after the final block. Changes nothing.
+    /// As the first transaction after the final block, but for free and with the most fuel. Changes nothing.
     pub fn try_out(
         &self,
         signer: &Address,
         operation: &Operation,
         time_ms: u64,
     ) -> Result<Receipt, StoreError> {
-        let block = BlockContext {
-            chain_id: self.id,
-            height: self.height() + 1,
-            time_ms,
-            proposer: *signer,
-            revision: self.revision,
+        self.try_on(&self.state(), signer, operation, MAX_FUEL, time_ms)
+    }
+
+    /// As [`Self::try_out`], but the operation finds what it would find in a block: the body's limit of fuel, and a
+    /// signer that has paid fee and fuel. Nonce and chain id do not count.
+    pub fn try_out_paying(
+        &self,
+        signer: &Address,
+        body: &TransactionBody,
+        time_ms: u64,
+    ) -> Result<Receipt, StoreError> {
+        let account = self.account(signer)?;
+        let rest = u64::try_from(body.cost()).ok().and_then(|cost| account.balance.checked_sub(cost));
+        let Some(balance) = rest else {
+            let failure = format!("{signer} has {} {COIN}", account.balance);
+            return Ok(Receipt { failure: Some(failure), ..Receipt::default() });
         };
-        Ok(perform(
-            &self.state(),
-            &block,
-            &self.vm,
-            (signer, self.account(signer)?.nonce),
-            operation,
-            MAX_FUEL,
-        )?
-        .0)
+        let Action::Operation(operation) = &body.action else { return Ok(Receipt::default()) };
+        let mut state = Overlay::new(self.state());
+        state.set(account_key(signer), Some(encode(&Account { balance, ..account })));
+        self.try_on(&state, signer, operation, body.fuel(), time_ms)
+    }
+
+    fn try_on(
+        &self,
+        state: &dyn StateView,
+        signer: &Address,
+        operation: &Operation,
+        fuel: u64,
+        time_ms: u64,
+    ) -> Result<Receipt, StoreError> {
+        let block = BlockContext { chain_id: self.id, height: self.height() + 1, time_ms, proposer: *signer, revision: self.revision };
+        let nonce = self.account(signer)?.nonce;
+        Ok(perform(state, &block, &self.vm, (signer, nonce), operation, fuel)?.0)
     }
 }

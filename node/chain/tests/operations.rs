@@ -6,9 +6,11 @@ mod common;
 use std::sync::Arc;
 
 use common::{CHAIN, account, advance, build, check, genesis, key, transfer, unknown};
-use netsplit_chain::{Chain, Draft, Retention};
-use netsplit_core::ledger::{Amount, Call, Contract, ContractAction, MAX_FUEL, Token, TokenAction, Value};
+use netsplit_core::ledger::{
+    Amount, COIN, Call, Contract, ContractAction, MAX_FUEL, MarketAction, Token, TokenAction, Value,
+};
 use netsplit_core::{Block, Operation, Seal, SignedTransaction, TransactionBody};
+use netsplit_chain::{Chain, Draft, Retention};
 use netsplit_store::{Column, MemoryStore};
 
 fn signed(nonce: u64, operation: Operation) -> Arc<SignedTransaction> {
@@ -100,4 +102,27 @@ fn a_proposer_gets_the_changes_and_receipts_that_others_get() {
     let (own, others) = (own.unwrap(), check(&chain, &block));
     assert_eq!((own.changes(), own.receipts()), (others.changes(), others.receipts()));
     assert!(own.receipts().keys().eq(&[1]));
+}
+
+#[test]
+fn a_paying_trial_and_the_transaction_agree_at_each_boundary_of_the_balance() {
+    let signer = account(0).public();
+    for gas_limit in [0_u64, 1, 1000, 1001] {
+        let cost = 1 + gas_limit.div_ceil(1000);
+        for kept in [cost - 1, cost] {
+            let chain = Chain::open(MemoryStore::new(), &genesis(9)).unwrap();
+            let token = Token { name: String::new(), decimals: 0, supply: 5, minter: None };
+            let create = TokenAction::Create { symbol: "TIN".to_owned(), token };
+            advance(&chain, vec![signed(0, Operation::Token(create))]);
+            let sells = Amount::new(chain.account(&signer).unwrap().balance - kept, COIN);
+            let offer = MarketAction::Offer { sells, wants: Amount::new(1, "TIN"), expires_ms: u64::MAX };
+            let action = Operation::Market(offer).into();
+            let body = TransactionBody { chain_id: CHAIN, nonce: 1, fee: 1, gas_limit, action };
+
+            let trial = chain.try_out_paying(&signer, &body, 0).unwrap();
+            advance(&chain, vec![Arc::new(SignedTransaction::sign(&body, &account(0)))]);
+            assert_eq!(trial, chain.receipts(2).unwrap()[&0]);
+            assert_eq!(trial.failure.is_none(), kept == cost, "{gas_limit} fuel, {kept} coins kept");
+        }
+    }
 }

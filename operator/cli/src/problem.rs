@@ -37,7 +37,10 @@ pub fn is_usage(error: &anyhow::Error) -> bool {
         cause.is::<Usage>()
             || cause.is::<Refusal>()
             || cause.is::<KeyError>()
-            || matches!(cause.downcast_ref(), Some(Error::Refused(_) | Error::NotFound(_)))
+            || matches!(
+                cause.downcast_ref(),
+                Some(Error::Refused(_) | Error::NotFound(_) | Error::Replaced { .. })
+            )
     })
 }
 

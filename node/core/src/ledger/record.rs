@@ -3,8 +3,8 @@
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
-use super::{Overlay, StateError, StateView};
-use crate::{Address, Domain, Hash, decode, encode};
+use super::{Contract, ContractAction, Lock, LockAction, MarketAction, Overlay, StateError, StateView};
+use crate::{Action, Address, Domain, Hash, Operation, TransactionBody, decode, encode};
 
 pub trait Record: BorshSerialize + BorshDeserialize {
     const PREFIX: u8;
@@ -29,4 +29,19 @@ pub trait Record: BorshSerialize + BorshDeserialize {
 /// The id of what this transaction creates; its sender knows it in advance.
 pub fn created_by(signer: &Address, nonce: u64) -> Hash {
     Hash::of(Domain::Created, &encode(&(signer, nonce)))
+}
+
+impl TransactionBody {
+    /// The id of the offer or lock, or the address of the contract, that it creates if it succeeds.
+    pub fn creates(&self, signer: &Address) -> Option<String> {
+        let Action::Operation(operation) = &self.action else { return None };
+        match &**operation {
+            Operation::Market(MarketAction::Offer { .. }) => Some(created_by(signer, self.nonce).to_string()),
+            Operation::Lock(LockAction::Lock(terms)) => Some(Lock::id(signer, &terms.hash).to_string()),
+            Operation::Contract(ContractAction::Deploy { .. }) => {
+                Some(Contract::address(signer, self.nonce).to_string())
+            }
+            _ => None,
+        }
+    }
 }

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use netsplit_builtin::wallet::Tell;
 use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
 use netsplit_engine::table;
 use netsplit_host::nearest;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
 
-use super::start;
+use super::wallet::telling;
 use crate::{
     cli::{StakeArgs, StakeChange},
     problem::Usage,
@@ -28,7 +29,7 @@ pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
     }
     let staker = Staker::new(&plan, super::wallet::ledger(&found, &plan, None).await?, args.delegator);
     if let Some(change) = &args.change {
-        start::spinning("waiting for its block", apply(&staker, change, target.patience())).await?;
+        telling(async |tell| apply(&staker, change, target.patience(), tell).await).await?;
     }
     let candidates = staker.candidates().await?;
     if args.json {
@@ -47,7 +48,7 @@ pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
     Ok(())
 }
 
-async fn apply(staker: &Staker<'_>, change: &StakeChange, patience: Duration) -> Result<()> {
+async fn apply(staker: &Staker<'_>, change: &StakeChange, patience: Duration, tell: Tell<'_>) -> Result<()> {
     let (node, action) = match change {
         StakeChange::Bond { node, amount } => (node, StakeAction::Bond { amount: *amount }),
         StakeChange::Unbond { node, amount } => (node, StakeAction::Unbond { amount: *amount }),
@@ -57,7 +58,7 @@ async fn apply(staker: &Staker<'_>, change: &StakeChange, patience: Duration) ->
     let names: Vec<String> = candidates.iter().map(|one| one.node.clone()).collect();
     let unknown = || Usage(format!("no validator is called `{node}`{}", nearest::hint(node, &names)));
     Ok(staker
-        .act(candidates.iter().find(|one| one.node == *node).ok_or_else(unknown)?, action, patience)
+        .act(candidates.iter().find(|one| one.node == *node).ok_or_else(unknown)?, action, patience, tell)
         .await?)
 }
 

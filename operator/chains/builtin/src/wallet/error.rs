@@ -20,10 +20,13 @@ pub enum Error {
         "transaction {0} is not final yet, and may still be: look with `netsplit wallet show {0}` before you send it again"
     )]
     NotFinal(Hash),
+    /// It has cost nothing.
+    #[error("transaction {id} can never become final: another one of this account has used nonce {nonce}")]
+    Replaced { id: Hash, nonce: u64 },
     #[error(
-        "nonce {nonce} is used, and {node} has no transaction {id}: another one of this account was quicker"
+        "nonce {nonce} is used, but {node} lacks the blocks that say whether by transaction {id}: look with `netsplit wallet show {id} --node NODE` before you send it again"
     )]
-    Replaced { node: String, id: Hash, nonce: u64 },
+    Untraceable { node: String, id: Hash, nonce: u64 },
 }
 
 impl Error {
@@ -35,7 +38,7 @@ impl Error {
             Code::Unimplemented => {
                 Self::Refused(format!("{node} runs an older program: stop the testnet, and start it again"))
             }
-            _ => Self::Unreachable { node: node.to_owned(), why },
+            _ => Self::Unreachable { node: node.to_owned(), why: crate::client::reason(status) },
         }
     }
 

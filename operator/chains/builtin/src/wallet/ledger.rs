@@ -4,17 +4,19 @@ use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::channel;
-use futures::future::join_all;
 use netsplit_chains::Connector;
 use netsplit_core::Hash;
 use netsplit_proto::node::{self as wire, node_client::NodeClient};
 use tokio::time::timeout;
 use tonic::{Response, Status, transport::Channel};
 
+use crate::answers::gather;
+use crate::channel;
 use crate::wallet::{Error, Result};
 
 const CALL_LIMIT: Duration = Duration::from_secs(5);
+/// Once a node has answered, the others have this long: one of them may hang.
+const GRACE: Duration = Duration::from_millis(500);
 const MAX_NODES: usize = 5;
 /// A node is behind if it lacks a block that is so much younger than its own, and the one before.
 const BEHIND_MS: u64 = 1000;
@@ -46,9 +48,12 @@ impl Ledger {
 
     /// Returns the status of the one that is asked from now on.
     pub(crate) async fn choose_node(&self) -> Result<wire::Status> {
-        let mut answers = join_all((0..self.nodes.len()).map(|place| self.status_of(place))).await;
+        let calls = (0..self.nodes.len()).map(|place| self.status_of(place));
+        let suffices = |place, answer: &Result<_>| if self.is_pinned { place == 0 } else { answer.is_ok() };
+        let mut answers = gather(calls, GRACE, suffices).await;
         let heads = answers.iter().enumerate().filter_map(|(place, answer)| {
-            answer.as_ref().ok().map(|status| (status.final_height, status.final_time_ms, Reverse(place)))
+            let status = answer.as_ref()?.as_ref().ok()?;
+            Some((status.final_height, status.final_time_ms, Reverse(place)))
         });
         let none = || Error::Unreachable {
             node: "the testnet".to_owned(),
@@ -57,7 +62,7 @@ impl Ledger {
         let (newest, newest_ms, Reverse(best)) = heads.max().ok_or_else(none)?;
         let place = if self.is_pinned { 0 } else { best };
         self.current.store(place, Ordering::Relaxed);
-        let status = answers.swap_remove(place)?;
+        let status = answers.swap_remove(place).ok_or_else(none)??;
         if status.final_height + 1 < newest && status.final_time_ms + BEHIND_MS < newest_ms {
             return Err(Error::Behind { node: status.name, height: status.final_height, newest });
         }
@@ -66,11 +71,11 @@ impl Ledger {
 
     /// By the node's clock.
     pub async fn time_after(&self, duration: Duration) -> Result<u64> {
-        Ok(self
-            .status_of(self.current.load(Ordering::Relaxed))
-            .await?
-            .time_ms
-            .saturating_add(duration.as_millis() as u64))
+        Ok(self.current_status().await?.time_ms.saturating_add(duration.as_millis() as u64))
+    }
+
+    pub(crate) async fn current_status(&self) -> Result<wire::Status> {
+        self.status_of(self.current.load(Ordering::Relaxed)).await
     }
 
     async fn status_of(&self, place: usize) -> Result<wire::Status> {

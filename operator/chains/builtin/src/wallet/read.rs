@@ -1,7 +1,9 @@
 //! What a chain holds.
 
-use netsplit_core::{Address, Hash, Operation, encode};
+use netsplit_core::ledger::Lock;
+use netsplit_core::{Address, Hash, Operation, decode, encode};
 use netsplit_proto::ledger::{self as wire, ledger_client::LedgerClient};
+use netsplit_proto::node::{Account, GetAccountRequest, node_client::NodeClient};
 use serde::Serialize;
 use tonic::transport::Channel;
 
@@ -24,6 +26,13 @@ pub enum Found {
     Lock(wire::Lock),
 }
 
+/// What a transaction takes from its signer before its operation runs: the fee, and the price of all this fuel.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Payment {
+    pub fee: u64,
+    pub fuel: u64,
+}
+
 fn client(node: Channel) -> LedgerClient<Channel> {
     LedgerClient::new(node).max_decoding_message_size(64 << 20)
 }
@@ -37,6 +46,17 @@ impl Ledger {
         self.ask(|node| async { client(node).get_holdings(by(key)).await }).await
     }
 
+    /// As of the final block.
+    pub(super) async fn account(&self, address: &Address) -> Result<Account> {
+        let request = GetAccountRequest { address: address.to_string() };
+        self.ask(|node| async { NodeClient::new(node).get_account(request).await }).await
+    }
+
+    /// The account's transactions in the node's mempool.
+    pub(super) async fn waiting(&self, address: &str) -> Result<Vec<wire::Transaction>> {
+        Ok(self.ask(|node| async { client(node).list_waiting(by(address)).await }).await?.transactions)
+    }
+
     pub async fn token(&self, key: &str) -> Result<wire::Token> {
         self.ask(|node| async { client(node).get_token(by(key)).await }).await
     }
@@ -47,6 +67,24 @@ impl Ledger {
 
     pub async fn lock(&self, key: &str) -> Result<wire::Lock> {
         self.ask(|node| async { client(node).get_lock(by(key)).await }).await
+    }
+
+    /// A lock as the state holds it.
+    pub async fn lock_record(&self, id: &Hash) -> Result<Lock> {
+        decode("lock", &self.lock(&id.to_string()).await?.record).map_err(|_| self.malformed())
+    }
+
+    /// Also those that have ended.
+    pub(super) async fn locks(&self) -> Result<Vec<wire::Lock>> {
+        let mut all: Vec<wire::Lock> = Vec::new();
+        loop {
+            let after = by(all.last().map_or("", |last| &last.id));
+            let page = self.ask(|node| async { client(node).list_locks(after).await }).await?.locks;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
     }
 
     pub async fn transaction(&self, key: &str) -> Result<wire::Transaction> {
@@ -77,8 +115,23 @@ impl Ledger {
         }
     }
 
+    /// What an operation would do if it were free. One that fails is [`Error::Refused`].
     pub async fn try_out(&self, signer: &Address, operation: &Operation) -> Result<wire::Receipt> {
-        let request = wire::TryOutRequest { signer: signer.to_string(), operation: encode(operation) };
+        self.try_paying(signer, operation, None).await
+    }
+
+    pub(super) async fn try_paying(
+        &self,
+        signer: &Address,
+        operation: &Operation,
+        payment: Option<Payment>,
+    ) -> Result<wire::Receipt> {
+        let request = wire::TryOutRequest {
+            signer: signer.to_string(),
+            operation: encode(operation),
+            fee: payment.map_or(0, |paid| paid.fee),
+            fuel: payment.map(|paid| paid.fuel),
+        };
         let receipt = self.ask(|node| async { client(node).try_out(request).await }).await?;
         receipt.failure.clone().map_or(Ok(receipt), |why| Err(Error::Refused(why)))
     }

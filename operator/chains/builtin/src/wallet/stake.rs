@@ -10,7 +10,7 @@ use netsplit_plan::TestnetPlan;
 use netsplit_proto::node::{GetStakesRequest, node_client::NodeClient};
 use serde::Serialize;
 
-use crate::wallet::{Error, Ledger, Result, Sender};
+use crate::wallet::{Error, Ledger, Result, Sender, Tell};
 
 /// The keys are those of `netsplit stake --json`: add, never rename.
 #[derive(Debug, Serialize)]
@@ -68,7 +68,13 @@ impl<'a> Staker<'a> {
     }
 
     /// Returns when it is final.
-    pub async fn act(&self, candidate: &Candidate, action: StakeAction, patience: Duration) -> Result<()> {
+    pub async fn act(
+        &self,
+        candidate: &Candidate,
+        action: StakeAction,
+        patience: Duration,
+        tell: Tell<'_>,
+    ) -> Result<()> {
         // A proposer drops what does not apply without a word to its sender.
         if let Some(why) = obstacle(candidate, action) {
             return Err(Error::Refused(why));
@@ -76,7 +82,7 @@ impl<'a> Staker<'a> {
         let own = validator_key(self.plan, &candidate.node);
         let action = Action::Stake { candidate: own.public(), action };
         Sender::new(self.delegator.clone().unwrap_or(own), patience)
-            .send(&self.ledger, action)
+            .send(&self.ledger, action, tell)
             .await
             .map(drop)
     }

@@ -21,6 +21,10 @@ impl Accounts {
         let data = env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|folder| folder.is_absolute());
         let data = data.unwrap_or_else(|| env::home_dir().unwrap_or_default().join(".local/share"));
         let file = file.unwrap_or_else(|| data.join("netsplit/wallet.json"));
+        ensure!(
+            file.as_os_str() != "-",
+            Usage("the wallet is read and written, so it cannot be `-`: name a file".to_owned())
+        );
         Ok(Self { keys: Keys::read(&file)?, file })
     }
 

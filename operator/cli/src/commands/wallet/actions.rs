@@ -1,6 +1,10 @@
 //! From words to what is signed.
 
-use std::{fs::File, io::Read as _, path::Path};
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use netsplit_builtin::wallet::Written;
@@ -108,9 +112,16 @@ impl User<'_> {
 }
 
 fn code(file: &Path) -> Result<Vec<u8>> {
-    let (mut code, name) = (Vec::new(), file.display());
-    let read =
-        File::open(file).and_then(|file| file.take(MAX_TRANSACTION_BYTES as u64).read_to_end(&mut code));
+    let mut code = Vec::new();
+    let mut read_from =
+        |source: &mut dyn Read| source.take(MAX_TRANSACTION_BYTES as u64).read_to_end(&mut code);
+    let is_standard_input = file == Path::new("-");
+    let name = if is_standard_input { "standard input".to_owned() } else { file.display().to_string() };
+    let read = if is_standard_input {
+        read_from(&mut io::stdin())
+    } else {
+        File::open(file).and_then(|mut file| read_from(&mut file))
+    };
     let bytes = read.map_err(|error| Usage(format!("cannot read {name}: {error}")))?;
     ensure!(
         bytes < MAX_TRANSACTION_BYTES,

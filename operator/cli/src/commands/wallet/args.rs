@@ -13,7 +13,7 @@ const HELP: &str =
     "An amount is `100` coins, or `12.5GOLD`. An account is a name or an address. Each testnet funds the
 account `ready`. The others ask for their passphrase, or read NETSPLIT_PASSPHRASE.
 
-Exit codes: 0 final, 1 failed in its block, 2 refused before it was sent, 3 not known.
+Exit codes: 0 final, 1 failed in its block, 2 refused and free of cost, 3 not known.
 
 Examples:
   netsplit wallet new alice
@@ -82,6 +82,8 @@ pub enum Read {
     Tokens,
     /// List the offers; of each pair the cheapest first
     Offers,
+    /// List an account's locks, its offers, and its transactions that are not final
+    Locks { account: Option<String> },
     /// Run a method without a transaction, and print its result
     Query(CallArgs),
 }
@@ -110,6 +112,7 @@ pub enum Change {
     Burn { amount: Written },
     /// Deploy a contract, and run its `init`
     Deploy {
+        /// WebAssembly; `-` reads standard input
         file: PathBuf,
         #[command(flatten)]
         with: Arguments,

@@ -5,26 +5,25 @@ mod actions;
 mod args;
 mod text;
 
-use std::{cmp::Reverse, time::Duration};
+use std::{cell::RefCell, cmp::Reverse, time::Duration};
 
 use anyhow::{Result, bail, ensure};
 use netsplit_builtin::ready_key;
 use netsplit_builtin::wallet::{
-    Ledger, Sender,
-    swap::{Ending, Swap},
+    Ledger, Sender, Tell,
+    swap::{Amounts, Ending, Swap},
 };
-use netsplit_core::Address;
+use netsplit_core::{Action, Address, Hash, ledger::LockState};
 use netsplit_engine::table;
 use netsplit_host::nearest;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
-use netsplit_proto::ledger::Transaction;
 use serde::Serialize;
 use serde_json::json;
 
 pub use self::args::WalletArgs;
 use self::{
     accounts::{Accounts, READY},
-    args::{Command, Read, SwapStep},
+    args::{Change, Command, Read, SwapStep},
 };
 use super::start;
 use crate::{
@@ -69,7 +68,11 @@ pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
         Command::Change(change) => {
             let user = open().await?;
             let action = user.action(change).await?;
-            user.conclude(user.sender()?.send(&user.ledger, action)).await
+            user.send(&user.sender()?, &user.ledger, action).await?;
+            if let Change::Refund { lock } = change {
+                user.say_if_only_noticed(lock).await?;
+            }
+            Ok(())
         }
         Command::Swap(step) => open().await?.swap(step).await,
     }
@@ -100,6 +103,14 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
         pinned.is_some(),
     )
     .await?)
+}
+
+/// Waits for a transaction. What the work tells goes to standard error, above the spinner.
+pub async fn telling<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
+    let spinner = start::spinner().with_message("waiting for its block");
+    let done = work(&|line| spinner.suspend(|| eprintln!("{line}"))).await;
+    spinner.finish_and_clear();
+    done
 }
 
 impl WalletArgs {
@@ -142,16 +153,23 @@ impl User<'_> {
         Ok(Sender { key, patience: timeout.map_or(patience, |given| given.0), nonce: *nonce, fuel: *fuel })
     }
 
-    async fn conclude(
-        &self,
-        sending: impl Future<Output = netsplit_builtin::wallet::Result<Transaction>>,
-    ) -> Result<()> {
-        let done = start::spinning("waiting for its block", sending).await?;
+    async fn send(&self, sender: &Sender, ledger: &Ledger, action: Action) -> Result<()> {
+        let done = telling(async |tell| sender.send(ledger, action, tell).await).await?;
         self.args.print(&done, &text::transaction(&done))?;
         ensure!(
             done.receipt.is_none_or(|receipt| receipt.failure.is_none()),
             ChainFailed("the transaction has failed, and paid only its fee".to_owned())
         );
+        Ok(())
+    }
+
+    /// The first refund of a maker's lock brings no money back.
+    async fn say_if_only_noticed(&self, id: &Hash) -> Result<()> {
+        if let LockState::Noticed { refund_at } = self.ledger.lock_record(id).await?.state {
+            eprintln!(
+                "the money is not back yet: this was the notice of the refund. Repeat the command after block {refund_at}"
+            );
+        }
         Ok(())
     }
 
@@ -179,6 +197,10 @@ impl User<'_> {
                 all.offers.sort_by_cached_key(text::pair_and_price);
                 args.print(&all, &text::offers(&all.offers))
             }
+            Read::Locks { account } => {
+                let pending = ledger.pending(&self.address(account.as_ref().unwrap_or(&args.from))?).await?;
+                args.print(&pending, &text::pending(&pending))
+            }
             Read::Query(call) => {
                 let receipt = ledger.try_out(&self.address(&args.from)?, &self.call(call).await?).await?;
                 args.print(&receipt, &format!("{}\n", receipt.returned()))
@@ -194,37 +216,43 @@ impl User<'_> {
         let swap = Swap { sender: &self.sender()?, first: &self.ledger, second: &there };
         match step {
             SwapStep::Offer { taker, first, second, lasts, .. } => {
-                self.conclude(swap.offer(
-                    self.address(taker)?,
-                    (first.on(swap.first).await?, second.on(swap.second).await?),
-                    lasts.0,
-                ))
-                .await
+                let amounts =
+                    Amounts { first: first.on(swap.first).await?, second: second.on(swap.second).await? };
+                let lock = swap.offer(self.address(taker)?, amounts, lasts.0).await?;
+                self.send(swap.sender, swap.first, lock.into()).await
             }
             SwapStep::Accept { id, first, second, .. } => {
-                self.conclude(swap.accept(id, (first.on(swap.first).await?, second.on(swap.second).await?)))
-                    .await
+                let amounts =
+                    Amounts { first: first.on(swap.first).await?, second: second.on(swap.second).await? };
+                let lock = swap.accept(id, amounts).await?;
+                self.send(swap.sender, swap.second, lock.into()).await
             }
-            SwapStep::Finish { id, .. } => {
-                let mut last = String::new();
-                let finished = swap.finish(id, |news| {
-                    if std::mem::replace(&mut last, news.to_owned()) != news {
-                        eprintln!("{news}");
-                    }
-                });
-                let Ok(ending) =
-                    tokio::time::timeout(self.args.timeout.map_or(Duration::MAX, |given| given.0), finished)
-                        .await
-                else {
-                    bail!("the swap has not ended: repeat this command before its lock expires")
-                };
-                let word = match ending? {
-                    Ending::Swapped => "swapped",
-                    Ending::Refunded => "refunded",
-                    Ending::Lost => bail!(ChainFailed("the other party has taken both amounts".to_owned())),
-                };
-                self.args.print(&json!({ "ending": word }), &format!("{word}\n"))
-            }
+            SwapStep::Finish { id, .. } => self.finish(&swap, id).await,
         }
+    }
+
+    async fn finish(&self, swap: &Swap<'_>, id: &Hash) -> Result<()> {
+        let last = RefCell::new(String::new());
+        let tell_news = |line: &str| {
+            if last.replace(line.to_owned()) != line {
+                eprintln!("{line}");
+            }
+        };
+        let limit = self.args.timeout.map_or(Duration::MAX, |given| given.0);
+        let Ok(ending) = tokio::time::timeout(limit, swap.finish(id, &tell_news)).await else {
+            bail!("the swap has not ended: repeat this command until it has")
+        };
+        let word = match ending? {
+            Ending::Swapped => "swapped",
+            Ending::Refunded => "refunded",
+            Ending::Lost => bail!(ChainFailed("the other party has taken both amounts".to_owned())),
+            Ending::HasBoth => {
+                bail!(ChainFailed("this account has both amounts: send the other party its own".to_owned()))
+            }
+            Ending::NeverAccepted => {
+                bail!(Usage("the swap has expired, and this account has locked nothing for it".to_owned()))
+            }
+        };
+        self.args.print(&json!({ "ending": word }), &format!("{word}\n"))
     }
 }

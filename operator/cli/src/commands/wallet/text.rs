@@ -1,9 +1,9 @@
 //! What a chain holds, for the terminal.
 
 use k8s_openapi::jiff::Timestamp;
-use netsplit_builtin::wallet::Found;
+use netsplit_builtin::wallet::{Found, Pending};
 use netsplit_engine::table;
-use netsplit_proto::ledger::{Amount, Event, Holdings, Offer, Token, Transaction};
+use netsplit_proto::ledger::{Amount, Event, Holdings, Lock, Offer, Token, Transaction};
 
 fn lines(facts: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let given = facts.into_iter().filter(|(_, text)| !text.is_empty());
@@ -72,6 +72,30 @@ pub fn offers(all: &[Offer]) -> String {
         vec![one.id.clone(), amount(one.left.as_ref()), amount(one.price.as_ref()), end(one.expires_ms)]
     };
     table::render(&["OFFER", ">SELLS", ">FOR", "EXPIRES"], &all.iter().map(row).collect::<Vec<_>>())
+}
+
+pub fn pending(all: &Pending) -> String {
+    let lock = |one: &Lock| {
+        let Lock { id, state, from, to, .. } = one.clone();
+        vec![id, state, amount(one.amount.as_ref()), time(one.expires_ms), from, to]
+    };
+    let waiting = |one: &Transaction| vec![one.id.clone(), one.nonce.to_string(), one.summary.clone()];
+    let mut parts = Vec::new();
+    if !all.locks.is_empty() {
+        let rows: Vec<_> = all.locks.iter().map(lock).collect();
+        parts.push(table::render(&["LOCK", "STATE", ">AMOUNT", "EXPIRES", "FROM", "TO"], &rows));
+    }
+    if !all.offers.is_empty() {
+        parts.push(offers(&all.offers));
+    }
+    if !all.transactions.is_empty() {
+        let rows: Vec<_> = all.transactions.iter().map(waiting).collect();
+        parts.push(table::render(&["WAITING TRANSACTION", ">NONCE", "ACTION"], &rows));
+    }
+    if all.in_unfinal_blocks > 0 {
+        parts.push(format!("transactions in blocks that are not final yet: {}\n", all.in_unfinal_blocks));
+    }
+    if parts.is_empty() { "nothing is locked, offered or waiting\n".to_owned() } else { parts.join("\n") }
 }
 
 pub fn found(found: &Found) -> String {

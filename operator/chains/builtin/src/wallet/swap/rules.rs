@@ -1,0 +1,178 @@
+//! Who gets the money: what a party does next, from what it sees. No input or output, and no memory.
+//!
+//! A view may be old, and any transaction that was ever sent may still become final. So the maker takes her lock back
+//! only when a final block of the second chain shows that no claim of hers can succeed there.
+
+use netsplit_core::ledger::{Amount, Lock, LockState, Terms};
+use netsplit_core::{Address, Hash, Height};
+
+/// How long the taker has for his claim after the maker has given notice.
+pub(super) const NOTICE_BLOCKS: u32 = 50;
+/// A claim that comes too late shows the secret for nothing, so none is sent this close to the end.
+const MARGIN_MS: u64 = 2000;
+
+/// How a swap has ended for one party.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// Each party has what the other has locked.
+    Swapped,
+    /// This party has its amount back.
+    Refunded,
+    /// The other party has both amounts.
+    Lost,
+    /// This party has both amounts.
+    HasBoth,
+    /// The taker has locked nothing, and it is too late for that.
+    NeverAccepted,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Party {
+    Maker,
+    Taker,
+}
+
+/// A final block. It is read before the lock of its chain, and from the same node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Head {
+    pub height: Height,
+    pub time_ms: u64,
+}
+
+/// What a party sees of the two chains.
+#[derive(Clone, Debug)]
+pub(super) struct View {
+    /// The maker's lock.
+    pub first: Lock,
+    pub first_head: Head,
+    /// The taker's lock.
+    pub second: Option<Lock>,
+    pub second_head: Head,
+    /// Whether the second chain has made a block since the last look.
+    pub is_second_moving: bool,
+    /// By the clock of the second chain's node.
+    pub now_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    End(Ending),
+    /// For the taker, with the secret that the second chain shows.
+    ClaimFirst {
+        secret: Hash,
+    },
+    /// For the maker, which shows the secret.
+    ClaimSecond,
+    /// Its notice, or the refund itself.
+    RefundFirst,
+    RefundSecond,
+    /// With the reason, for the user.
+    Wait(&'static str),
+}
+
+const OTHER_PARTY: &str = "waiting for the other party, or for the time of the refund";
+const NOTICE: &str =
+    "the refund is announced, and the money is not back yet: waiting for the notice to run out";
+const UNDECIDED: &str = "the lock has expired, but a claim on the second testnet may still become final: \
+    waiting for that testnet. Only if it is gone for good, use `netsplit wallet refund`";
+const NOT_ACCEPTED: &str = "this account has not accepted the swap";
+
+impl View {
+    pub fn next(&self, party: Party) -> Step {
+        let one_sided = |winner| Step::End(if party == winner { Ending::HasBoth } else { Ending::Lost });
+        match (self.first.state, self.second.as_ref().map(|second| second.state)) {
+            (LockState::Claimed { .. }, Some(LockState::Claimed { .. })) => Step::End(Ending::Swapped),
+            (LockState::Refunded, Some(LockState::Claimed { .. })) => one_sided(Party::Maker),
+            (LockState::Claimed { .. }, Some(LockState::Refunded)) => one_sided(Party::Taker),
+            (_, Some(LockState::Claimed { secret })) => Step::ClaimFirst { secret },
+            _ if party == Party::Maker => self.next_of_maker(),
+            _ => self.next_of_taker(),
+        }
+    }
+
+    fn next_of_maker(&self) -> Step {
+        let is_due = is_due(&self.first, self.first_head);
+        match self.first.state {
+            LockState::Refunded => Step::End(Ending::Refunded),
+            LockState::Open | LockState::Claimed { .. } if self.is_time_to_claim() => Step::ClaimSecond,
+            _ if self.may_be_paid() => Step::Wait(if is_due { UNDECIDED } else { OTHER_PARTY }),
+            LockState::Claimed { .. } => Step::End(Ending::Lost),
+            _ if is_due => Step::RefundFirst,
+            LockState::Noticed { .. } => Step::Wait(NOTICE),
+            LockState::Open => Step::Wait(OTHER_PARTY),
+        }
+    }
+
+    fn next_of_taker(&self) -> Step {
+        match &self.second {
+            None if self.second_head.time_ms >= self.first.terms.expires_ms => {
+                Step::End(Ending::NeverAccepted)
+            }
+            None => Step::Wait(NOT_ACCEPTED),
+            Some(second) if second.state == LockState::Refunded => Step::End(Ending::Refunded),
+            Some(second) if is_due(second, self.second_head) => Step::RefundSecond,
+            Some(_) => Step::Wait(OTHER_PARTY),
+        }
+    }
+
+    fn is_time_to_claim(&self) -> bool {
+        self.is_second_moving
+            && self.may_be_paid()
+            && self.second.as_ref().is_some_and(|second| self.now_ms + MARGIN_MS < second.terms.expires_ms)
+    }
+
+    /// Whether a later block of the second chain can hold a claim of the maker that succeeds.
+    fn may_be_paid(&self) -> bool {
+        match &self.second {
+            // The node may be behind the one that has shown the lock. Any lock that she claims ends before her own.
+            None => self.second_head.time_ms < self.first.terms.expires_ms,
+            Some(second) => {
+                second.state == LockState::Open
+                    && answers(second, &self.first)
+                    && self.second_head.time_ms < second.terms.expires_ms
+            }
+        }
+    }
+}
+
+/// Whether the taker has locked what the maker wants, and until an earlier time.
+fn answers(second: &Lock, first: &Lock) -> bool {
+    second.terms.to == first.from
+        && second.terms.expires_ms < first.terms.expires_ms
+        && second.terms.notice_blocks == 0
+        && first.terms.wants.as_ref().is_some_and(|(wanted, _)| *wanted == second.terms.amount)
+}
+
+fn is_due(lock: &Lock, head: Head) -> bool {
+    match lock.state {
+        LockState::Open => head.time_ms >= lock.terms.expires_ms,
+        LockState::Noticed { refund_at } => head.height >= refund_at,
+        LockState::Claimed { .. } | LockState::Refunded => false,
+    }
+}
+
+/// The taker's lock of `amount`, for half of the time that is left; `None` if that is too little.
+pub(super) fn answer(first: &Lock, amount: Amount, now_ms: u64) -> Option<Terms> {
+    let half_ms = first.terms.expires_ms.saturating_sub(now_ms) / 2;
+    let leaves_time =
+        first.state == LockState::Open && half_ms > MARGIN_MS && first.terms.notice_blocks >= NOTICE_BLOCKS;
+    leaves_time.then_some(Terms {
+        to: first.from,
+        amount,
+        hash: first.terms.hash,
+        expires_ms: now_ms + half_ms,
+        notice_blocks: 0,
+        wants: None,
+    })
+}
+
+impl Party {
+    /// Which party of the swap an account is.
+    pub fn of(account: &Address, first: &Lock) -> Option<Self> {
+        if *account == first.from {
+            Some(Self::Maker)
+        } else {
+            (*account == first.terms.to).then_some(Self::Taker)
+        }
+    }
+}
