@@ -5,6 +5,8 @@
 //! reads and sends; `rules` decides.
 
 mod rules;
+#[cfg(test)]
+mod search;
 
 use std::time::Duration;
 
