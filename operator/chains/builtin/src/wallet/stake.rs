@@ -71,10 +71,19 @@ impl<'a> Staker<'a> {
     pub async fn act(
         &self,
         candidate: &Candidate,
-        action: StakeAction,
+        mut action: StakeAction,
         patience: Duration,
         tell: Tell<'_>,
     ) -> Result<()> {
+        if let StakeAction::Unbond { amount } = &mut action
+            && is_rounded_down(candidate.bonded, *amount)
+        {
+            tell(&format!(
+                "unbonding {} and not {amount}: that is all, since stake is held in whole shares",
+                candidate.bonded
+            ));
+            *amount = candidate.bonded;
+        }
         // A proposer drops what does not apply without a word to its sender.
         if let Some(why) = obstacle(candidate, action) {
             return Err(Error::Refused(why));
@@ -86,6 +95,12 @@ impl<'a> Staker<'a> {
             .await
             .map(drop)
     }
+}
+
+/// Whether `bonded` is what rounding has left of `amount`. Each bond and unbond loses up to a share, which is worth a
+/// coin at first and grows with rewards. A penalty takes more than is let pass here.
+fn is_rounded_down(bonded: u64, amount: u64) -> bool {
+    bonded > 0 && bonded < amount && amount - bonded <= (amount / 100).max(4)
 }
 
 fn obstacle(candidate: &Candidate, action: StakeAction) -> Option<String> {
@@ -105,4 +120,16 @@ fn obstacle(candidate: &Candidate, action: StakeAction) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_rounded_down;
+
+    #[test]
+    fn rounding_is_let_pass_and_a_penalty_or_a_wrong_amount_is_not() {
+        assert!(is_rounded_down(4999, 5000) && is_rounded_down(98, 100) && is_rounded_down(8, 10));
+        assert!(!is_rounded_down(5000, 5000) && !is_rounded_down(5001, 5000));
+        assert!(!is_rounded_down(4750, 5000) && !is_rounded_down(95, 100) && !is_rounded_down(0, 1));
+    }
 }
