@@ -126,6 +126,6 @@ impl<S: Store> Chain<S> {
     ) -> Result<Receipt, StoreError> {
         let block = BlockContext { chain_id: self.id, height: self.height() + 1, time_ms, proposer: *signer, revision: self.revision };
         let nonce = self.account(signer)?.nonce;
-        Ok(perform(state, &block, &self.vm, (signer, nonce), operation, fuel)?.0)
+        Ok(perform(state, &block, &self.vm.trial(), (signer, nonce), operation, fuel)?.0)
     }
 }

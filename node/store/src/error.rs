@@ -24,7 +24,7 @@ pub enum StoreError {
     },
     #[error("the store's {column:?} column lacks {what}")]
     Missing { column: Column, what: String },
-    #[error("the state of the ledger cannot be read")]
+    #[error(transparent)]
     State(#[from] StateError),
     #[error("the state tree cannot be {operation} at version {version}")]
     Tree {

@@ -1,17 +1,18 @@
-//! Which WebAssembly is a contract.
+//! Which WebAssembly is a contract, and what its instructions cost.
 
-use wasmi::{CompilationMode, Config, Engine, ExternType, Module, StoreLimits, StoreLimitsBuilder};
+use netsplit_core::ledger::{Failure, Revision};
+use wasmi::{CompilationMode, Config, CustomFuelCosts, Engine, ExternType, Module, OperatorCost};
 
-const MAX_CODE_BYTES: usize = 120 << 10;
-const MAX_PAGES: u64 = 32;
-const MAX_TABLE: usize = 1024;
+use crate::memory;
+use crate::shape::{CODE_BYTES_A_FUEL, Excess, MAX_PAGES};
+use crate::survey::glance;
+
 const MAX_FRAMES: usize = 1024;
-const MAX_STACK_BYTES: usize = 1 << 20;
+/// The price of a start under the first rules.
 const FUEL_A_PAGE: u64 = 2048;
-const CODE_BYTES_A_FUEL: u64 = 8;
 
 /// WebAssembly 2.0 without floats, vectors and a start function. wasmi has no threads.
-pub fn config() -> Config {
+pub fn config(revision: Revision) -> Config {
     let mut config = Config::default();
     config
         .floats(false)
@@ -19,56 +20,96 @@ pub fn config() -> Config {
         .wasm_multi_memory(false)
         .wasm_tail_call(false)
         .wasm_extended_const(false);
-    config.set_max_recursion_depth(MAX_FRAMES).set_max_stack_height(MAX_STACK_BYTES).set_max_cached_stacks(1);
+    // A stack that an engine kept would be memory that the cache does not count.
+    config.set_max_recursion_depth(MAX_FRAMES).set_max_cached_stacks(0);
     // Lazily, the first call in each process would burn more fuel than the others.
     config.consume_fuel(true).compilation_mode(CompilationMode::Eager).ignore_custom_sections(true);
+    match revision {
+        Revision::First => config.set_max_stack_height(1 << 20),
+        Revision::Second => {
+            // Nothing is translated or validated during a call.
+            let bytes = CustomFuelCosts {
+                bytes_copied_per_fuel: 16,
+                fuel_per_bytes_translated: 0,
+                fuel_per_bytes_validated: 0,
+            };
+            config.set_max_stack_height(256 << 10).operator_cost(instruction_prices()).fuel_cost(bytes)
+        }
+    };
     config
 }
 
-pub(crate) fn limits() -> StoreLimits {
-    StoreLimitsBuilder::new()
-        .memory_size((MAX_PAGES as usize) << 16)
-        .table_elements(MAX_TABLE)
-        .tables(1)
-        .trap_on_grow_failure(true)
-        .build()
+/// Those that are not named cost 1, or nothing if another pays for them: a block for its `end`, a call for its `return`.
+fn instruction_prices() -> OperatorCost {
+    OperatorCost {
+        block: 2,
+        loop_: 1,
+        br_table: 4,
+        call: 4,
+        call_indirect: 8,
+        global_get: 3,
+        global_set: 3,
+        // A load whose result is the next address can miss the processor's cache each time.
+        i32_load: 3,
+        i64_load: 2,
+        i64_load32_s: 2,
+        i64_load32_u: 2,
+        memory_grow: 16,
+        memory_copy: 4,
+        memory_fill: 4,
+        memory_init: 4,
+        data_drop: 2,
+        table_grow: 16,
+        table_copy: 4,
+        table_fill: 4,
+        table_init: 4,
+        elem_drop: 2,
+        ..OperatorCost::default()
+    }
+}
+
+/// The failure of code that is no contract.
+pub(crate) fn refused(why: impl std::fmt::Display) -> Failure {
+    Failure::Code(why.to_string())
 }
 
 #[derive(Debug)]
 pub(crate) struct Code {
     pub module: Module,
-    pub fuel_to_start: u64,
+    /// Under the first rules. The later ones keep the price in the state.
+    pub first_fuel_to_start: u64,
+    /// A limit of the later rules that it breaks; only the first rules compile such code.
+    pub excess: Option<Excess>,
 }
 
 impl Code {
-    pub fn compile(bytes: &[u8]) -> Result<Self, String> {
-        if bytes.len() > MAX_CODE_BYTES {
-            return Err(format!("it has {} bytes, the most allowed are {MAX_CODE_BYTES}", bytes.len()));
-        }
-        if !bytes.starts_with(b"\0asm") {
-            return Err("it is no compiled WebAssembly".to_owned());
-        }
+    pub fn compile(bytes: &[u8], revision: Revision) -> Result<Self, Failure> {
+        glance(bytes).map_err(refused)?;
         // An engine never frees code, so each module has its own.
-        let module = Module::new(&Engine::new(&config()), bytes).map_err(|error| error.to_string())?;
+        let module = Module::new(&Engine::new(&config(revision)), bytes).map_err(|error| {
+            if memory::is_exhaustion(&error) { memory::exhausted() } else { refused(error) }
+        })?;
         if let Some(import) = module
             .imports()
             .find(|import| !matches!((import.module(), import.name()), ("netsplit", "request" | "answer")))
         {
-            return Err(format!("it imports {}::{}, which no node has", import.module(), import.name()));
+            return Err(refused(format!(
+                "it imports {}::{}, which no node has",
+                import.module(),
+                import.name()
+            )));
         }
         let Some(ExternType::Memory(memory)) = module.get_export("memory") else {
-            return Err("it exports no `memory`".to_owned());
+            return Err(refused("it exports no `memory`"));
         };
-        if memory.minimum() > MAX_PAGES {
-            return Err(format!(
-                "it needs {} pages of memory, the most allowed are {MAX_PAGES}",
-                memory.minimum()
-            ));
+        let pages = memory.minimum();
+        if pages > MAX_PAGES {
+            return Err(refused(format!(
+                "it needs {pages} pages of memory, the most allowed are {MAX_PAGES}"
+            )));
         }
-        Ok(Self {
-            module,
-            fuel_to_start: FUEL_A_PAGE * (1 + memory.minimum()) + bytes.len() as u64 / CODE_BYTES_A_FUEL,
-        })
+        let first_fuel_to_start = FUEL_A_PAGE * (1 + pages) + bytes.len() as u64 / CODE_BYTES_A_FUEL;
+        Ok(Self { module, first_fuel_to_start, excess: None })
     }
 
     pub fn methods(&self) -> Vec<&str> {

@@ -3,30 +3,36 @@
 use bytes::Bytes;
 use netsplit_contract::abi::{Context, Request};
 use netsplit_core::ledger::{
-    CONSTRUCTOR, Call, Contract, Event, Failure, Machine as _, Run, StateView as _, Value, pay,
+    CONSTRUCTOR, Call, Contract, Event, Failure, Machine as _, Revision, Run, StateView as _, Value, pay,
 };
 use netsplit_core::{Address, decode, encode};
-use wasmi::{Caller, Error, Extern, Func, Instance, Store, StoreLimits, TrapCode};
+use wasmi::errors::{ErrorKind, InstantiationError};
+use wasmi::{Caller, Error, Extern, Func, Instance, Store, TrapCode};
 
-use crate::Vm;
-use crate::code::{Code, limits};
+use crate::calls::Calls;
+use crate::code::{Code, refused};
+use crate::memory::{self, Limiter};
 
 const MAX_REQUEST_BYTES: u32 = 16 << 10;
 /// Prices in fuel, beside one for each byte that is handed over.
 const REQUEST: u64 = 200;
 const READ: u64 = 2_000;
 const WRITE: u64 = 5_000;
+/// Of a call of another contract, from the second rules on.
+const ARGUMENT: u64 = 20;
 const STORED_BYTE: u64 = 50;
 pub(crate) const PAYMENT: u64 = 2 * (READ + WRITE);
 const OUTSIDE: Failure = Failure::Rule("the contract has pointed outside its memory");
 
 pub(crate) struct Host<'a, 'state> {
-    vm: &'a Vm,
+    calls: Calls<'a>,
     run: &'a mut Run<'state>,
     callers: &'a [Address],
     caller: Address,
     call: &'a Call,
-    limits: StoreLimits,
+    limiter: Limiter,
+    /// Only its context tells a contract that money was sent.
+    has_read_context: bool,
     answer: Bytes,
     returned: Option<Value>,
     /// Why the node has stopped the contract.
@@ -35,18 +41,19 @@ pub(crate) struct Host<'a, 'state> {
 
 impl<'a, 'state> Host<'a, 'state> {
     pub fn new(
-        vm: &'a Vm,
+        calls: Calls<'a>,
         run: &'a mut Run<'state>,
         (callers, caller): (&'a [Address], Address),
         call: &'a Call,
     ) -> Self {
         Self {
-            vm,
+            calls,
+            limiter: Limiter::new(run.block.revision),
             run,
             callers,
             caller,
             call,
-            limits: limits(),
+            has_read_context: false,
             answer: Bytes::new(),
             returned: None,
             failure: None,
@@ -55,20 +62,48 @@ impl<'a, 'state> Host<'a, 'state> {
 
     pub fn execute(self, code: &Code) -> Result<Option<Value>, Failure> {
         let mut store = Store::new(code.module.engine(), self);
-        store.limiter(|host| &mut host.limits);
+        store.limiter(|host| &mut host.limiter);
         let ended = Self::start(&mut store, code);
-        let host = store.into_data();
-        match (ended, host.failure) {
+        let mut host = store.into_data();
+        if host.limiter.is_exhausted || ended.as_ref().is_err_and(memory::is_exhaustion) {
+            return Err(memory::exhausted());
+        }
+        match (ended, host.failure.take()) {
             (_, Some(failure)) => Err(failure),
+            (Err(error), None) => Err(host.explain(&error)),
+            (Ok(()), None) if host.has_ignored_money() => {
+                Err(Failure::TakesNoMoney(host.call.method.clone()))
+            }
             (Ok(()), None) => Ok(host.returned),
-            (Err(error), None) => Err(match error.as_trap_code() {
-                Some(TrapCode::OutOfFuel) => {
-                    host.run.fuel = 0;
-                    Failure::OutOfFuel
+        }
+    }
+
+    fn has_ignored_money(&self) -> bool {
+        let is_sent = self.call.send.as_ref().is_some_and(|amount| amount.units > 0);
+        is_sent && !self.has_read_context && self.run.block.revision >= Revision::Second
+    }
+
+    fn explain(&mut self, error: &Error) -> Failure {
+        // wasmi's words for these hold its own values, some of which differ from node to node.
+        if let ErrorKind::Instantiation(error) = error.kind()
+            && self.run.block.revision >= Revision::Second
+        {
+            return match error {
+                InstantiationError::ElementSegmentDoesNotFit { .. } => {
+                    refused("its elements do not fit its table")
                 }
-                Some(TrapCode::UnreachableCodeReached) => Failure::Contract("it has panicked".to_owned()),
-                _ => Failure::Contract(error.to_string()),
-            }),
+                _ => {
+                    refused("its imports must be the functions `request(i32, i32) -> i32` and `answer(i32)`")
+                }
+            };
+        }
+        match error.as_trap_code() {
+            Some(TrapCode::OutOfFuel) => {
+                self.run.fuel = 0;
+                Failure::OutOfFuel
+            }
+            Some(TrapCode::UnreachableCodeReached) => Failure::Contract("it has panicked".to_owned()),
+            _ => Failure::Contract(error.to_string()),
         }
     }
 
@@ -135,7 +170,7 @@ impl<'a, 'state> Host<'a, 'state> {
         let bytes = memory.get(at as usize..at as usize + length as usize).ok_or(OUTSIDE)?;
         let request = decode("request", bytes)
             .map_err(|_| Failure::Rule("the contract has made a malformed request"))?;
-        self.run.burn(price(&request, length.into()))?;
+        self.run.burn(price(&request, length.into(), self.run.block.revision))?;
         self.answer = self.obey(request)?;
         self.run.burn(self.answer.len() as u64)?;
         Ok(self.answer.len() as u32)
@@ -146,6 +181,7 @@ impl<'a, 'state> Host<'a, 'state> {
         match request {
             Request::Arguments => return Ok(encode(&self.call.arguments)),
             Request::Context => {
+                self.has_read_context = true;
                 return Ok(encode(&Context {
                     caller: self.caller,
                     contract,
@@ -158,7 +194,7 @@ impl<'a, 'state> Host<'a, 'state> {
                 return Ok(encode(&run.state.get(&Contract::global_key(&contract, &key))?.as_deref()));
             }
             Request::Call(call) => {
-                return Ok(encode(&self.vm.call(run, &[self.callers, &[contract]].concat(), &call)?));
+                return Ok(encode(&self.calls.call(run, &[self.callers, &[contract]].concat(), &call)?));
             }
             Request::Fail(reason) => return Err(Failure::Contract(reason)),
             Request::Set { key, value } => {
@@ -172,10 +208,13 @@ impl<'a, 'state> Host<'a, 'state> {
     }
 }
 
-fn price(request: &Request<Address>, bytes: u64) -> u64 {
+fn price(request: &Request<Address>, bytes: u64, revision: Revision) -> u64 {
     bytes
         + match request {
             Request::Arguments | Request::Context | Request::Fail(_) => 0,
+            Request::Call(call) if revision >= Revision::Second => {
+                READ + ARGUMENT * call.arguments.len() as u64
+            }
             Request::Get { .. } | Request::Call(_) => READ,
             Request::Set { .. } => WRITE + STORED_BYTE * bytes,
             Request::Emit { .. } | Request::Return(_) => STORED_BYTE * bytes,

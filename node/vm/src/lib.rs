@@ -1,58 +1,56 @@
-//! Runs contracts with wasmi. Every limit and price here is a rule of the chain.
+//! Runs contracts with wasmi. Every limit and price here is a rule of the chain: a change needs a new
+//! [`Revision`](netsplit_core::ledger::Revision).
 //!
 //! Each call gets a new instance, so nothing outlives it but what it stores. Fuel does not depend on the cache.
+//!
+//! From the second rules on, contracts take at most 64 MiB: 12 for the cache, and 24 each for one block and one
+//! trial, which is 8 instances with 2 MiB of memory and 256 KiB of stack, and 6 MiB of code. The rest is for compiling.
 
+mod cache;
+mod calls;
 mod code;
 mod host;
+mod memory;
+mod recent;
+mod shape;
+mod survey;
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
-use code::Code;
+use cache::Cache;
+use calls::{Calls, Purpose};
 pub use code::config;
-use netsplit_core::ledger::{
-    Call, Contract, Failure, Machine, Record as _, Run, StateError, StateView, Value, pay,
-};
-use netsplit_core::{Address, Hash};
+use netsplit_core::Address;
+use netsplit_core::ledger::{Call, Failure, Machine, Run, Value};
 
-/// The cache is emptied when it holds so many.
-const MAX_COMPILED: usize = 64;
-const MAX_DEPTH: usize = 8;
-
+/// The machine for the transactions of blocks.
 #[derive(Debug, Default)]
 pub struct Vm {
-    compiled: Mutex<HashMap<Hash, Arc<Code>>>,
+    cache: Cache,
+    /// Held while a trial runs.
+    trial: Mutex<()>,
 }
 
 impl Vm {
-    fn code(&self, state: &impl StateView, address: &Address) -> Result<Arc<Code>, Failure> {
-        let contract = Contract::read(state, address)?.ok_or(Failure::NoContract(*address))?;
-        let cache = || self.compiled.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(code) = cache().get(&contract.code) {
-            return Ok(Arc::clone(code));
-        }
-        let bytes =
-            state.get(&contract.code_key())?.ok_or_else(|| StateError::new("a contract has no code"))?;
-        let (code, mut cache) = (Arc::new(Code::compile(&bytes).map_err(Failure::Code)?), cache());
-        if cache.len() >= MAX_COMPILED {
-            cache.clear();
-        }
-        cache.insert(contract.code, Arc::clone(&code));
-        Ok(code)
+    /// The machine for calls that nobody pays for.
+    pub fn trial(&self) -> Trial<'_> {
+        Trial(self)
     }
 }
 
 impl Machine for Vm {
     fn enter(&self, run: &mut Run<'_>, callers: &[Address], call: &Call) -> Result<Option<Value>, Failure> {
-        let caller = *callers.last().expect("a call has a signer");
-        Failure::unless(callers.len() <= MAX_DEPTH, "contracts call each other at most 8 deep")?;
-        let code = self.code(&run.state, &call.contract)?;
-        Failure::unless(!callers.contains(&call.contract), "a contract cannot be called while it runs")?;
-        run.burn(code.fuel_to_start)?;
-        if let Some(amount) = &call.send {
-            run.burn(host::PAYMENT)?;
-            pay(&mut run.state, &caller, &call.contract, amount)?;
-        }
-        host::Host::new(self, run, (callers, caller), call).execute(&code)
+        Calls::new(&self.cache, Purpose::Block).enter(run, callers, call)
+    }
+}
+
+/// Runs one call at a time. Under the first rules it refuses code that breaks a limit of the second.
+#[derive(Debug)]
+pub struct Trial<'a>(&'a Vm);
+
+impl Machine for Trial<'_> {
+    fn enter(&self, run: &mut Run<'_>, callers: &[Address], call: &Call) -> Result<Option<Value>, Failure> {
+        let _turn = self.0.trial.lock().unwrap_or_else(PoisonError::into_inner);
+        Calls::new(&self.0.cache, Purpose::Trial).enter(run, callers, call)
     }
 }

@@ -6,14 +6,23 @@ use std::sync::Arc;
 use ahash::HashMap;
 use bytes::Bytes;
 
-/// The state could not be read. The source has the cause; the node cannot go on.
+/// This node has failed, and no transaction is to blame. The source has the cause; the node cannot go on.
 #[derive(Debug, thiserror::Error)]
-#[error("the ledger's state cannot be read")]
-pub struct StateError(#[source] Box<dyn Error + Send + Sync>);
+#[error("{what}")]
+pub struct StateError {
+    what: &'static str,
+    source: Box<dyn Error + Send + Sync>,
+}
 
 impl StateError {
+    /// The state could not be read.
     pub fn new(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self(source.into())
+        Self { what: "the ledger's state cannot be read", source: source.into() }
+    }
+
+    /// The machine lacks what execution needs.
+    pub fn machine(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        Self { what: "this machine cannot execute a transaction", source: source.into() }
     }
 }
 

@@ -23,7 +23,7 @@ pub struct Event {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The node's fault, not the transaction's.
+    /// The fault of the node's store or machine, not the transaction's. It never gets into a receipt.
     #[error(transparent)]
     State(#[from] StateError),
     /// Amounts are as [`super::Token::text`] writes them.
@@ -47,6 +47,8 @@ pub enum Failure {
     Code(String),
     #[error("the contract has failed: {0}")]
     Contract(String),
+    #[error("`{0}` takes no money: call it without sending any")]
+    TakesNoMoney(String),
     #[error("{0}")]
     Rule(&'static str),
 }

@@ -1,5 +1,5 @@
 //! Kinds of values in the state. Each has its own first byte of the key; `a`, `d` and `s` are those of accounts and
-//! stake, `g` and `w` those of contracts' globals and code.
+//! stake, `g` and `w` those of contracts' globals and code, `C` and `R` those of what code costs.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 

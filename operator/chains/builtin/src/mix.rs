@@ -12,8 +12,8 @@ use netsplit_spec::{Load, Mix};
 use super::keys::{Purpose, derive};
 
 const COUNTER: &[u8] = include_bytes!("../../../../contracts/wasm/counter.wasm");
-/// A call burns some 59,000.
-const CALL_FUEL: u64 = 64_000;
+/// A call burns some 84,000, and the first of a block, which pays for compiling the code, some 518,000.
+const CALL_FUEL: u64 = 600_000;
 const SYMBOL: &str = "LOADTEST";
 const OFFERED: u64 = 1 << 40;
 /// The host's nonce.
