@@ -6,7 +6,7 @@ use netsplit_contract::{Address, Amount, COIN, Global, context, emit, export, fa
 const SALE: Global<(Address, Amount, u64)> = Global::named("sale");
 const BEST: Global<(Address, Amount)> = Global::named("best");
 
-export!(init(seconds), bid(), settle());
+export!(init(seconds) payable, bid() payable, settle());
 
 fn init(seconds: u64) {
     let now = context();

@@ -3,6 +3,8 @@
 //! A contract exports `memory`, and its methods as functions without parameters and results. It imports from the
 //! module `netsplit`: `request(pointer, length) -> length` hands over a [`Request`], and `answer(pointer)` copies
 //! the answer into its memory.
+//!
+//! A call that sends money fails unless the method asks for its [`Context`].
 
 use std::{convert::Infallible, fmt, str::FromStr};
 

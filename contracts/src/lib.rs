@@ -32,7 +32,7 @@ pub fn call(contract: Address, method: &str, arguments: &[Value], send: Option<A
     ask(&Request::Call(Call { contract, method: method.to_owned(), arguments: arguments.to_vec(), send }))
 }
 
-/// Undoes all that the transaction has done. So does a panic, but without a reason.
+/// Undoes all that the transaction has done. So does a panic, whose message is the reason.
 pub fn fail(reason: &str) -> ! {
     ask::<()>(&Request::Fail(reason.to_owned()));
     std::process::abort()

@@ -1,21 +1,50 @@
 //! From plain functions to methods.
 
-use crate::{Address, Value, abi::Request, fail, host::ask};
+use std::panic::PanicHookInfo;
 
-/// Makes functions the contract's methods: `export!(init(start), add(by), get());`. `init` runs once, at the deploy.
+use crate::{Address, Value, abi::Request, context, fail, host::ask};
+
+/// Makes functions the contract's methods: `export!(init(start), buy(count) payable, get());`.
+///
+/// `init` runs once, at the deploy. A call that sends money fails unless the method is marked `payable`.
 #[macro_export]
 macro_rules! export {
-    ($($method:ident($($argument:ident),*)),* $(,)?) => {$(
+    (@payable) => { false };
+    (@payable payable) => { true };
+    ($($method:ident($($argument:ident),*) $($mark:ident)?),* $(,)?) => {$(
         const _: () = {
             #[allow(unsafe_code)]
             #[unsafe(export_name = stringify!($method))]
             extern "C" fn entry() {
                 use $crate::method::*;
+                $crate::method::begin(stringify!($method), $crate::export!(@payable $($mark)?));
                 let [$($argument),*] = arguments(stringify!($method($($argument),*)));
-                Output::hand_over($method($(Argument::read($argument, stringify!($argument))),*));
+                Output::hand_over(self::$method($(Argument::read($argument, stringify!($argument))),*));
             }
         };
     )*};
+}
+
+/// What [`export!`] does before each method.
+#[doc(hidden)]
+pub fn begin(method: &str, is_payable: bool) {
+    std::panic::set_hook(Box::new(report_panic));
+    // Also if it is payable: the node refuses money for a method that has not read its context.
+    let is_sent = context().sent.is_some_and(|sent| sent.units > 0);
+    if is_sent && !is_payable {
+        fail(&["`", method, "` takes no money: call it without sending any"].concat());
+    }
+}
+
+fn report_panic(panic: &PanicHookInfo<'_>) {
+    /// A receipt shows no more, and a request has a limit.
+    const MAX_BYTES: usize = 300;
+    let message = panic.payload_as_str().unwrap_or("no message");
+    let message = &message[..message.floor_char_boundary(MAX_BYTES)];
+    match panic.location() {
+        Some(place) => fail(&format!("it has panicked at {}:{}: {message}", place.file(), place.line())),
+        None => fail(&format!("it has panicked: {message}")),
+    }
 }
 
 pub fn arguments<const N: usize>(signature: &str) -> [Value; N] {

@@ -177,13 +177,18 @@ fn contracts_store_emit_call_each_other_and_fail_whole() {
         events.iter().map(|event| (event.contract, &*event.name)).collect::<Vec<_>>(),
         [(counter, "counted"), (ballot, "voted")]
     );
-    world.fails(1, call(ballot, "vote tea", Some(coins(5))), "voted already");
+    world.fails(1, call(ballot, "vote tea", None), "voted already");
+    // It reads its context, so the node cannot tell; the library does.
+    world.fails(2, call(ballot, "vote tea", Some(coins(5))), "`vote` takes no money");
     for (words, why) in [
         ("init 0", "only at the deploy"),
         ("add", "(by)"),
         ("add one", "`by` must be a number"),
         ("sub", "only add, get"),
-        ("add 18446744073709551615", "panicked"),
+        (
+            "add 18446744073709551615",
+            "panicked at contracts/examples/counter.rs:14: attempt to add with overflow",
+        ),
     ] {
         world.fails(1, call(counter, words, None), why);
     }
@@ -204,6 +209,7 @@ fn an_auction_pays_back_and_pays_out() {
     world.ok(1, call(auction, "bid", Some(coins(10))));
     world.ok(2, call(auction, "bid", Some(coins(11))));
     assert_eq!(world.has(auction, COIN), 11);
+    world.fails(2, call(auction, "bid", Some(coins(11))), "as high");
     world.fails(2, call(auction, "settle", None), "not over");
     world.block.time_ms = 1000;
     world.ok(1, call(auction, "settle", None));
