@@ -16,6 +16,8 @@ for registry in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do RUSTFLAGS+=" --
 export RUSTFLAGS CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/../target}/contracts
 cargo build --examples --profile contract --target wasm32-unknown-unknown
 for source in examples/*.rs; do
-    install -D -m 644 -t wasm "$CARGO_TARGET_DIR/wasm32-unknown-unknown/contract/${source%.rs}.wasm"
+    name=$(basename "$source" .rs)
+    # Cargo writes an underscore for a hyphen.
+    install -D -m 644 "$CARGO_TARGET_DIR/wasm32-unknown-unknown/contract/examples/${name//-/_}.wasm" "wasm/$name.wasm"
 done
 sums > wasm/SHA256SUMS

@@ -98,6 +98,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     shutdown::listen_as_first_process()?;
     match command {
         // These need no target.
+        Command::Init(args) if args.contract => commands::init_contract::run(&args)?,
         Command::Init(args) => commands::init::run(&args)?,
         Command::Examples(args) => commands::examples::run(&args)?,
         Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),

@@ -110,6 +110,29 @@ fn init() {
 }
 
 #[test]
+fn init_writes_a_contract_but_not_over_an_edit() {
+    let mut session = Session::new();
+    for line in [
+        "netsplit init --contract tip-jar",
+        "netsplit init --contract tip-jar",
+        "netsplit init --contract tip-jar --force",
+        "netsplit init --contract 2nd.try",
+    ] {
+        session.run(line);
+    }
+    session.compare("init-contract");
+    let library = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../contracts/src");
+    for source in fs::read_dir(library).unwrap() {
+        let name = source.unwrap().file_name();
+        assert!(
+            session.folder.path().join("tip-jar/netsplit-contract/src").join(&name).exists(),
+            "{}",
+            name.display()
+        );
+    }
+}
+
+#[test]
 fn examples_are_listed_and_written_but_not_over_an_edit() {
     let mut session = Session { folder: Folder::new(), printed: String::new() };
     for line in [

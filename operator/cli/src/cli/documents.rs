@@ -10,6 +10,9 @@ pub struct InitArgs {
     /// Where to write the files
     #[arg(default_value = ".")]
     pub dir: PathBuf,
+    /// Write a crate for a contract instead, named like the folder
+    #[arg(long)]
+    pub contract: bool,
     /// Overwrite files that are there
     #[arg(long)]
     pub force: bool,

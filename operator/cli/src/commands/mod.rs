@@ -11,6 +11,7 @@ pub mod exec;
 pub mod faults;
 pub mod files;
 pub mod init;
+pub mod init_contract;
 pub mod links;
 pub mod list;
 pub mod load;

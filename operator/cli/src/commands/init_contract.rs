@@ -1,0 +1,81 @@
+//! `netsplit init --contract`: a crate for a contract, with its own copy of the library.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use netsplit_host::shell::quoted;
+
+use crate::{cli::InitArgs, examples, problem::Usage};
+
+/// Stands for the crate's name in the template.
+const NAME: &str = "CONTRACT_NAME";
+
+struct File {
+    path: &'static str,
+    text: &'static str,
+}
+
+macro_rules! embed {
+    ($path:literal, $source:literal) => {
+        File { path: $path, text: include_str!(concat!("../../../../contracts/", $source)) }
+    };
+}
+
+const FILES: &[File] = &[
+    embed!("Cargo.toml", "template/manifest.toml"),
+    embed!(".cargo/config.toml", "template/config.toml"),
+    embed!("src/lib.rs", "template/lib.rs"),
+    embed!("netsplit-contract/Cargo.toml", "template/library.toml"),
+    embed!("netsplit-contract/src/abi.rs", "src/abi.rs"),
+    embed!("netsplit-contract/src/host.rs", "src/host.rs"),
+    embed!("netsplit-contract/src/lib.rs", "src/lib.rs"),
+    embed!("netsplit-contract/src/method.rs", "src/method.rs"),
+    embed!("netsplit-contract/src/storage.rs", "src/storage.rs"),
+];
+
+pub fn run(args: &InitArgs) -> Result<()> {
+    let name = crate_name(&args.dir)?;
+    if !args.force
+        && let Some(there) = FILES.iter().map(|file| args.dir.join(file.path)).find(|path| path.exists())
+    {
+        return Err(examples::is_there(&there).into());
+    }
+    for file in FILES {
+        let path = args.dir.join(file.path);
+        write(&path, &file.text.replace(NAME, &name))
+            .with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    println!("wrote the crate {name}; the contract is {}", args.dir.join("src/lib.rs").display());
+    println!("once: rustup target add wasm32-unknown-unknown");
+    println!("next: cd {} && cargo build --release", quoted(&args.dir.to_string_lossy()));
+    // Cargo writes an underscore for a hyphen.
+    println!(
+        "then: netsplit wallet deploy target/wasm32-unknown-unknown/release/{}.wasm 0",
+        name.replace('-', "_")
+    );
+    Ok(())
+}
+
+/// The folder's name, if Cargo takes it.
+fn crate_name(dir: &Path) -> Result<String> {
+    let whole =
+        std::path::absolute(dir).with_context(|| format!("cannot find the folder {}", dir.display()))?;
+    let name = whole.file_name().unwrap_or_default().to_string_lossy();
+    let is_plain = name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'));
+    if !is_plain || name.replace('_', "-") == "netsplit-contract" {
+        return Err(Usage(format!(
+            "the crate is named like its folder, and cannot be named `{name}`: name a folder such as `tip-jar`, \
+             with a letter first and then letters, digits, `-` or `_`"
+        ))
+        .into());
+    }
+    Ok(name.into_owned())
+}
+
+fn write(path: &Path, text: &str) -> std::io::Result<()> {
+    if let Some(folder) = path.parent() {
+        std::fs::create_dir_all(folder)?;
+    }
+    std::fs::write(path, text)
+}
