@@ -124,7 +124,13 @@ impl<S: Store> Chain<S> {
         fuel: u64,
         time_ms: u64,
     ) -> Result<Receipt, StoreError> {
-        let block = BlockContext { chain_id: self.id, height: self.height() + 1, time_ms, proposer: *signer, revision: self.revision };
+        let block = BlockContext {
+            chain_id: self.id,
+            height: self.height() + 1,
+            time_ms,
+            proposer: *signer,
+            revision: self.revision,
+        };
         let nonce = self.account(signer)?.nonce;
         Ok(perform(state, &block, &self.vm.trial(), (signer, nonce), operation, fuel)?.0)
     }

@@ -6,11 +6,11 @@ mod common;
 use std::sync::Arc;
 
 use common::{CHAIN, account, advance, build, check, genesis, key, transfer, unknown};
+use netsplit_chain::{Chain, Draft, Retention};
 use netsplit_core::ledger::{
     Amount, COIN, Call, Contract, ContractAction, MAX_FUEL, MarketAction, Token, TokenAction, Value,
 };
 use netsplit_core::{Block, Operation, Seal, SignedTransaction, TransactionBody};
-use netsplit_chain::{Chain, Draft, Retention};
 use netsplit_store::{Column, MemoryStore};
 
 fn signed(nonce: u64, operation: Operation) -> Arc<SignedTransaction> {
