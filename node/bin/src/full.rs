@@ -169,7 +169,8 @@ async fn until_stop(
             ended = Err(anyhow::Error::new(fatal).context("the chain could not be made durable"));
         }
     }
-    if tokio::task::spawn_blocking(move || engine.thread.join()).await.is_ok_and(|joined| joined.is_err()) {
+    // It has told its end, so this is short. A node without memory could start no thread to wait on.
+    if engine.thread.join().is_err() {
         error!("the consensus thread panicked");
     }
     ended
