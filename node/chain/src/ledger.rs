@@ -124,6 +124,8 @@ impl<S: Store> Chain<S> {
         fuel: u64,
         time_ms: u64,
     ) -> Result<Receipt, StoreError> {
+        // No block is older than its parent, whatever the clock says.
+        let time_ms = time_ms.max(self.head().time_ms.saturating_add(1));
         let block = BlockContext {
             chain_id: self.id,
             height: self.height() + 1,

@@ -29,6 +29,11 @@ pub struct Ledger {
     current: AtomicUsize,
 }
 
+/// About the time of the next block: the node's clock, unless a fault of clocks has put the chain ahead of it.
+pub(super) fn chain_time_ms(status: &wire::Status) -> u64 {
+    status.time_ms.max(status.final_time_ms)
+}
+
 impl Ledger {
     /// `nodes` are full nodes, the most promising first. If `is_pinned`, only the first is used.
     pub async fn connect(
@@ -69,9 +74,9 @@ impl Ledger {
         Ok(status)
     }
 
-    /// By the node's clock.
+    /// By the [chain's time](chain_time_ms).
     pub async fn time_after(&self, duration: Duration) -> Result<u64> {
-        Ok(self.current_status().await?.time_ms.saturating_add(duration.as_millis() as u64))
+        Ok(chain_time_ms(&self.current_status().await?).saturating_add(duration.as_millis() as u64))
     }
 
     pub(crate) async fn current_status(&self) -> Result<wire::Status> {

@@ -15,7 +15,7 @@ use netsplit_core::{Address, Domain, Hash, Height, Operation, SecretKey, encode}
 use netsplit_proto::node::Status;
 
 pub use self::rules::Ending;
-use self::rules::{Head, NOTICE_BLOCKS, Party, Step, View};
+use self::rules::{Head, NOTICE_BLOCKS, Party, Step, Times, View};
 use crate::wallet::error::optional;
 use crate::wallet::{Error, Ledger, Result, Sender, Tell};
 
@@ -88,14 +88,17 @@ impl Swap<'_> {
     /// The taker's lock, to be sent to the second chain. The taker names both amounts, too.
     pub async fn accept(&self, id: &Hash, amounts: Amounts) -> Result<Operation> {
         let first = self.first.lock_record(id).await?;
-        let now_ms = self.second.time_after(Duration::ZERO).await?;
+        let now = Times {
+            first_ms: self.first.time_after(Duration::ZERO).await?,
+            second_ms: self.second.time_after(Duration::ZERO).await?,
+        };
         Error::unless(first.terms.to == self.sender.key.public(), "this swap is offered to another account")?;
         Error::unless(
             first.terms.amount == amounts.first
                 && first.terms.wants == Some((amounts.second.clone(), self.second.chain_id)),
             "this swap has other amounts, or another second testnet",
         )?;
-        let terms = rules::answer(&first, amounts.second, now_ms).ok_or_else(|| {
+        let terms = rules::answer(&first, amounts.second, now).ok_or_else(|| {
             Error::Refused("this swap leaves too little time: ask for a new one".to_owned())
         })?;
         self.lock(self.second, terms).await
@@ -153,7 +156,7 @@ impl Swap<'_> {
             second,
             second_head: head(&there),
             is_second_moving,
-            now_ms: there.time_ms,
+            now_ms: super::ledger::chain_time_ms(&there),
         })
     }
 

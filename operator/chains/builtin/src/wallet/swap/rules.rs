@@ -50,7 +50,7 @@ pub(super) struct View {
     pub second_head: Head,
     /// Whether the second chain has made a block since the last look.
     pub is_second_moving: bool,
-    /// By the clock of the second chain's node.
+    /// By the second chain's time.
     pub now_ms: u64,
 }
 
@@ -151,16 +151,23 @@ fn is_due(lock: &Lock, head: Head) -> bool {
     }
 }
 
-/// The taker's lock of `amount`, for half of the time that is left; `None` if that is too little.
-pub(super) fn answer(first: &Lock, amount: Amount, now_ms: u64) -> Option<Terms> {
-    let half_ms = first.terms.expires_ms.saturating_sub(now_ms) / 2;
+/// The present on each chain. After a fault of clocks one can be far ahead of the other.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Times {
+    pub first_ms: u64,
+    pub second_ms: u64,
+}
+
+/// The taker's lock of `amount`, for half of the time that is left on both chains; `None` if that is too little.
+pub(super) fn answer(first: &Lock, amount: Amount, now: Times) -> Option<Terms> {
+    let half_ms = first.terms.expires_ms.saturating_sub(now.first_ms.max(now.second_ms)) / 2;
     let leaves_time =
         first.state == LockState::Open && half_ms > MARGIN_MS && first.terms.notice_blocks >= NOTICE_BLOCKS;
     leaves_time.then_some(Terms {
         to: first.from,
         amount,
         hash: first.terms.hash,
-        expires_ms: now_ms + half_ms,
+        expires_ms: now.second_ms + half_ms,
         notice_blocks: 0,
         wants: None,
     })
@@ -174,5 +181,29 @@ impl Party {
         } else {
             (*account == first.terms.to).then_some(Self::Taker)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_core::ledger::COIN;
+
+    use super::*;
+
+    #[test]
+    fn the_takers_lock_ends_first_also_if_the_first_chain_is_ahead() {
+        let amount = Amount::new(1, COIN);
+        let to = Address::ed25519([1; 32]);
+        let terms = Terms {
+            to,
+            amount: amount.clone(),
+            hash: Hash::ZERO,
+            expires_ms: 660_000,
+            notice_blocks: NOTICE_BLOCKS,
+            wants: None,
+        };
+        let first = Lock { from: to, terms, state: LockState::Open };
+        let second = answer(&first, amount, Times { first_ms: 600_000, second_ms: 1_000 }).unwrap();
+        assert_eq!(second.expires_ms, 31_000);
     }
 }

@@ -96,7 +96,7 @@ impl Search {
     }
 
     fn answer(&self, now_ms: u64) -> Option<Terms> {
-        rules::answer(&self.first, Amount::new(3, COIN), now_ms)
+        rules::answer(&self.first, Amount::new(3, COIN), rules::Times { first_ms: now_ms, second_ms: now_ms })
     }
 
     fn lock(&self, payer: Party, chain: &Chain, stage: Stage) -> Option<Lock> {
