@@ -341,7 +341,7 @@ fn read_bytes<R: Read>(r: &mut R) -> io::Result<Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use netsplit_testkit::decoders;
 
     use super::*;
 
@@ -409,16 +409,52 @@ mod tests {
         assert!(matches!(Message::from_bytes(&[9, 7]), Err(MessageError::Version(9))));
     }
 
-    proptest! {
-        #[test]
-        fn arbitrary_bytes_never_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..400), tag in 0u8..12) {
-            if bytes.len() > 1 {
-                bytes[0] = WIRE_VERSION;
-                bytes[1] = tag;
-            }
-            if let Ok(message) = Message::from_bytes(&bytes) {
-                prop_assert_eq!(&message.to_bytes()[..], &bytes[..]);
-            }
-        }
+    #[test]
+    fn no_frame_breaks_the_decoder() {
+        let validator = Address::ed25519([1; 32]);
+        let signature = Signature::from_bytes([2; 64]);
+        let id = Hash::from_bytes([3; 32]);
+        let kind = VoteKind::Prevote;
+        let signatures = vec![(validator, signature)];
+        let commit = Some(Commit::new(5, 1, id, signatures.clone()));
+        let votes = vec![RoundVote { kind, block: None, validator, signature }];
+        let messages = [
+            Message::Vote(Vote { kind, height: 1, round: 0, block: Some(id), validator, signature }),
+            Message::Proposal(Proposal {
+                height: 1,
+                round: 2,
+                block: id,
+                pol_round: Some(1),
+                proposer: validator,
+                signature,
+            }),
+            Message::PolkaCertificate(Arc::new(PolkaCertificate {
+                height: 1,
+                round: 0,
+                block: id,
+                signatures,
+            })),
+            Message::RoundCertificate(Arc::new(RoundCertificate {
+                height: 1,
+                round: 0,
+                precommits: true,
+                votes,
+            })),
+            Message::Status(Status::at(7)),
+            part(9, 1, 2),
+            Message::Have { height: 9, id },
+            Message::Want { height: 9, id, parts: 5 },
+            Message::SyncRequest { from: 1, count: 2 },
+            Message::SyncResponse(Arc::new(SyncResponse {
+                height: 5,
+                index: 0,
+                total: 1,
+                commit,
+                bytes: Bytes::from_static(b"x"),
+            })),
+        ];
+        decoders::check(&messages.map(|message| message.to_bytes()), |frame| {
+            Some(Message::from_bytes(frame).ok()?.to_bytes())
+        });
     }
 }

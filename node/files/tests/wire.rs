@@ -140,3 +140,15 @@ proptest! {
         prop_assert_eq!(swarm.fetch(wanted).unwrap().size, None);
     }
 }
+
+#[test]
+fn no_frame_breaks_the_decoder() {
+    let bodies = [
+        have(&[5, 1]),
+        encode(&Body::Got(vec![(1, key(2))])).into(),
+        encode(&Body::Request(3)).into(),
+        encode(&Body::Piece { piece: 1, size: 9, proven: vec![7; 9] }).into(),
+    ];
+    let frames = bodies.map(|body| [&[VERSION][..], Hash::ZERO.as_ref(), &body].concat());
+    netsplit_testkit::decoders::check(&frames, |frame| Some(Message::from_bytes(frame)?.to_bytes()));
+}

@@ -130,6 +130,20 @@ mod tests {
     }
 
     #[test]
+    fn no_frame_breaks_the_decoder() {
+        let some = [transaction(10), transaction(0)];
+        let frames = [
+            announce(&[Hash::ZERO; 2]),
+            want(&[Hash::ZERO]),
+            transactions(&some).remove(0),
+            stem(&some).remove(0),
+        ];
+        netsplit_testkit::decoders::check(&frames, |frame| {
+            Some(encode(&RelayMessage::from_bytes(frame).ok()?))
+        });
+    }
+
+    #[test]
     fn too_many_ids_are_refused() {
         assert!(RelayMessage::from_bytes(&announce(&vec![Hash::ZERO; MAX_IDS])).is_ok());
         assert!(RelayMessage::from_bytes(&announce(&vec![Hash::ZERO; MAX_IDS + 1])).is_err());

@@ -68,3 +68,51 @@ impl ProofMessage {
         decode("proof message", frame.strip_prefix(&[VERSION])?).ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use netsplit_chain::Chain;
+    use netsplit_core::ledger::{GenesisParts, Limits, Rules, account_key};
+    use netsplit_core::{Address, Commit, Hash, Validator, ValidatorSet};
+    use netsplit_store::MemoryStore;
+
+    use super::*;
+
+    #[test]
+    fn no_frame_breaks_the_decoder() {
+        let address = |number| Address::ed25519([number; 32]);
+        let validators = ValidatorSet::new(vec![Validator { address: address(1), power: 1 }]).unwrap();
+        let genesis = GenesisParts {
+            chain_id: Hash::ZERO,
+            time_ms: 0,
+            protocol_version: 1,
+            limits: Limits { max_block_bytes: 1 << 20, max_block_transactions: 1, max_time_ahead_ms: 1 },
+            rules: Rules::Fixed,
+            validators: validators.clone(),
+            accounts: (1..9).map(|number| (address(number), 5)).collect(),
+        };
+        let chain = Chain::open(MemoryStore::default(), &genesis).unwrap();
+        let commit = Commit::genesis(Hash::ZERO);
+        let header = chain.build(address(1), 1, Vec::new(), commit.clone()).unwrap().header;
+        let key = account_key(&address(1));
+        let messages = [
+            ProofMessage::Question(1, Question::Headers { from: 2 }),
+            ProofMessage::Question(2, Question::Value { key: key.clone() }),
+            ProofMessage::Question(3, Question::Chunk { height: 4, index: 5 }),
+            ProofMessage::Answer(1, Answer::Headers(vec![CertifiedHeader { header, commit, validators }])),
+            ProofMessage::Answer(2, Answer::Value(chain.prove(&key).unwrap())),
+            ProofMessage::Answer(2, Answer::Value(chain.prove(b"absent").unwrap())),
+            ProofMessage::Answer(3, Answer::Snapshot { height: 4, chunks: 5 }),
+            ProofMessage::Answer(4, Answer::Chunk(vec![1, 2])),
+        ];
+        let root = chain.head().state_root;
+        netsplit_testkit::decoders::check(&messages.map(|message| message.to_bytes()), |frame| {
+            let message = ProofMessage::from_bytes(frame)?;
+            if let ProofMessage::Answer(_, Answer::Value(proven)) = &message {
+                let is_true = proven.value == chain.prove(&key).unwrap().value;
+                assert!(!proven.holds(&key, &root) || is_true, "a false value is proven");
+            }
+            Some(message.to_bytes())
+        });
+    }
+}

@@ -130,6 +130,25 @@ fn a_tried_node_is_evicted_only_after_it_has_failed_its_test() {
     assert!(book.get(&member).is_none() && book.get(&newcomer).unwrap().is_tried());
 }
 
+#[test]
+fn no_frame_breaks_the_decoder() {
+    use netsplit_testkit::decoders;
+    let signature = netsplit_core::Signature::from_bytes([2; 64]);
+    let datagrams = [
+        Datagram::ping(1),
+        Datagram::Pong { nonce: 1, signature, token: 2, sender: record(1) },
+        Datagram::FindNode { nonce: 2, token: 3, target: [4; 32], sender: record(2) },
+        Datagram::Neighbours { nonce: 3, records: vec![record(1), record(2)] },
+    ];
+    decoders::check(&datagrams.map(|one| wire::write(&one)), |bytes| {
+        Some(wire::write(&wire::read::<Datagram>(bytes)?))
+    });
+    let gossip = [Gossip::Own(record(1)), Gossip::Ask, Gossip::Answer(vec![record(1), record(2)])];
+    decoders::check(&gossip.map(|one| wire::write(&one)), |bytes| {
+        Some(wire::write(&wire::read::<Gossip>(bytes)?))
+    });
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
