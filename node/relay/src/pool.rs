@@ -82,7 +82,7 @@ impl Pool {
     }
 
     /// Those of `ids` that wait here.
-    pub(crate) fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
+    pub fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
         let inner = self.lock();
         ids.iter().filter_map(|id| inner.mempool.get(id).cloned()).collect()
     }
@@ -109,7 +109,7 @@ impl Pool {
     }
 
     /// Up to `max` of the ids that wait.
-    pub(crate) fn ids(&self, max: usize) -> Vec<Hash> {
+    pub fn ids(&self, max: usize) -> Vec<Hash> {
         self.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
     }
 

@@ -160,7 +160,7 @@ impl<'a> Download<'a> {
             tried += 1;
             match self.copy_from(node, to, progress).await {
                 Err(error) if error.is::<ClientError>() && tried < COPIES_TRIED => {
-                    progress.warn(&error.to_string())
+                    progress.warn(&error.to_string());
                 }
                 copied => return copied,
             }

@@ -74,7 +74,7 @@ impl Sender {
             let sent = self.hand_over(chain, action, tell).await?;
             match timeout(self.patience.saturating_sub(began.elapsed()), sent.follow(chain)).await {
                 Ok(Err(replaced @ Error::Replaced { .. })) if self.nonce.is_none() => {
-                    tell(&replaced.to_string())
+                    tell(&replaced.to_string());
                 }
                 Ok(ended) => return ended,
                 Err(_) => return Err(Error::NotFinal(sent.signed.id())),
@@ -117,7 +117,7 @@ impl Sender {
                 }
                 // Other transactions of the account wait, and hold a part of its coins.
                 RefusalCode::InsufficientFunds if body.gas_limit > limits.least => {
-                    body.gas_limit = limits.least
+                    body.gas_limit = limits.least;
                 }
                 _ => return Err(Error::Refused(refused.message)),
             }

@@ -133,6 +133,7 @@ impl Search {
             Move::Refund => LockAction::Refund(id),
         });
         let context = BlockContext {
+            revision: netsplit_core::ledger::Revision::NEWEST,
             chain_id: Hash::ZERO,
             height: block.height,
             time_ms: block.time_ms,
