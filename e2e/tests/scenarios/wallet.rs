@@ -1,8 +1,8 @@
 //! What people do with the chain.
 
-use std::process::Command;
+use std::{path::Path, process::Command, time::Duration};
 
-use netsplit_e2e::{Lab, observe_script, programs};
+use netsplit_e2e::{Lab, observe_script, programs, until};
 
 use crate::{
     everywhere::{Place as _, wallet},
@@ -14,6 +14,29 @@ fn people_trade_and_call_contracts_beside_a_mixed_load() {
     let here = Here::new();
     wallet::people_trade_and_call_contracts_beside_a_mixed_load(&here);
     observe_script("explorer.py", &[here.lab().json(&["page"])["url"].as_str().unwrap()]);
+    a_client_in_python_signs_and_sends(here.lab());
+}
+
+fn a_client_in_python_signs_and_sends(lab: &Lab) {
+    let client = |key: &str, transfer: &[&str]| {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let mut python = Command::new(folder.join("observe/python.sh"));
+        python.arg(folder.join("../examples/transfer.py")).arg(lab.state().join(key)).args(transfer);
+        let ended = python.output().expect("python.sh can be started");
+        assert!(ended.status.success(), "{ended:?}");
+        String::from_utf8_lossy(&ended.stdout).trim().to_owned()
+    };
+    let sender = client("sender.key", &[]);
+    let receiver = client("receiver.key", &[]);
+    lab.ok(&["wallet", "send", &sender, "1000"]);
+    let status = lab.status("market");
+    let node = status.node("validator-0");
+    let coins = |address: &str| {
+        lab.json(&["wallet", "balance", address, "--node", "validator-0"])["balances"][0]["units"].as_u64()
+    };
+    until("the node has the block", Duration::from_secs(30), || coins(&sender) == Some(1000));
+    assert!(client("sender.key", &[&node.api, &receiver, "500"]).contains("is final in block"));
+    assert_eq!([coins(&sender), coins(&receiver)], [Some(499), Some(500)]);
 }
 
 #[test]

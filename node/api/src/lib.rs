@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::pb::health_server;
 use tonic_health::server::HealthReporter;
-use tonic_reflection::pb::v1::server_reflection_server;
+use tonic_reflection::pb::{v1, v1alpha};
 use tonic_reflection::server::Builder;
 use tower::util::MapResponseLayer;
 
@@ -66,6 +66,25 @@ pub struct Others {
     names: Vec<&'static str>,
 }
 
+/// The descriptors also hold services that this port does not serve, such as those for peers.
+fn reflection(others: &Others) -> Builder<'static> {
+    let always = [
+        node_server::SERVICE_NAME,
+        health_server::SERVICE_NAME,
+        v1::server_reflection_server::SERVICE_NAME,
+        v1alpha::server_reflection_server::SERVICE_NAME,
+    ];
+    always
+        .iter()
+        .chain(&others.names)
+        .fold(Builder::configure(), |builder, name| builder.with_service_name(*name))
+        .include_reflection_service(false)
+        .register_encoded_file_descriptor_set(netsplit_proto::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(v1alpha::FILE_DESCRIPTOR_SET)
+}
+
 /// Serves until `stop`; open calls get a second to end.
 pub async fn serve(
     listener: TcpListener,
@@ -80,17 +99,10 @@ pub async fn serve(
     let health =
         health_server::HealthServer::new(tonic_health::server::HealthService::from_health_reporter(health))
             .max_decoding_message_size(MAX_QUESTION_BYTES);
-    // The descriptors also hold services that this port does not serve, such as those for peers.
-    let served =
-        [node_server::SERVICE_NAME, health_server::SERVICE_NAME, server_reflection_server::SERVICE_NAME];
-    let reflection = served
-        .into_iter()
-        .chain(others.names)
-        .fold(Builder::configure(), Builder::with_service_name)
-        .register_encoded_file_descriptor_set(netsplit_proto::FILE_DESCRIPTOR_SET)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .build_v1()?
-        .max_decoding_message_size(MAX_QUESTION_BYTES);
+    let reflection_v1 = reflection(&others).build_v1()?.max_decoding_message_size(MAX_QUESTION_BYTES);
+    // Python's client knows only this one.
+    let reflection_v1alpha =
+        reflection(&others).build_v1alpha()?.max_decoding_message_size(MAX_QUESTION_BYTES);
     let limited = Limited::new(listener, MAX_CONNECTIONS, Deadline::Http2(TIMEOUT));
     let incoming = Box::pin(stream::unfold(limited, |limited| async move {
         let (io, _) = limited.next().await;
@@ -110,7 +122,8 @@ pub async fn serve(
         .add_routes(others.routes)
         .add_service(node)
         .add_service(health)
-        .add_service(reflection)
+        .add_service(reflection_v1)
+        .add_service(reflection_v1alpha)
         .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
     let linger = async {
         stop.cancelled().await;

@@ -145,6 +145,7 @@ async fn liveness_readiness_and_reflection_are_served() {
     let served = [
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
+        "grpc.reflection.v1alpha.ServerReflection",
         "netsplit.files.v1.Files",
         "netsplit.ledger.v1.Ledger",
         SERVICE,

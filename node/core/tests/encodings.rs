@@ -208,3 +208,17 @@ fn block_of_zeros() -> Block {
         evidence: Vec::new(),
     }
 }
+
+#[test]
+fn the_documented_vector_is_what_is_signed() {
+    let docs = include_str!("../../../docs/node.md");
+    let rows = docs.lines().skip_while(|line| !line.contains("in the test vector")).skip(2);
+    let cells = rows.take_while(|row| row.starts_with('|')).map(|row| row.rsplit('`').nth(1).unwrap());
+    let key = SecretKey::from_seed([1; 32]);
+    let action = netsplit_core::Action::Transfer { to: PublicKey::ed25519([2; 32]), amount: 500 };
+    let body =
+        TransactionBody { chain_id: Hash::from_bytes([7; 32]), nonce: 3, fee: 1, gas_limit: 0, action };
+    let signed = SignedTransaction::sign(&body, &key);
+    assert_eq!(cells.collect::<String>(), format!("{:x}", signed.to_bytes()));
+    assert!(docs.contains(&signed.id().to_string()) && docs.contains(&key.public().to_string()));
+}

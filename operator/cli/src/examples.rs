@@ -57,6 +57,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "clique.yaml", "cuts off one of four signers of geth"),
     example!("examples", "swap.yaml", "two chains, and the faults of swap.sh", "swap.sh"),
     example!("examples", "swap.sh", "swaps tokens between those chains, with a fault in each swap", "swap.yaml"),
+    example!("examples", "transfer.py", "a client in Python that signs and sends a transfer"),
     example!("contracts/wasm", "counter.wasm", "a contract that counts"),
     example!("contracts/wasm", "ballot.wasm", "a contract that holds a vote"),
     example!("contracts/wasm", "auction.wasm", "a contract that takes bids and pays them back"),

@@ -102,7 +102,9 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
 #[test]
 fn each_example_is_in_the_program_and_in_the_guide_and_works_alone() {
     let guide = fs::read_to_string(repository().join("docs/guide.md")).unwrap();
-    for source in files("examples", &["yaml", "sh"]).into_iter().chain(files("contracts/wasm", &["wasm"])) {
+    for source in
+        files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
+    {
         let name = source.file_name().unwrap().to_str().unwrap();
         assert!(guide.contains(&format!("| [{name}](")), "docs/guide.md does not list {name}");
         let folder = Folder::new();
