@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use netsplit_bft::PeerId;
-use netsplit_core::{CertifiedHeader, CommitError, Hash, ValidatorSet, decode, encode};
+use netsplit_core::{CertifiedHeader, CommitError, decode, encode};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Light;
+use super::trust::Trust;
 use crate::wire::{Answer, Question};
 use netsplit_node_runtime::clock::Clock;
 use netsplit_node_runtime::feed::{FinalBlock, Own};
@@ -23,8 +24,6 @@ use netsplit_node_runtime::setup::Setup;
 
 /// Between two looks for new peers, and before a peer without news is asked again.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Headers are skipped when no peer has had the next one for so long: all have pruned it.
-const SKIP_AFTER: Duration = Duration::from_secs(1);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// So many new headers at once show that the node is behind.
 const BEHIND: u64 = 8;
@@ -32,17 +31,12 @@ const BEHIND: u64 = 8;
 /// Feeds a [`Light`] with verified headers.
 pub struct Follower {
     light: Arc<Light>,
-    chain_id: Hash,
-    /// Those of the newest header, and the hash of those of the next.
-    validators: ValidatorSet,
-    next_validators: Hash,
+    trust: Trust,
     clock: Clock,
     metrics: Arc<Metrics>,
     /// Has a recent header, so that no peer can show a restarted node an older state.
     file: PathBuf,
     unsaved: Option<CertifiedHeader>,
-    /// Since when peers offer only later headers than the next.
-    gap_since: Option<Instant>,
 }
 
 impl Follower {
@@ -60,14 +54,11 @@ impl Follower {
         };
         let mut follower = Self {
             light,
-            chain_id: setup.parts.chain_id,
-            validators: setup.parts.first_validators(),
-            next_validators: Hash::ZERO,
+            trust: Trust::of_genesis(setup.parts.chain_id, setup.parts.first_validators()),
             clock,
             metrics,
             file,
             unsaved: None,
-            gap_since: None,
         };
         if let Some(bytes) = stored
             && let Err(error) = follower.restore(&bytes)
@@ -79,7 +70,10 @@ impl Follower {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        Ok(self.accept(decode("header", bytes)?, true)?)
+        let stored = decode("header", bytes)?;
+        self.trust.restore(&stored)?;
+        self.publish(stored);
+        Ok(())
     }
 
     /// Ends only with an error, which stops the node.
@@ -112,40 +106,25 @@ impl Follower {
     fn take(&mut self, headers: Vec<CertifiedHeader>) -> Result<(), CommitError> {
         let before = self.light.height();
         for certified in headers {
-            let (height, next) = (certified.header.height, self.light.height() + 1);
-            if height == next
-                || (height > next && self.gap_since.get_or_insert_with(Instant::now).elapsed() >= SKIP_AFTER)
-            {
-                let is_foretold = certified.header.validators_hash == self.next_validators;
-                match self.accept(certified, is_foretold) {
-                    // An honest peer may have pruned the elections in between.
-                    Err(error @ CommitError::Strangers(_)) if height > next => {
-                        warn!(%error, "cannot skip to a header");
-                        break;
-                    }
-                    accepted => accepted?,
-                }
+            if self.trust.take(&certified, Instant::now())? {
+                self.publish(certified);
+            } else if certified.header.height > self.light.height() {
+                break;
             }
         }
         self.light.is_catching_up.store(self.light.height() - before >= BEHIND, Ordering::Relaxed);
         Ok(())
     }
 
-    fn accept(&mut self, certified: CertifiedHeader, trusts_its_validators: bool) -> Result<(), CommitError> {
-        certified.verify(
-            &self.chain_id,
-            if trusts_its_validators { &certified.validators } else { &self.validators },
-        )?;
-        let CertifiedHeader { header, commit, validators } = &certified;
-        (self.validators, self.next_validators) = (validators.clone(), header.next_validators_hash);
+    fn publish(&mut self, certified: CertifiedHeader) {
+        let CertifiedHeader { header, commit, .. } = &certified;
         if header.height > self.light.height() + 1 {
             self.light.feed.join_at(header.height);
         }
         let own = Own { final_at_ms: (self.clock)(), executed_root: None };
         self.light.feed.publish(FinalBlock::new(header, commit, 0, Vec::new(), own));
         self.metrics.blocks.inc();
-        (self.unsaved, self.gap_since) = (Some(certified), None);
-        Ok(())
+        self.unsaved = Some(certified);
     }
 }
 

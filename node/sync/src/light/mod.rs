@@ -2,6 +2,7 @@
 //! two thirds of the validators, and no peer.
 
 mod headers;
+mod trust;
 
 pub use headers::Follower;
 
