@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
-    Account, Diff, GenesisParts, Limits, Revision, Rules, StateError, StateView, read_account,
+    Account, Diff, GenesisParts, Limits, Moment, Revision, Rules, StateError, StateView, read_account,
 };
 use netsplit_core::{Address, CertifiedHeader, Commit, Hash, Header, Height, ValidatorSet, encode};
 
@@ -130,6 +130,11 @@ impl<S: Store> Chain<S> {
     /// The revision of its rules.
     pub fn revision(&self) -> Revision {
         self.revision
+    }
+
+    /// The time for a new block under its rules.
+    pub fn block_time(&self, moment: Moment) -> u64 {
+        self.revision.block_time(&self.limits, moment)
     }
 
     pub fn limits(&self) -> &Limits {

@@ -60,7 +60,7 @@ impl<S: Store, H: Host> Engine<S, H> {
     }
 
     fn next_time(&self) -> u64 {
-        self.chain.revision().block_time(Moment {
+        self.chain.block_time(Moment {
             now_ms: self.host.now_ms(),
             parent_ms: self.tree.time_ms(&self.best),
             waited_ms: self.host.uptime_ms() - self.best_since_ms,

@@ -149,7 +149,7 @@ impl Application for SimApp {
         };
         let draft = Draft {
             proposer,
-            time_ms: self.chain.revision().block_time(moment),
+            time_ms: self.chain.block_time(moment),
             transactions: transfers,
             last_commit: last_commit.clone(),
             evidence: self.evidence.iter().cloned().collect(),
@@ -166,8 +166,9 @@ impl Application for SimApp {
         match self.check_at(block, self.now_ms()) {
             Ok(checked) => {
                 let id = checked.id();
-                self.checked = Some(checked);
-                self.checked_since_ms = self.shared.clock_ms.get();
+                if self.checked.replace(checked).is_none_or(|before| before.id() != id) {
+                    self.checked_since_ms = self.shared.clock_ms.get();
+                }
                 Ok(Verdict::Valid { id })
             }
             Err(CheckError::Invalid(reason)) => Ok(Verdict::Invalid { reason: reason.to_string() }),

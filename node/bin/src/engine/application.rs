@@ -142,7 +142,7 @@ impl<S: Store> Application for ChainApplication<S> {
         };
         let draft = Draft {
             proposer,
-            time_ms: self.chain.revision().block_time(moment),
+            time_ms: self.chain.block_time(moment),
             transactions: candidates,
             last_commit: last_commit.clone(),
             evidence: self.evidence.values().cloned().collect(),

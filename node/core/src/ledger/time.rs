@@ -21,10 +21,11 @@ pub struct Moment {
 
 impl Revision {
     /// The time for a new block. It is valid on the clock of its maker.
-    pub fn block_time(self, moment: Moment) -> u64 {
+    pub fn block_time(self, limits: &Limits, moment: Moment) -> u64 {
         let Moment { now_ms, parent_ms, waited_ms } = moment;
         let step_ms = if self == Self::First { 0 } else { waited_ms - waited_ms / 8 };
-        now_ms.max(parent_ms.saturating_add(step_ms.clamp(1, MAX_STEP_MS)))
+        let paced_ms = parent_ms.saturating_add(step_ms.max(1));
+        paced_ms.clamp(now_ms, self.latest_time(limits, parent_ms, now_ms))
     }
 
     /// The latest time that a node with this clock accepts for a child of this parent.
@@ -49,7 +50,7 @@ mod tests {
     fn lead_after(revision: Revision, blocks: u64) -> u64 {
         let mut parent_ms = 60_000;
         for now_ms in (1..=blocks).map(|block| 400 * block) {
-            let time_ms = revision.block_time(Moment { now_ms, parent_ms, waited_ms: 400 });
+            let time_ms = revision.block_time(&LIMITS, Moment { now_ms, parent_ms, waited_ms: 400 });
             assert!(time_ms > parent_ms && time_ms <= revision.latest_time(&LIMITS, parent_ms, now_ms));
             parent_ms = time_ms;
         }
@@ -61,6 +62,12 @@ mod tests {
         assert_eq!(lead_after(Revision::First, 100), 20_100);
         assert_eq!(lead_after(Revision::Second, 100), 55_000);
         assert_eq!(lead_after(Revision::Second, 1_200), 0);
+    }
+
+    #[test]
+    fn a_block_after_a_stall_is_valid() {
+        let moment = Moment { now_ms: 30_000, parent_ms: 20_000, waited_ms: 30_000 };
+        assert_eq!(Revision::Second.block_time(&LIMITS, moment), 40_000);
     }
 
     #[test]
