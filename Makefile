@@ -153,8 +153,11 @@ test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and prop
 test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: two minutes after an edit
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
-sim: setup ## more seeds of the consensus simulation (SEEDS=10000, CONSENSUS=bft|dpos|pow)
-	$(FLAGGED) $(CARGO) run $(RELEASE) --package netsplit-sim -- $(or $(SEEDS),10000) $(if $(CONSENSUS),--consensus $(CONSENSUS))
+sim: setup ## more seeds of the consensus simulation under each consensus (SEEDS=10000; CONSENSUS=bft|dpos|pow: only one)
+	for consensus in $(or $(CONSENSUS),bft dpos pow); do \
+		echo "$$consensus"; \
+		$(FLAGGED) $(CARGO) run $(RELEASE) --package netsplit-sim -- $(or $(SEEDS),10000) --consensus "$$consensus" || exit; \
+	done
 
 bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
 	$(call try,setup-bench)

@@ -9,7 +9,9 @@ use super::{Place, peers::passes};
 pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
     passes(lab, include_str!("../../../examples/mining.yaml"));
-    assert!(lab.report("report.html").contains("transfers undone"));
+    let report = lab.report("report.html");
+    let forks = report.matches(" transfers undone").count();
+    assert!(forks > report.matches(" 0 transfers undone").count(), "no fork has undone a transfer");
     assert!(lab.report("repeat/spec.yaml").contains("finalDepth: 50"));
     then();
     lab.ok(&["down"]);
