@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use netsplit_chain::Chain;
-use netsplit_core::{Block, Commit, Height};
+use netsplit_core::{Block, Commit, Hash, Height, SignedTransaction};
 use netsplit_store::Store;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -95,4 +95,30 @@ fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<Fina
 pub(crate) fn store_error(error: &dyn std::error::Error) -> Status {
     error!(error = netsplit_node_runtime::chain_of(error), "the store failed under a request");
     Status::internal("the node's store failed; see its log")
+}
+
+/// Where a transaction is that has left the mempool.
+pub(crate) enum Located {
+    Final {
+        height: Height,
+        index: u32,
+    },
+    /// In a block that may still be replaced.
+    Mined(Arc<SignedTransaction>),
+}
+
+pub(crate) fn locate<S: Store>(chain: &Chain<S>, id: &Hash) -> Result<Option<Located>, Status> {
+    let in_final_block = || {
+        let place = chain.transaction(id).map_err(|error| store_error(&error))?;
+        Ok::<_, Status>(place.map(|(height, index)| Located::Final { height, index }))
+    };
+    if let Some(found) = in_final_block()? {
+        return Ok(Some(found));
+    }
+    let mut mined = chain.unfinal_transactions().map_err(|error| store_error(&error))?;
+    match mined.find(|transaction| transaction.id() == *id) {
+        Some(transaction) => Ok(Some(Located::Mined(transaction))),
+        // Its block may have become final between the two reads.
+        None => in_final_block(),
+    }
 }

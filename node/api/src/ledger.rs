@@ -12,7 +12,7 @@ use netsplit_store::{RocksStore, StoreError};
 use tonic::{Request, Response, Result, Status};
 
 use crate::ApiContext;
-use crate::blocks::{Blocks, store_error};
+use crate::blocks::{Blocks, Located, locate, store_error};
 use crate::describe::{self, Describer};
 use crate::unread::Turns;
 
@@ -211,7 +211,10 @@ impl Node {
         }
         let missing =
             || Status::not_found(format!("transaction {id} is neither in a kept block nor in the mempool"));
-        let (height, place) = self.chain.transaction(id).map_err(failed)?.ok_or_else(missing)?;
+        let (height, place) = match locate(&self.chain, id)?.ok_or_else(missing)? {
+            Located::Final { height, index } => (height, index),
+            Located::Mined(mined) => return self.describer().transaction(&mined, 0, None),
+        };
         let receipt = self.chain.receipts(height).map_err(failed)?.remove(&place);
         self.describer().transaction(
             self.block(height)?.transactions.get(place as usize).ok_or_else(missing)?,
@@ -222,11 +225,13 @@ impl Node {
 
     /// In the order of their nonces.
     fn waiting(&self, signer: &Address) -> Result<wire::Transactions> {
-        let all = self.pool.get_many(&self.pool.ids(usize::MAX));
+        let mut all = self.pool.get_many(&self.pool.ids(usize::MAX));
+        all.extend(self.chain.unfinal_transactions().map_err(failed)?);
         let own = all.iter().filter(|waiting| waiting.signer() == *signer);
         let mut transactions =
             own.map(|waiting| self.describer().transaction(waiting, 0, None)).collect::<Result<Vec<_>>>()?;
-        transactions.sort_by_key(|transaction| transaction.nonce);
+        transactions.sort_by(|one, other| (one.nonce, &one.id).cmp(&(other.nonce, &other.id)));
+        transactions.dedup();
         transactions.truncate(PAGE);
         Ok(wire::Transactions { transactions })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_chain::Chain;
-use netsplit_core::Height;
+use netsplit_core::{Height, SignedTransaction};
 use netsplit_proto::files::files_server::{self, Files, FilesServer};
 use netsplit_proto::ledger::ledger_server::{self, LedgerServer};
 use netsplit_proto::node as wire;
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
-use crate::blocks::{Blocks, store_error};
+use crate::blocks::{Blocks, Located, locate, store_error};
 use crate::convert::{address_of, batch_of, bytes_of, final_block, hash_of, submit_result};
 use crate::followers::{BlockStream, Followers};
 use crate::http::Watched;
@@ -125,20 +125,18 @@ impl<S: Store + 'static> Node for NodeService<S> {
         let context = &self.context;
         let missing =
             || Status::not_found(format!("transaction {id} is neither in a kept block nor in the mempool"));
-        if let Some(transaction) = context.pool.get(&id) {
+        let not_final = |transaction: Arc<SignedTransaction>| {
             let bytes = transaction.to_bytes();
-            return Ok(Response::new(wire::GetTransactionResponse {
-                id: bytes_of(&id),
-                height: 0,
-                index: 0,
-                bytes,
-            }));
+            Ok(Response::new(wire::GetTransactionResponse { id: bytes_of(&id), height: 0, index: 0, bytes }))
+        };
+        if let Some(waiting) = context.pool.get(&id) {
+            return not_final(waiting);
         }
-        let place = self
-            .blocks
-            .read(move |chain| chain.transaction(&id).map_err(|error| store_error(&error)))
-            .await?;
-        let (height, index) = place.ok_or_else(missing)?;
+        let (height, index) =
+            match self.blocks.read(move |chain| locate(chain, &id)).await?.ok_or_else(missing)? {
+                Located::Final { height, index } => (height, index),
+                Located::Mined(mined) => return not_final(mined),
+            };
         let bytes = self.blocks.transaction(height, index).await?.ok_or_else(missing)?;
         Ok(Response::new(wire::GetTransactionResponse { id: bytes_of(&id), height, index, bytes }))
     }

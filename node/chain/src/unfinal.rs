@@ -3,7 +3,7 @@
 use std::sync::{Arc, PoisonError};
 
 use netsplit_core::ledger::{Account, Diff, Stacked, read_account};
-use netsplit_core::{Address, Block};
+use netsplit_core::{Address, Block, SignedTransaction};
 
 use crate::{Chain, CheckedBlock, HeadInfo};
 use netsplit_store::StoreError;
@@ -51,6 +51,13 @@ impl<S: Store> Chain<S> {
             .iter()
             .map(|(_, bytes)| Block::from_bytes(bytes).map_err(corrupt))
             .collect()
+    }
+
+    /// Those of all branches, which may repeat one. It reads every block that is not final.
+    pub fn unfinal_transactions(
+        &self,
+    ) -> Result<impl Iterator<Item = Arc<SignedTransaction>> + use<S>, StoreError> {
+        Ok(self.unfinal()?.into_iter().flat_map(|block| block.transactions))
     }
 
     /// `changes` are those of the best branch, the newest first.

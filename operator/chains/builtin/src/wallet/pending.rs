@@ -13,10 +13,8 @@ pub struct Pending {
     /// Those from or for the account that have not ended.
     pub locks: Vec<Lock>,
     pub offers: Vec<Offer>,
-    /// Those in the node's mempool.
+    /// Those in the node's mempool, and in mined blocks that are not final.
     pub transactions: Vec<Transaction>,
-    /// How many more are in blocks that are not final.
-    pub in_unfinal_blocks: u64,
 }
 
 impl Ledger {
@@ -31,20 +29,12 @@ impl Ledger {
         let address = account.to_string();
         // In the order of a transaction's life, so that one that moves on meanwhile is still found.
         let transactions = self.waiting(&address).await?;
-        let next_nonce = self.holdings(&address).await?.next_nonce;
-        let after_mined = transactions.first().map_or(next_nonce, |first| first.nonce.min(next_nonce));
-        let final_nonce = self.account(account).await?.nonce;
         let mut locks = self.locks().await?;
         locks.retain(|lock| {
             (lock.from == address || lock.to == address) && matches!(&*lock.state, "open" | "noticed")
         });
         let mut offers = self.offers().await?.offers;
         offers.retain(|offer| offer.seller == address);
-        Ok(Pending {
-            locks,
-            offers,
-            transactions,
-            in_unfinal_blocks: after_mined.saturating_sub(final_nonce),
-        })
+        Ok(Pending { locks, offers, transactions })
     }
 }

@@ -52,7 +52,7 @@ impl Ledger {
         self.ask(|node| async { NodeClient::new(node).get_account(request).await }).await
     }
 
-    /// The account's transactions in the node's mempool.
+    /// The account's transactions that the node has, and that are not final.
     pub(super) async fn waiting(&self, address: &str) -> Result<Vec<wire::Transaction>> {
         Ok(self.ask(|node| async { client(node).list_waiting(by(address)).await }).await?.transactions)
     }

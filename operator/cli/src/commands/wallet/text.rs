@@ -92,9 +92,6 @@ pub fn pending(all: &Pending) -> String {
         let rows: Vec<_> = all.transactions.iter().map(waiting).collect();
         parts.push(table::render(&["WAITING TRANSACTION", ">NONCE", "ACTION"], &rows));
     }
-    if all.in_unfinal_blocks > 0 {
-        parts.push(format!("transactions in blocks that are not final yet: {}\n", all.in_unfinal_blocks));
-    }
     if parts.is_empty() { "nothing is locked, offered or waiting\n".to_owned() } else { parts.join("\n") }
 }
 
