@@ -85,8 +85,11 @@ pub struct Engine<S, H> {
     /// When `best` changed, by [`Host::uptime_ms`].
     best_since_ms: u64,
     peers: BTreeMap<PublicKey, peers::Peer>,
-    /// The height that most peers had reached when one last told its tip.
+    /// The height that most peers had reached when one last told its tip; for a newcomer, that any had.
     peers_height: Height,
+    /// It has started without a final block, and has not caught up yet. So may most of its peers have, and the one
+    /// that holds the chain must not be outvoted.
+    is_newcomer: bool,
     template: Option<mine::Template>,
 }
 
@@ -96,6 +99,7 @@ impl<S: Store, H: Host> Engine<S, H> {
         let mut engine = Self {
             best_since_ms: host.uptime_ms(),
             peers_height: 0,
+            is_newcomer: chain.height() == 0,
             host,
             counts: Counts::default(),
             config,

@@ -27,7 +27,7 @@ pub(crate) struct Template {
 }
 
 impl<S: Store, H: Host> Engine<S, H> {
-    /// Whether most peers have final blocks above this node's best one. A node that mined then, as one without
+    /// Whether its peers have final blocks above this node's best one. A node that mined then, as one without
     /// data whose peers have pruned, would make a chain of its own final.
     pub fn is_behind(&self) -> bool {
         self.peers_height > self.tree.height(&self.best) + self.config.rules.final_depth

@@ -88,12 +88,15 @@ impl<S: Store, H: Host> Engine<S, H> {
         }
     }
 
-    /// A minority of peers that lie cannot raise the height that most have reached.
+    /// A minority of peers that lie can hold up only a newcomer.
     fn hear(&mut self, from: &PublicKey, height: Height) {
         self.peers.entry(*from).and_modify(|peer| peer.height = Some(height));
         let mut heights: Vec<Height> = self.peers.values().filter_map(|peer| peer.height).collect();
         heights.sort_unstable();
-        self.peers_height = heights.get(heights.len().saturating_sub(1) / 2).copied().unwrap_or(0);
+        let highest = heights.len().saturating_sub(1);
+        let counted = if self.is_newcomer { highest } else { highest / 2 };
+        self.peers_height = heights.get(counted).copied().unwrap_or(0);
+        self.is_newcomer &= self.chain.height() == 0 || self.is_behind();
     }
 
     pub fn receive(&mut self, from: &PublicKey, message: Message) -> Result<(), StoreError> {

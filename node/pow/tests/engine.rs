@@ -103,22 +103,35 @@ fn a_block_with_the_right_difficulty_and_no_work_is_refused() {
     assert!(other.host.blamed[0].contains("work"), "{:?}", other.host.blamed);
 }
 
+/// Whether it still mines after a peer has told this height.
+fn mines_after(miner: &mut Miner, peer: u8, height: u64) -> bool {
+    miner.peer_up(key(peer));
+    miner.receive(&key(peer), Message::Tip { height, id: Hash::from_bytes([peer; 32]) }).unwrap();
+    miner.tick();
+    let before = miner.counts.hashes;
+    miner.mine(1).unwrap();
+    miner.counts.hashes > before
+}
+
 #[test]
 fn a_miner_waits_while_most_peers_have_final_blocks_that_it_lacks() {
+    let mut miner = miner(1);
+    while miner.host.chain.height() == 0 {
+        next_block(&mut miner);
+    }
+    assert!(mines_after(&mut miner, 2, RULES.final_depth));
+    assert!(mines_after(&mut miner, 3, 500), "half of its peers may lie");
+    assert!(!mines_after(&mut miner, 4, 500));
+    (2..=4).for_each(|peer| miner.peer_down(&key(peer)));
+    assert!(miner.is_behind(), "a cut does not make it forget");
+}
+
+#[test]
+fn miners_without_data_do_not_outvote_the_peer_that_has_the_chain() {
     let mut wiped = miner(1);
-    let mut hashes_after = |peer: u8, height| {
-        wiped.peer_up(key(peer));
-        wiped.receive(&key(peer), Message::Tip { height, id: Hash::from_bytes([peer; 32]) }).unwrap();
-        wiped.tick();
-        let before = wiped.counts.hashes;
-        wiped.mine(1).unwrap();
-        wiped.counts.hashes - before
-    };
-    assert_eq!(hashes_after(2, RULES.final_depth), 1);
-    assert_eq!(hashes_after(3, 500), 1, "half of its peers may lie");
-    assert_eq!(hashes_after(4, 500), 0);
-    (2..=4).for_each(|peer| wiped.peer_down(&key(peer)));
-    assert!(wiped.is_behind(), "a cut does not make it forget");
+    assert!(mines_after(&mut wiped, 2, 0) && mines_after(&mut wiped, 3, 0));
+    assert!(!mines_after(&mut wiped, 4, 500));
+    assert!(!mines_after(&mut wiped, 2, 0));
 }
 
 #[test]

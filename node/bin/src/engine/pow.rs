@@ -26,6 +26,8 @@ use netsplit_node_runtime::setup::Setup;
 const SLICE: Duration = Duration::from_millis(10);
 /// A miner that was paused does not make up for more.
 const LONGEST_SLICE: Duration = Duration::from_millis(200);
+/// How long a miner without blocks waits for all its listed peers: the slowest may be the one that has the chain.
+const FOR_ALL_PEERS: Duration = Duration::from_secs(10);
 
 pub(crate) struct Host<S> {
     pub app: ChainApplication<S>,
@@ -41,6 +43,7 @@ pub(crate) struct Pow<S> {
     hashes_per_second: u32,
     /// Mining begins with so many peers: a node that starts alone would make a chain of its own final.
     first_peers: usize,
+    listed_peers: usize,
     /// The budget until then is spent.
     mined_until: Instant,
     /// At the last tick.
@@ -68,6 +71,7 @@ impl<S: Store> Pow<S> {
             miner,
             hashes_per_second: node.hashes_per_second.unwrap_or(0),
             first_peers: node.peer.peers.len().div_ceil(2).max(node.peer.discovery.is_some().into()),
+            listed_peers: node.peer.peers.len(),
             mined_until: Instant::now(),
             was_behind: false,
         })
@@ -81,7 +85,10 @@ impl<S: Store> Pow<S> {
         let hashes = |time: Duration| time.div_duration_f64(one_hash) as u32;
         let due = hashes(self.mined_until.elapsed());
         self.mined_until += one_hash * due;
-        if self.engine.tip().is_none() && self.engine.heard_peers() < self.first_peers {
+        let is_patient = self.engine.host.started.elapsed() < FOR_ALL_PEERS;
+        let needed_peers =
+            if is_patient { self.first_peers.max(self.listed_peers) } else { self.first_peers };
+        if self.engine.tip().is_none() && self.engine.heard_peers() < needed_peers {
             return Ok(());
         }
         self.engine.mine(due.min(hashes(LONGEST_SLICE) + 1).into())
@@ -91,7 +98,7 @@ impl<S: Store> Pow<S> {
         self.engine.tick();
         let is_behind = self.engine.is_behind();
         if is_behind && !self.was_behind {
-            warn!("most peers are far ahead: no block is mined until one of them has sent the missing ones");
+            warn!("peers are far ahead: no block is mined until one of them has sent the missing ones");
         }
         self.was_behind = is_behind;
     }
