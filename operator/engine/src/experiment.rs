@@ -247,9 +247,9 @@ fn outcome(
     };
     let faults = seen.borrow().iter().filter(|f| f.owner == valid.name).map(fault).collect();
     let node = |view: NodeView| NodeOutcome {
+        final_height: view.held_height(),
+        final_id: view.final_id.filter(|_| !view.has_lost_blocks).unwrap_or_default(),
         name: view.name,
-        final_height: view.final_height,
-        final_id: view.final_id.unwrap_or_default(),
     };
     let load = load.map(serde_json::to_value).transpose().context("cannot write the load as JSON")?;
     Ok(RunOutcome {

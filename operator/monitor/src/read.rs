@@ -91,7 +91,7 @@ pub(crate) fn chain(session: &Session) -> Chain {
         transactions: block.transactions,
         final_at_ms: block.final_at_ms,
     };
-    let heights = views.iter().map(|view| view.final_height).collect();
+    let heights = views.iter().map(NodeView::held_height).collect();
     Chain { now_ms, health, heights, blocks: blocks.into_iter().map(block).collect(), branches }
 }
 

@@ -37,7 +37,10 @@ pub struct NodeView {
     /// Its newest final block by that status. The stream reaches it later, after the older blocks.
     #[serde(skip)]
     pub told_final_height: u64,
-    /// Its newest final block.
+    /// By that status it has lost blocks that its stream has shown.
+    #[serde(skip)]
+    pub has_lost_blocks: bool,
+    /// The newest final block that its stream has shown; see [`Self::held_height`].
     pub final_height: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_id: Option<String>,
@@ -174,6 +177,11 @@ pub(crate) struct News {
 }
 
 impl NodeView {
+    /// The final height to show: a node that has lost its data is where it says, not where it was.
+    pub fn held_height(&self) -> u64 {
+        if self.has_lost_blocks { self.told_final_height.min(self.final_height) } else { self.final_height }
+    }
+
     pub(crate) fn is_mute(&self, now_ms: u64) -> bool {
         self.asked_at_ms > self.answered_at_ms
             && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)
@@ -298,6 +306,7 @@ impl Node {
                 0 => Holds::Nothing,
                 _ => Holds::Followed,
             };
+            inner.view.has_lost_blocks = inner.holds == Holds::Less;
         }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
@@ -331,6 +340,7 @@ impl Node {
         let view = &mut inner.view;
         // The last status may be older than this block.
         view.height = view.height.max(block.height + 1);
+        view.has_lost_blocks = false;
         view.final_height = block.height;
         view.final_id = Some(block.id.to_string());
         view.last_final_at_ms = Some(at_ms);

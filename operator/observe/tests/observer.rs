@@ -308,6 +308,7 @@ async fn a_chain_is_lost_when_no_node_holds_it_and_the_new_one_can_be_followed()
         make_blocks(&chains[wiped], 2, 3);
         until(&observer, "its answer", |nodes| nodes[wiped].told_final_height == 3).await;
         assert_eq!(observer.has_lost_its_chain(), is_lost);
+        until(&observer, "what it holds is shown", |nodes| nodes[wiped].held_height() == 3).await;
     }
     observer.follow_new_chain();
     until(&observer, "the new chain", |nodes| nodes.iter().all(|node| node.final_height == 3)).await;

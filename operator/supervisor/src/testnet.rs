@@ -289,7 +289,7 @@ impl Testnet {
                 pid: status.and_then(|status| status.pid).unwrap_or_default(),
                 address: members.places.get(index).map(|place| place.address.to_string()).unwrap_or_default(),
                 height: view.map_or(0, |view| view.height),
-                final_height: view.map_or(0, |view| view.final_height),
+                final_height: view.map_or(0, netsplit_observe::NodeView::held_height),
                 peers: view.map_or(0, |view| view.peers),
                 restarts: status.map_or(0, |status| status.restarts),
                 api,

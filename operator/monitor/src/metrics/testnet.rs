@@ -42,7 +42,7 @@ pub(super) fn nodes(
         let (name, region) = (planned.name.as_str(), planned.region.as_deref().unwrap_or_default());
         info.with_label_values(&[name, &planned.group, planned.role.as_str(), region]).set(1);
         up.with_label_values(&[name]).set((node.state == NodeState::Running).into());
-        height.with_label_values(&[name]).set(view.final_height as i64);
+        height.with_label_values(&[name]).set(view.held_height() as i64);
         peers.with_label_values(&[name]).set(node.peers.into());
         wanted.with_label_values(&[name]).set(node.peers_wanted.into());
         restarts.with_label_values(&[name]).inc_by(node.restarts.into());
