@@ -107,7 +107,8 @@ impl HttpContext {
     }
 
     async fn text(&self, labels: &[(&str, &str)]) -> anyhow::Result<String> {
-        let (data, process) = (self.data.clone(), self.process);
+        let data = self.data.clone();
+        let process = self.process;
         let (disk, process) =
             tokio::task::spawn_blocking(move || (Disk::read(&data), process.read())).await?;
         let reading = Reading {

@@ -34,7 +34,8 @@ impl LedgerService {
         read: fn(&Node, Q) -> Result<A>,
     ) -> Result<Response<A>> {
         let turns = Turns::of(&request);
-        let (turn, node) = (turns.next().await, self.node.clone());
+        let turn = turns.next().await;
+        let node = self.node.clone();
         Ok(turn.answer(self.blocks.read(move |_| read(&node, request.into_inner())).await?))
     }
 }
@@ -191,7 +192,8 @@ impl Node {
     }
 
     fn described_block(&self, height: Height) -> Result<wire::Block> {
-        let (block, mut receipts) = (self.block(height)?, self.chain.receipts(height).map_err(failed)?);
+        let block = self.block(height)?;
+        let mut receipts = self.chain.receipts(height).map_err(failed)?;
         let shown = (0..).zip(&block.transactions).take(SHOWN);
         Ok(wire::Block {
             height,

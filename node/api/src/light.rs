@@ -34,7 +34,8 @@ impl LightService {
 
 fn header(light: &Light, height: Height) -> Result<Arc<FinalBlock>, Status> {
     light.feed.get(height).ok_or_else(|| {
-        let (first, head) = (light.first_height(), light.height());
+        let first = light.first_height();
+        let head = light.height();
         Status::not_found(format!("this light node has no header {height}, only {first} to {head}"))
     })
 }

@@ -203,7 +203,8 @@ impl<S: Store + 'static> Node for NodeService<S> {
 #[tonic::async_trait]
 impl<S: Store> Watched for ApiContext<S> {
     async fn is_ready(&self) -> Option<bool> {
-        let (round, height) = (self.engine.round_state().await?, self.chain.height());
+        let round = self.engine.round_state().await?;
+        let height = self.chain.height();
         Some(height > 0 && !is_behind(height, round.best_peer_height))
     }
 

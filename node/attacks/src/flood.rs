@@ -22,7 +22,8 @@ const MAX_CONNECTIONS: usize = 512;
 const HOLD: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(attacker: &Attacker) {
-    let (mut tick, mut connections) = (interval(EVERY), FuturesUnordered::new());
+    let mut tick = interval(EVERY);
+    let mut connections = FuturesUnordered::new();
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {

@@ -36,7 +36,8 @@ pub(crate) async fn run(
         None => DiscoveryConfig { dns_listen: None, outbound: 1, ..own },
     };
     config.peer.peers.clear();
-    let (folder, unread) = (config.data_dir.join("identities"), Arc::new(Metrics::new()?));
+    let folder = config.data_dir.join("identities");
+    let unread = Arc::new(Metrics::new()?);
     let mut tasks = JoinSet::new();
     for number in 0..count {
         config.peer.listen.set_port(FIRST_PORT.saturating_add(number));

@@ -73,7 +73,9 @@ impl Attacker {
                 spy::listen(attacker.clone(), std::mem::replace(&mut inbound.relay, heard), onward),
             );
         }
-        let (own, config, genesis) = (attacker.clone(), setup.config.clone(), setup.genesis.clone());
+        let own = attacker.clone();
+        let config = setup.config.clone();
+        let genesis = setup.genesis.clone();
         tasks.spawn("the attack", async move {
             own.begin().await?;
             match &own.attack {

@@ -34,7 +34,8 @@ use netsplit_node_sync as proofs;
 const MAX_ACCEPTED: usize = 1024;
 
 pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
-    let (config, data) = (&setup.config, &setup.config.data_dir);
+    let config = &setup.config;
+    let data = &setup.config.data_dir;
     let cannot_open = |what| format!("cannot open the {what} in {}", data.display());
     // First, since its lock keeps a second node out of the folder.
     let store = RocksStore::open(&data.join("db")).with_context(|| cannot_open("database"))?;
@@ -44,7 +45,8 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
     let feed = Arc::new(Feed::new(chain.height()));
 
     let (mut services, listeners, mut inbound) = Services::start(setup, feed.head()).await?;
-    let (about, metrics) = (services.about.clone(), services.metrics.clone());
+    let about = services.about.clone();
+    let metrics = services.metrics.clone();
     let attacker = Attacker::start(setup, &feed, &about.net, &mut services.tasks, &mut inbound);
     let net = match &attacker {
         Some(attacker) => about.net.clone().intercepted_by(attacker.clone()),
@@ -88,8 +90,8 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         );
         engine::spawn(|| pow, links)?
     } else {
-        let (settings, net) =
-            (engine_config(&setup.genesis, &chain, setup.identity.validator.clone()), net.clone());
+        let settings = engine_config(&setup.genesis, &chain, setup.identity.validator.clone());
+        let net = net.clone();
         let stalls = engine::stall::StallLog::new(&setup.genesis, settings.block_time);
         engine::spawn(|| Ok(Bft::new(Engine::new(settings, application, log), net, stalls)), links)?
     };

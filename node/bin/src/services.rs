@@ -54,14 +54,15 @@ impl<'a> Services<'a> {
         head: watch::Receiver<Height>,
     ) -> anyhow::Result<(Self, Listeners, Inbound)> {
         let Setup { config, genesis, identity, stop, .. } = setup;
-        let (chain_id, validator) =
-            (setup.parts.chain_id, identity.validator.as_ref().map(SecretKey::public));
+        let chain_id = setup.parts.chain_id;
+        let validator = identity.validator.as_ref().map(SecretKey::public);
         let bind = |what, address| {
             limit::bind(address).with_context(|| format!("cannot listen for {what} on {address}"))
         };
         let listeners =
             Listeners { api: bind("the API", config.api.listen)?, http: bind("HTTP", config.http.listen)? };
-        let (adjustable, mut servers) = (Adjustable::new(setup.clock.clone()), JoinSet::new());
+        let adjustable = Adjustable::new(setup.clock.clone());
+        let mut servers = JoinSet::new();
         if let Some(admin) = &config.admin {
             let forget =
                 validator.is_none().then(|| Forget { data: config.data_dir.clone(), stop: stop.clone() });
@@ -89,7 +90,8 @@ impl<'a> Services<'a> {
             started: Instant::now(),
             clock: adjustable.clock(),
         });
-        let (metrics, (gossip, gossiped)) = (Arc::new(Metrics::new()?), Gossip::channel());
+        let metrics = Arc::new(Metrics::new()?);
+        let (gossip, gossiped) = Gossip::channel();
         let mut services =
             Self { about, metrics, adjustable, gossip, setup, net, tasks: Tasks::default(), servers };
         if let Some(settings) = &config.peer.discovery {
@@ -108,7 +110,8 @@ impl<'a> Services<'a> {
         others: Others,
         node: Arc<dyn Watched>,
     ) {
-        let (health, stop) = (HealthReporter::new(), &self.setup.stop);
+        let health = HealthReporter::new();
+        let stop = &self.setup.stop;
         report(&health, false).await;
         let context = Arc::new(HttpContext {
             about: self.about.clone(),

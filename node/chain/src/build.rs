@@ -104,7 +104,8 @@ impl<S: Store> Chain<S> {
             .max_block_bytes
             .saturating_sub(size_of::<u32>() + encode(&(&header, &last_commit, &evidence)).len());
         let mut included = Vec::with_capacity(transactions.len());
-        let (mut receipts, mut fuel) = (Receipts::new(), 0);
+        let mut receipts = Receipts::new();
+        let mut fuel = 0;
         for transaction in transactions {
             if included.len() == self.limits.max_block_transactions || fuel >= MAX_BLOCK_FUEL {
                 break;

@@ -280,7 +280,8 @@ impl<S: Store> Chain<S> {
     fn execute(&self, parent: &Parent, block: &Block) -> Result<Executed, CheckError> {
         let context = self.context(&block.header);
         let mut state = Overlay::new(Stacked(&parent.changes, self.state()));
-        let (mut receipts, mut fuel) = (Receipts::new(), 0);
+        let mut receipts = Receipts::new();
+        let mut fuel = 0;
         for (index, transaction) in block.transactions.iter().enumerate() {
             let body =
                 transaction.decode_body().map_err(|source| InvalidBlock::Malformed { index, source })?;

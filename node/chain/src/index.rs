@@ -38,7 +38,8 @@ impl<S: Store> Chain<S> {
         if let Some(place) = self.store.get(Column::Transactions, id.as_ref())? {
             return decode_place(&place).map(Some);
         }
-        let (wanted, mut height) = (fingerprint(id), Height::MAX);
+        let wanted = fingerprint(id);
+        let mut height = Height::MAX;
         loop {
             let lists = self.store.scan(
                 Column::Transactions,

@@ -190,7 +190,8 @@ impl<S: Store> Chain<S> {
     /// changed is proven for the height before.
     pub fn prove(&self, key: &[u8]) -> Result<ProvenValue, StoreError> {
         let _unchanging = self.writer();
-        let (head, value) = (self.height(), self.store.get(Column::State, key)?.map(Vec::from));
+        let head = self.height();
+        let value = self.store.get(Column::State, key)?.map(Vec::from);
         let before = head.saturating_sub(1);
         if let Some(root) = self.state_root(before)? {
             let proven = ProvenValue::new(&self.store, before, key, value.clone())?;

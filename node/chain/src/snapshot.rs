@@ -82,11 +82,13 @@ impl<S: Store> Chain<S> {
     ) -> Result<CheckedSnapshot, InvalidSnapshot> {
         next.verify(&self.id, &self.validators(next.header.height))?;
         let (block, commit, pairs): Contents = decode("snapshot", bytes)?;
-        let (height, id) = (next.header.height - 1, block.id());
+        let height = next.header.height - 1;
+        let id = block.id();
 
         block.check_body()?;
 
-        let (mut state, mut batch) = (Diff::default(), Batch::default());
+        let mut state = Diff::default();
+        let mut batch = Batch::default();
         for (key, value) in pairs {
             state.set(key, Some(value.into()));
         }

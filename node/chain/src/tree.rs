@@ -66,7 +66,8 @@ pub(crate) fn update(
 
 /// As [`update`], for a tree that begins at `version` with all of `state`.
 pub(crate) fn plant(version: Height, state: &Diff, batch: &mut Batch) -> Result<Hash, StoreError> {
-    let (empty, mut root) = (MemoryStore::new(), Batch::default());
+    let empty = MemoryStore::new();
+    let mut root = Batch::default();
     root.put(Column::TreeNodes, root_key(version.saturating_sub(1)), encode(&Node::Null));
     empty.commit(root)?;
     update(&empty, version, state, batch)
@@ -131,7 +132,8 @@ pub(crate) fn prune(
     batch: &mut Batch,
 ) -> Result<usize, StoreError> {
     let until = oldest.saturating_add(1).to_be_bytes();
-    let (mut from, mut deleted) = (Vec::new(), 0);
+    let mut from = Vec::new();
+    let mut deleted = 0;
     // A few at a time, since a list may be long.
     while deleted < limit {
         let page = store.scan(Column::TreeStale, &from, &until, 4)?;

@@ -14,7 +14,8 @@ pub(crate) struct Sets(BTreeMap<Height, Arc<ValidatorSet>>);
 
 impl Sets {
     pub(crate) fn read(store: &impl Store) -> Result<Self, StoreError> {
-        let (column, mut sets) = (Column::Validators, BTreeMap::new());
+        let column = Column::Validators;
+        let mut sets = BTreeMap::new();
         let corrupt = |source| StoreError::Corrupt { column, source };
         for (key, set) in store.scan(column, &[], &Height::MAX.to_be_bytes(), usize::MAX)? {
             sets.insert(

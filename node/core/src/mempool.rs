@@ -203,7 +203,9 @@ impl Mempool {
     ) -> Result<Hash, Refusal> {
         let id = transaction.id();
         let body = self.admit(&id, &transaction, account)?;
-        let (signer, size, cost) = (transaction.signer, transaction.encoded_len(), body.cost());
+        let signer = transaction.signer;
+        let size = transaction.encoded_len();
+        let cost = body.cost();
         let arrival = self.next_arrival;
         self.next_arrival += 1;
         self.arrivals.insert(arrival, (height, signer, body.nonce));
@@ -220,7 +222,8 @@ impl Mempool {
     /// order of nonces. They stay here until they are committed or removed: a proposal may fail.
     pub fn take(&self, max_count: usize, max_bytes: usize) -> Vec<Arc<SignedTransaction>> {
         let mut taken = Vec::with_capacity(max_count.min(self.len()));
-        let (mut room, mut misfits) = (max_bytes, 0);
+        let mut room = max_bytes;
+        let mut misfits = 0;
         let mut line = self.line.values();
         // Senders that had a turn, with their next nonce; served again when the line has ended.
         let mut again: VecDeque<(&Sender, u64)> = VecDeque::new();

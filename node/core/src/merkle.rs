@@ -14,7 +14,8 @@ pub fn root(leaves: impl IntoIterator<Item = Hash>) -> Hash {
     // carries of a counter do.
     let mut finished: Vec<(usize, Hash)> = Vec::with_capacity(32);
     for leaf in leaves {
-        let (mut size, mut hash) = (1, leaf);
+        let mut size = 1;
+        let mut hash = leaf;
         while let Some(&(left_size, left)) = finished.last()
             && left_size == size
         {

@@ -76,7 +76,8 @@ impl<H: Host> Swarm<H> {
         size: u64,
         proven: &[u8],
     ) -> Result<(), FileError> {
-        let (source, now) = (self.sources.entry(from).or_default(), self.host.now());
+        let source = self.sources.entry(from).or_default();
+        let now = self.host.now();
         // One that was given up as lost is still of use.
         if let Some(asked) = source.open.remove(&(id, piece)) {
             source.window.answered(now.saturating_sub(asked));

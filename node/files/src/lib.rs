@@ -155,7 +155,8 @@ impl<H: Host> Swarm<H> {
     /// `id` is what [`Upload::finish`] has returned.
     pub fn add(&mut self, id: Hash, name: &str, upload: &Upload) -> Result<Progress, FileError> {
         self.fetch(id)?;
-        let (file, stored) = (self.files.entry(id).or_default(), self.shelf.place(&id, upload)?);
+        let file = self.files.entry(id).or_default();
+        let stored = self.shelf.place(&id, upload)?;
         (0..stored.pieces()).for_each(|piece| file.have.set(piece, true));
         file.name = plain(name);
         file.stored = Some(stored);
@@ -173,7 +174,8 @@ impl<H: Host> Swarm<H> {
         if piece >= stored.pieces() {
             return Ok(None);
         }
-        let (length, mut proven) = (stored.length(piece), file.read(piece)?.ok_or(FileError::NotWhole)?);
+        let length = stored.length(piece);
+        let mut proven = file.read(piece)?.ok_or(FileError::NotWhole)?;
         Ok(Some(proven.split_off(proven.len() - length as usize)))
     }
 

@@ -67,7 +67,8 @@ impl<H: Host> Swarm<H> {
     }
 
     pub fn tick(&mut self) -> Result<(), FileError> {
-        let (now, mut peers) = (self.host.now(), self.host.peers());
+        let now = self.host.now();
+        let mut peers = self.host.peers();
         self.sources.retain(|peer, _| peers.contains(peer));
         for (id, file) in &mut self.files {
             file.peers.retain(|peer, _| peers.contains(peer));

@@ -35,7 +35,8 @@ impl<H: Host> Swarm<H> {
         file.searches += 1;
         file.next_search = now + STARVED_AFTER * file.searches.div_ceil(4).min(5);
         // The quickest way may lead through a leecher, so every other search leaves out some links.
-        let (percent, search) = (if file.searches % 2 == 1 { 100 } else { 75 }, self.random.random());
+        let percent = if file.searches % 2 == 1 { 100 } else { 75 };
+        let search = self.random.random();
         self.seek(None, id, search, percent);
     }
 

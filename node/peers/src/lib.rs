@@ -119,7 +119,8 @@ impl Host {
         metrics: Arc<Metrics>,
     ) -> anyhow::Result<()> {
         // Neither a clock fault nor a step of the system's clock expires records.
-        let (started, epoch) = (Instant::now(), netsplit_node_runtime::clock::system_clock()());
+        let started = Instant::now();
+        let epoch = netsplit_node_runtime::clock::system_clock()();
         let now = || epoch + started.elapsed().as_millis() as Millis;
         let stored = self.file.read().await?;
         if self.config.address.ip().is_unspecified() {
@@ -127,7 +128,8 @@ impl Host {
         }
         info!(address = %self.config.address, stored = stored.addresses().count(), "discovery starts");
         let mut discovery = Discovery::new(self.config.clone(), stored, now());
-        let (mut tick, mut save) = (every(TICK), every(SAVE_EVERY));
+        let mut tick = every(TICK);
+        let mut save = every(SAVE_EVERY);
         let mut buffer = [0; MAX_DATAGRAM_BYTES];
         loop {
             tokio::select! {
@@ -194,7 +196,8 @@ impl Host {
                 }
             }
             Output::Dial { record, round_trip } => {
-                let (key, is_configured) = (record.key, self.configured.contains(&record.key));
+                let key = record.key;
+                let is_configured = self.configured.contains(&record.key);
                 let peer = StaticPeer { name: record.name, key, address: record.address.to_string() };
                 let call = self.caller.clone().call(peer, Duration::from_millis(round_trip));
                 self.calls.spawn(async move {

@@ -95,7 +95,9 @@ pub struct Engine<S, H> {
 
 impl<S: Store, H: Host> Engine<S, H> {
     pub fn open(config: Config, chain: Arc<Chain<S>>, host: H) -> Result<Self, StoreError> {
-        let (tree, head, stored) = (Tree::new(&chain, &config)?, chain.head().id, chain.unfinal()?);
+        let tree = Tree::new(&chain, &config)?;
+        let head = chain.head().id;
+        let stored = chain.unfinal()?;
         let mut engine = Self {
             best_since_ms: host.uptime_ms(),
             peers_height: 0,

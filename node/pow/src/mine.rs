@@ -85,8 +85,9 @@ impl<S: Store, H: Host> Engine<S, H> {
     /// Whether peers are to see the branch of `best` now. Attackers are honest until a block is final.
     pub(crate) fn reveals(&self, best: Hash, has_just_mined: bool) -> bool {
         let (public, private) = self.tree.fork(&self.public, &best);
-        let (public, private, depth) =
-            (public.len() as u64, private.len() as u64, self.config.rules.final_depth);
+        let public = public.len() as u64;
+        let private = private.len() as u64;
+        let depth = self.config.rules.final_depth;
         let is_tied = |other: Hash| {
             other != self.public && other != best && self.tree.heavier(other, self.public) == other
         };

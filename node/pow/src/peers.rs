@@ -106,7 +106,8 @@ impl<S: Store, H: Host> Engine<S, H> {
                 self.seek(from, height, &id);
             }
             Message::Outline(outline) => {
-                let (height, id) = (outline.header().height, outline.header().id());
+                let height = outline.header().height;
+                let id = outline.header().id();
                 if !self.tree.knows(&id)
                     && let Some(block) =
                         outline.fill(self.chain.limits().max_block_bytes, |id| self.host.waiting(id))
@@ -171,8 +172,8 @@ impl<S: Store, H: Host> Engine<S, H> {
         };
         peer.answers += 1;
         // No branch is longer than twice the final depth.
-        let (last, mut sent) =
-            (height.saturating_add(2 * self.config.rules.final_depth + BLOCKS_AN_ANSWER as u64), 0);
+        let last = height.saturating_add(2 * self.config.rules.final_depth + BLOCKS_AN_ANSWER as u64);
+        let mut sent = 0;
         // A peer whose final block is not on this branch cannot use any of it.
         while height < last
             && sent < BLOCKS_AN_ANSWER

@@ -129,7 +129,8 @@ impl Shared {
     }
 
     fn push(&self, request: Request) -> bool {
-        let (count, bytes) = (request.len(), request.bytes());
+        let count = request.len();
+        let bytes = request.bytes();
         let mut queue = self.lock();
         let full = queue.transactions + count > MAX_WAITING || queue.bytes + bytes > MAX_WAITING_BYTES;
         if queue.stopped || full {
@@ -152,7 +153,8 @@ impl Shared {
             }
             queue = self.ready.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
-        let (mut taken, mut count) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut count = 0;
         while count < BATCH
             && let Some(request) = queue.requests.pop_front()
         {
@@ -220,7 +222,8 @@ impl Admission {
         let shared = Arc::new(Shared { queue: Mutex::default(), ready: Condvar::new() });
         let mut admission = Self { shared: shared.clone(), threads: Vec::with_capacity(threads) };
         for index in 0..threads {
-            let (shared, context) = (shared.clone(), context.clone());
+            let shared = shared.clone();
+            let context = context.clone();
             let thread = std::thread::Builder::new().name(format!("verify-{index}")).spawn(move || {
                 priority::yield_to_consensus();
                 while let Some(requests) = shared.take() {
@@ -387,7 +390,8 @@ fn answer<S>(context: &Context<S>, sources: Vec<Source>, outcomes: Vec<Vec<Optio
             .filter_map(|result| result.as_ref().ok().copied())
             .filter(|_| stem.is_none())
             .collect();
-        let (is_stem, stem) = (stem.is_some(), stem.unwrap_or_default());
+        let is_stem = stem.is_some();
+        let stem = stem.unwrap_or_default();
         let refused = results.iter().filter_map(|result| result.as_ref().err());
         context.metrics.admitted(ids.len(), refused.map(Refused::reason));
         if ids.len() + stem.len() > 0 && context.accepted.try_send(Accepted { from, ids, stem }).is_err() {

@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn routes_last_while_their_relay_does_and_only_stems_of_others_end() {
-        let (peers, now) = ([1, 2, 3, 4].map(peer), Instant::now());
+        let peers = [1, 2, 3, 4].map(peer);
+        let now = Instant::now();
         let mut ended = 0;
         for seed in 0..200 {
             let mut node = Dandelion::new([seed; 32], now);

@@ -62,7 +62,8 @@ impl Pool {
         items: impl Iterator<Item = (Arc<SignedTransaction>, Account)>,
     ) -> Vec<Result<Hash, Refusal>> {
         let mut inner = self.lock();
-        let (height, now) = (inner.height, Instant::now());
+        let height = inner.height;
+        let now = Instant::now();
         items
             .map(|(transaction, account)| {
                 let id = inner.mempool.insert(transaction, &account, height)?;
@@ -166,7 +167,8 @@ impl Pool {
         undone: Vec<Arc<SignedTransaction>>,
         account: impl Fn(&Address) -> Result<Account, E>,
     ) -> Result<Vec<Hash>, E> {
-        let (waiting, count) = (self.lock().mempool.drain(), undone.len());
+        let waiting = self.lock().mempool.drain();
+        let count = undone.len();
         let with_account = |transaction: Arc<SignedTransaction>| {
             account(&transaction.signer()).map(|account| (transaction, account))
         };

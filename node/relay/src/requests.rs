@@ -190,7 +190,8 @@ mod tests {
     #[test]
     fn bounded() {
         let mut requests = Requests::default();
-        let (start, peer) = (Instant::now(), peer(1));
+        let start = Instant::now();
+        let peer = peer(1);
         let taken = (0..100_000).filter(|number| requests.announced(id(*number), peer, start)).count();
         assert_eq!(taken, MAX_OPEN);
         for number in 0..100_000 {

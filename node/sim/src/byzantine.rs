@@ -180,7 +180,8 @@ impl Byzantine {
         for to in self.neighbours.clone() {
             let (proposal, bytes) = self.rng.pick(&offers).clone();
             out.push((to, Message::Proposal(proposal)));
-            let (height, id) = (proposal.height, proposal.block);
+            let height = proposal.height;
+            let id = proposal.block;
             out.push((to, Message::BlockPart(BlockPart { height, id, index: 0, total: 1, bytes })));
         }
     }

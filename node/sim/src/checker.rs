@@ -178,8 +178,10 @@ impl Checker {
         let mut signers = BTreeSet::new();
         let mut power = 0;
         for (validator, signature) in &commit.signatures {
-            let (kind, height, round, block) =
-                (VoteKind::Precommit, commit.height, commit.round, Some(commit.block));
+            let kind = VoteKind::Precommit;
+            let height = commit.height;
+            let round = commit.round;
+            let block = Some(commit.block);
             let vote = Vote { kind, height, round, block, validator: *validator, signature: *signature };
             let Some(known) = validators.get(validator) else { return false };
             if !signers.insert(*validator) || !self.verify(&vote) {

@@ -57,7 +57,8 @@ fn run_with(scenario: Scenario, verifier: &Arc<dyn Verifier>) -> Outcome {
 fn run_twice(scenario: Scenario) -> Outcome {
     // Whether a signature is good does not depend on the run.
     let verifier = verifier::CachingVerifier::shared();
-    let (mut first, second) = (run_with(scenario.clone(), &verifier), run_with(scenario, &verifier));
+    let mut first = run_with(scenario.clone(), &verifier);
+    let second = run_with(scenario, &verifier);
     if first.failure.is_none() && first.trace != second.trace {
         first.failure = Some(format!("not deterministic: traces {:x} and {:x}", first.trace, second.trace));
     }

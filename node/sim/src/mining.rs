@@ -203,7 +203,8 @@ impl World {
         if crashes[node].iter().any(|effects| 2 * effects == now / STEP)
             || power_loss.is_some_and(|at| 4 * at / STEP == now / STEP)
         {
-            let (store, height) = (Arc::clone(engine.host.chain.store()), engine.host.chain.height());
+            let store = Arc::clone(engine.host.chain.store());
+            let height = engine.host.chain.height();
             // Not by `rng`: without this crash the miners must have the same luck, or it could not be shrunk away.
             store.crash_keeping((now / STEP / 2) as usize % (store.unsynced() + 1));
             self.engines[node] = self.boot(node, store)?;
@@ -250,7 +251,8 @@ impl World {
 
     /// No reorganisation has left a trace: all money is that of the genesis or a reward, and each transfer counts once.
     fn audit(&self, engine: &Engine<Arc<MemoryStore>, SimHost>) -> Result<()> {
-        let (chain, node) = (&engine.host.chain, engine.host.node);
+        let chain = &engine.host.chain;
+        let node = engine.host.node;
         let money: u64 = (0..ACCOUNTS.end)
             .map(|holder| Ok(chain.account(&validator(holder))?.balance))
             .sum::<Result<_>>()?;

@@ -41,7 +41,8 @@ impl Client {
 
     /// `None` without an answer in time.
     pub async fn ask(&self, peer: PeerId, question: Question) -> Option<Answer> {
-        let (number, (reply, answer)) = (rand::random(), oneshot::channel());
+        let number = rand::random();
+        let (reply, answer) = oneshot::channel();
         self.open().retain(|_, reply| !reply.is_closed());
         self.open().insert((peer, number), reply);
         self.net.send(&peer, Class::Bulk, ProofMessage::Question(number, question).to_bytes()).ok()?;

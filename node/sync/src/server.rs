@@ -138,7 +138,9 @@ impl Reader {
 
     fn headers(&self, from: Height) -> Result<Answer, StoreError> {
         let from = if from < self.chain.first_block() { self.chain.height() } else { from };
-        let (mut headers, mut bytes, began) = (Vec::new(), 0, Instant::now());
+        let mut headers = Vec::new();
+        let mut bytes = 0;
+        let began = Instant::now();
         while let Some(header) = self.chain.certified_header(from + headers.len() as u64)? {
             bytes += encode(&header).len();
             headers.push(header);

@@ -177,7 +177,8 @@ impl<'a, 'state> Host<'a, 'state> {
     }
 
     fn obey(&mut self, request: Request<Address>) -> Result<Bytes, Failure> {
-        let (run, contract) = (&mut *self.run, self.call.contract);
+        let run = &mut *self.run;
+        let contract = self.call.contract;
         match request {
             Request::Arguments => return Ok(encode(&self.call.arguments)),
             Request::Context => {

@@ -93,7 +93,8 @@ impl<S: Store> ChainApplication<S> {
 
     /// Counts a final block.
     fn measure(&self, block: &Block, bytes: usize, commit: &Commit, parent_ms: u64, now_ms: u64) {
-        let (metrics, header) = (&self.metrics, &block.header);
+        let metrics = &self.metrics;
+        let header = &block.header;
         metrics.blocks.inc();
         metrics.transactions.inc_by(block.transactions.len() as u64);
         metrics.block_bytes.observe(bytes as f64);

@@ -145,7 +145,8 @@ impl Driver {
     fn step(&mut self, consensus: &mut impl Consensus, event: Stimulus) -> Result<(), Fatal> {
         let start = Instant::now();
         consensus.handle(event, &mut self.inbox)?;
-        let (took, lag) = (start.elapsed(), consensus.lag());
+        let took = start.elapsed();
+        let lag = consensus.lag();
         self.metrics.step.observe(took.as_secs_f64());
         if took > SLOW_STEP {
             warn!(ms = took.as_millis(), "a step of consensus took long");

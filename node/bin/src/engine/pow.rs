@@ -56,7 +56,8 @@ fn fatal(error: StoreError) -> Fatal {
 
 impl<S: Store> Pow<S> {
     pub(crate) fn open(setup: &Setup, rules: WorkRules, mut host: Host<S>) -> Result<Self, Fatal> {
-        let (node, miner) = (&setup.config, setup.identity.node.public());
+        let node = &setup.config;
+        let miner = setup.identity.node.public();
         let strategy = match node.byzantine {
             Some(Attack::Selfish) => Strategy::Selfish,
             Some(Attack::Majority) => Strategy::Majority,
@@ -131,7 +132,8 @@ impl<S: Store> Consensus for Pow<S> {
             // Without a lag no snapshot is fetched.
             Stimulus::Restore(_) => {}
         }
-        let (metrics, counts) = (&self.engine.host.app.metrics, self.engine.counts);
+        let metrics = &self.engine.host.app.metrics;
+        let counts = self.engine.counts;
         metrics.hashes.inc_by(counts.hashes - before.hashes);
         metrics.stale_blocks.inc_by(counts.stale - before.stale);
         metrics.difficulty.set(self.engine.difficulty().into());

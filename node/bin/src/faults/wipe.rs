@@ -21,7 +21,8 @@ pub(crate) struct Forget {
 
 impl Forget {
     pub(crate) fn begin(&self) -> anyhow::Result<()> {
-        let (mark, stop) = (self.data.join(MARK), self.stop.clone());
+        let mark = self.data.join(MARK);
+        let stop = self.stop.clone();
         fs::write(&mark, "").with_context(|| format!("cannot write {}", mark.display()))?;
         tokio::spawn(async move {
             tokio::time::sleep(LINGER).await;

@@ -69,8 +69,9 @@ impl Files {
             seed: rand::random(),
         };
         let host = Host { net, metrics: services.metrics.clone(), started: Instant::now() };
-        let ((files, jobs), (end, ended), (onward, rest)) =
-            (sync_channel(MAX_WAITING), oneshot::channel(), mpsc::channel(MAX_WAITING));
+        let (files, jobs) = sync_channel(MAX_WAITING);
+        let (end, ended) = oneshot::channel();
+        let (onward, rest) = mpsc::channel(MAX_WAITING);
         // Without a receiver the node is stopping.
         std::thread::Builder::new()
             .name("files".into())
@@ -135,9 +136,11 @@ impl Files {
 
 fn run(config: Config, host: Host, jobs: &Receiver<Job>) -> Result<(), FileError> {
     netsplit_node_runtime::priority::yield_to_consensus();
-    let (mut swarm, mut ticked) = (Swarm::open(config, host)?, Instant::now());
+    let mut swarm = Swarm::open(config, host)?;
+    let mut ticked = Instant::now();
     loop {
-        let (counts, metrics) = (std::mem::take(&mut swarm.counts), &swarm.host.metrics);
+        let counts = std::mem::take(&mut swarm.counts);
+        let metrics = &swarm.host.metrics;
         metrics.files_sent.inc_by(counts.sent_bytes);
         metrics.files_received.inc_by(counts.received_bytes);
         metrics.files_choked.inc_by(counts.choked);

@@ -87,8 +87,8 @@ pub(super) fn execute(
         ContractAction::Call(call) => machine.call(run, &[*signer], call),
         ContractAction::Deploy { code, arguments, send } => {
             run.burn(FUEL_A_DEPLOYED_BYTE * code.len() as u64)?;
-            let (address, contract) =
-                (Contract::address(signer, nonce), Contract { code: Hash::of(Domain::Code, code) });
+            let address = Contract::address(signer, nonce);
+            let contract = Contract { code: Hash::of(Domain::Code, code) };
             run.state.set(contract.code_key(), Some(code.clone().into()));
             contract.write(&mut run.state, &address);
             let call = Call {

@@ -80,7 +80,8 @@ impl Evidence {
         chain_id: &Hash,
         is_validator: impl Fn(&Address) -> bool,
     ) -> Result<(), EvidenceError> {
-        let (first, second) = (&self.first, &self.second);
+        let first = &self.first;
+        let second = &self.second;
         let place = |vote: &SignedVote| (vote.validator, vote.kind, vote.height, vote.round);
         if place(first) != place(second) {
             return Err(EvidenceError::DifferentVotes);

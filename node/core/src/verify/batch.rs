@@ -25,8 +25,8 @@ fn point_of(key: &[u8; 32]) -> Option<EdwardsPoint> {
     if let Some(point) = KEYS.read().unwrap_or_else(PoisonError::into_inner).get(key) {
         return Some(*point);
     }
-    let (point, mut keys) =
-        (CompressedEdwardsY(*key).decompress()?, KEYS.write().unwrap_or_else(PoisonError::into_inner));
+    let point = CompressedEdwardsY(*key).decompress()?;
+    let mut keys = KEYS.write().unwrap_or_else(PoisonError::into_inner);
     if keys.len() >= MAX_KEYS {
         keys.clear();
     }
@@ -40,12 +40,12 @@ pub(super) fn batch_valid(checks: &[Check<'_>]) -> bool {
 
 /// `None` if a key or an `R` is no point, or an `s` is not reduced.
 fn sum(checks: &[Check<'_>]) -> Option<EdwardsPoint> {
-    let (mut scalars, mut points) =
-        (Vec::with_capacity(2 * checks.len() + 1), Vec::with_capacity(2 * checks.len() + 1));
+    let mut scalars = Vec::with_capacity(2 * checks.len() + 1);
+    let mut points = Vec::with_capacity(2 * checks.len() + 1);
     let (mut of_base, mut of_keys) = (Scalar::ZERO, HashMap::<_, Scalar>::with_capacity(checks.len()));
     for (check, z) in checks.iter().zip(blinding(checks)) {
-        let ((r, s), z) =
-            (check.signature.as_bytes().split_first_chunk()?, Scalar::from(u128::from_le_bytes(z)));
+        let (r, s) = check.signature.as_bytes().split_first_chunk()?;
+        let z = Scalar::from(u128::from_le_bytes(z));
         let k = Sha512::new()
             .chain_update(r)
             .chain_update(check.key.raw())
@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn two_errors_do_not_cancel() {
         let secret = SecretKey::from_seed([1; 32]);
-        let (key, right) = (&secret.public(), secret.sign(b"a"));
+        let key = &secret.public();
+        let right = secret.sign(b"a");
         let shifted = |by: Scalar| {
             let (r, s) = right.as_bytes().split_at(32);
             let s = Scalar::from_bytes_mod_order(s.try_into().unwrap()) + by;

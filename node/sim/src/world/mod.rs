@@ -75,7 +75,8 @@ impl World {
     pub fn new(mut scenario: Scenario, verifier: Arc<dyn Verifier>) -> Self {
         let n = scenario.nodes();
         let genesis = scenario.genesis();
-        let (chain_id, validators) = (genesis.chain_id, genesis.validators.clone());
+        let chain_id = genesis.chain_id;
+        let validators = genesis.validators.clone();
         let accounts = ACCOUNTS.map(|i| validator_key(i).clone()).collect();
         let clock_ms = Cell::new(genesis.time_ms);
         let shared = Rc::new(Shared {
@@ -133,8 +134,8 @@ impl World {
         for cut in self.scenario.cuts.clone().into_iter().filter(|cut| cut.ends_sessions) {
             for (i, j) in self.links() {
                 if cut.separates(i, j) {
-                    let (down, up) =
-                        (self.scenario.rng.range(0, SECOND), self.scenario.rng.range(1000, SECOND / 2));
+                    let down = self.scenario.rng.range(0, SECOND);
+                    let up = self.scenario.rng.range(1000, SECOND / 2);
                     self.push(cut.from + down, Event::Session(i, j));
                     self.push(cut.until + up, Event::Session(i, j));
                 }
@@ -366,8 +367,8 @@ impl World {
                 let at = self.now + self.scenario.rng.range(1, SECOND);
                 self.push(at, Event::Tick { node, life });
                 for other in self.neighbours[node].clone() {
-                    let (near, far) =
-                        (self.scenario.rng.range(1000, 30_000), self.scenario.rng.range(1000, 30_000));
+                    let near = self.scenario.rng.range(1000, 30_000);
+                    let far = self.scenario.rng.range(1000, 30_000);
                     self.push(self.now + near, Event::Session(node, other));
                     self.push(self.now + far, Event::Session(other, node));
                 }

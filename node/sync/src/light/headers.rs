@@ -78,7 +78,9 @@ impl Follower {
 
     /// Ends only with an error, which stops the node.
     pub async fn run(mut self) -> anyhow::Result<()> {
-        let (mut asked, mut answers, mut saved) = (BTreeSet::new(), JoinSet::new(), Instant::now());
+        let mut asked = BTreeSet::new();
+        let mut answers = JoinSet::new();
+        let mut saved = Instant::now();
         loop {
             for peer in self.light.client.servers().into_iter().filter(|peer| asked.insert(*peer)) {
                 answers.spawn(ask(self.light.clone(), peer));

@@ -74,7 +74,8 @@ impl Light {
 
     /// With the height after which it held; `None` if no peer proves it.
     pub async fn account(&self, address: &Address) -> Option<(Account, Height)> {
-        let (key, _turn) = (account_key(address), self.questions.acquire().await.ok()?);
+        let key = account_key(address);
+        let _turn = self.questions.acquire().await.ok()?;
         let answers = stream::iter(self.client.servers())
             .map(|peer| self.proven_by(peer, &key))
             .buffer_unordered(AT_ONCE);
