@@ -5,7 +5,6 @@
 //! Encodings are borsh, fixed in their field order and decoded strictly: a trailing byte is an error. What is
 //! hashed or signed is the bytes as they were sent, never a re-encoding.
 
-mod hex;
 pub mod ledger;
 pub mod mempool;
 pub mod merkle;

@@ -6,9 +6,8 @@ use std::io::Write as _;
 use std::str::FromStr;
 
 use borsh::{BorshDeserialize, BorshSerialize};
+use hex::FromHex as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-
-use crate::hex;
 
 /// 32 bytes of BLAKE3. Shown as 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, BorshSerialize, BorshDeserialize)]
@@ -106,13 +105,13 @@ impl AsRef<[u8]> for Hash {
 
 impl fmt::Display for Hash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        hex::write(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 
 impl fmt::Debug for Hash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        hex::write(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -125,7 +124,7 @@ impl FromStr for Hash {
     type Err = HashError;
 
     fn from_str(text: &str) -> Result<Self, HashError> {
-        hex::decode(text).map(Self).ok_or_else(|| HashError(text.chars().take(80).collect()))
+        <[u8; 32]>::from_hex(text).map(Self).map_err(|_| HashError(text.chars().take(80).collect()))
     }
 }
 

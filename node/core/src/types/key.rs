@@ -13,9 +13,8 @@ use bech32::primitives::decode::CheckedHrpstring;
 use bech32::{Bech32m, Hrp};
 use borsh::{BorshDeserialize, BorshSerialize};
 use ed25519_dalek::Signer;
+use hex::FromHex as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-
-use crate::hex;
 
 const PREFIX: Hrp = Hrp::parse_unchecked("ns");
 
@@ -168,12 +167,12 @@ impl SecretKey {
 
     /// What a key file holds: type byte and seed in hexadecimal, and a line end.
     pub fn to_file_text(&self) -> String {
-        format!("{:02x}{}\n", KeyType::Ed25519 as u8, hex::encode(&self.seed()))
+        format!("{:02x}{}\n", KeyType::Ed25519 as u8, hex::encode(self.seed()))
     }
 
     /// The inverse of [`SecretKey::to_file_text`]; white space around it is ignored.
     pub fn from_file_text(text: &str) -> Result<Self, KeyError> {
-        let bytes: [u8; 33] = hex::decode(text.trim()).ok_or(KeyError::Secret)?;
+        let bytes = <[u8; 33]>::from_hex(text.trim()).map_err(|_| KeyError::Secret)?;
         KeyType::from_byte(bytes[0]).ok_or(KeyError::Secret)?;
         let seed = bytes[1..].try_into().expect("33 bytes without the first are 32");
         Ok(Self::from_seed(seed))
@@ -209,12 +208,12 @@ impl Signature {
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        hex::write(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 
 impl fmt::Debug for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        hex::write(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
