@@ -19,6 +19,8 @@ pub enum Feature {
     /// Contracts and a market, for a `mix`.
     Contracts,
     Retention,
+    /// Its rules have revisions.
+    Rules,
     Load,
     /// Its nodes tell the state after each block.
     States,
@@ -30,7 +32,7 @@ pub enum Feature {
 const DECLARABLE: [(Feature, &str); 3] =
     [(Feature::Load, "send"), (Feature::States, "block.state"), (Feature::Peers, "peers")];
 
-const BUILT_IN: [Feature; 10] = [
+const BUILT_IN: [Feature; 11] = [
     Feature::Admin,
     Feature::Validators,
     Feature::OtherConsensus,
@@ -38,6 +40,7 @@ const BUILT_IN: [Feature; 10] = [
     Feature::Discovery,
     Feature::Contracts,
     Feature::Retention,
+    Feature::Rules,
     Feature::Load,
     Feature::States,
     Feature::Peers,

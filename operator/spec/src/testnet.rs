@@ -107,10 +107,10 @@ impl Testnet {
     /// The rules of a new testnet.
     pub const NEWEST_RULES: u32 = 2;
 
-    /// With these rules, unless it names some or has another chain than the built-in one.
+    /// With these rules, unless it names some or its chain has no revisions.
     #[must_use]
     pub fn or_rules(self, rules: Option<u32>) -> Self {
-        let rules = self.rules.or(rules.filter(|_| self.chain == Chain::Netsplit));
+        let rules = self.rules.or(rules.filter(|_| self.capabilities().has(crate::Feature::Rules)));
         Self { rules, ..self }
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use netsplit_backend::{BackendError, kubernetes::recorded_rules};
-use netsplit_spec::{Chain, Testnet, crd::AcceptedSpec};
+use netsplit_spec::{Feature, Testnet, crd::AcceptedSpec};
 
 use super::{Error, refusal::Refusal, validate::Valid};
 use crate::context::Context;
@@ -14,7 +14,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Gives a testnet the rules that it has run with, else those that it names, else the newest.
 pub async fn resolve(context: &Context, mut valid: Valid) -> Result<Result<Valid, Refusal>, Error> {
-    if valid.spec.chain != Chain::Netsplit {
+    if !valid.spec.capabilities().has(Feature::Rules) {
         return Ok(Ok(valid));
     }
     let followed = context.fleet.testnet(&valid.key).filter(|followed| followed.uid == valid.uid);
