@@ -149,13 +149,13 @@ mod tests {
 
     #[test]
     fn a_passphrase_opens_however_it_is_spelled_and_however_it_was_sealed() {
-        let composed = "caf\u{e9} \u{b2}";
-        let decomposed = "cafe\u{301} \u{b2}";
+        let composed = "pur\u{e9} \u{b2}";
+        let decomposed = "pure\u{301} \u{b2}";
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("wallet.json");
         Keys::add(&file, "new", decomposed).unwrap();
         let new = Keys::read(&file).unwrap().accounts.remove("new").unwrap();
-        assert!(new.open("caf\u{e9} 2").is_ok() && new.open("cafe 2").is_err());
+        assert!(new.open("pur\u{e9} 2").is_ok() && new.open("pure 2").is_err());
 
         let as_typed = |typed| Account::seal(&SecretKey::from_seed([1; 32]), typed).unwrap();
         for account in [new, as_typed(composed), as_typed(decomposed)] {
