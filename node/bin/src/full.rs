@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::{Context as _, anyhow};
 use netsplit_bft::Engine;
 use netsplit_bft::wal::file::FileStorage;
 use netsplit_chain::{Chain, Retention};
-use netsplit_core::ledger::Rules;
+use netsplit_core::ledger::{Pace, Rules};
 use netsplit_store::RocksStore;
 use tokio::sync::mpsc;
 use tracing::{error, info};
@@ -61,7 +62,8 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         feed: feed.clone(),
         metrics: metrics.clone(),
         clock: about.clock.clone(),
-        head_since: std::time::Instant::now(),
+        started: Instant::now(),
+        pace: Pace::from_block(chain.head().time_ms, 0),
         proposer: about.validator,
         retention: Retention { blocks: config.retention.blocks, states: config.retention.states },
         checked: Vec::new(),
@@ -81,12 +83,7 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
         let pow = Pow::open(
             setup,
             rules,
-            pow::Host {
-                app: application,
-                net: net.clone(),
-                accepted: accepted.clone(),
-                started: std::time::Instant::now(),
-            },
+            pow::Host { app: application, net: net.clone(), accepted: accepted.clone() },
         );
         engine::spawn(|| pow, links)?
     } else {

@@ -1,7 +1,7 @@
 //! Finding blocks, and when to show them.
 
 use netsplit_chain::Draft;
-use netsplit_core::ledger::Moment;
+use netsplit_core::ledger::{Moment, Pace};
 use netsplit_core::{Block, Commit, Hash, Seal};
 use netsplit_store::{Store, StoreError};
 
@@ -60,11 +60,10 @@ impl<S: Store, H: Host> Engine<S, H> {
     }
 
     fn next_time(&self) -> u64 {
-        self.chain.block_time(Moment {
-            now_ms: self.host.now_ms(),
-            parent_ms: self.tree.time_ms(&self.best),
-            waited_ms: self.host.uptime_ms() - self.best_since_ms,
-        })
+        let parent_ms = self.tree.time_ms(&self.best);
+        // Each branch has a time of its own.
+        let paced_ms = Pace::from_block(parent_ms, self.best_since_ms).time_at(self.host.uptime_ms());
+        self.chain.block_time(Moment { now_ms: self.host.now_ms(), parent_ms, paced_ms })
     }
 
     fn build(&self, time_ms: u64) -> Result<Option<Template>, StoreError> {

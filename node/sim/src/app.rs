@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
 use netsplit_chain::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft};
-use netsplit_core::ledger::{GenesisParts, Moment, StakeAction};
+use netsplit_core::ledger::{GenesisParts, Moment, Pace, StakeAction};
 use netsplit_core::{
     Action, Address, Commit, Evidence, Hash, Height, Seal, SecretKey, SignedTransaction, TransactionBody,
     ValidatorSet, WholeBlock,
@@ -44,8 +44,7 @@ pub struct SimApp {
     checked: Option<CheckedBlock>,
     /// When it got `checked`, by a correct clock.
     checked_since_ms: u64,
-    /// The same for the last final block, or when it booted.
-    head_since_ms: u64,
+    pace: Pace,
 }
 
 impl SimApp {
@@ -59,18 +58,8 @@ impl SimApp {
         let chain =
             Chain::open(store, &shared.genesis).map_err(|error| Fatal::application("open", 0, error))?;
         let chain = chain.with_threads(std::num::NonZeroUsize::MIN);
-        let head_since_ms = shared.clock_ms.get();
-        Ok(Self {
-            chain,
-            evidence: None,
-            node,
-            shared,
-            fuse,
-            rng,
-            checked: None,
-            checked_since_ms: 0,
-            head_since_ms,
-        })
+        let pace = Pace::from_block(chain.head().time_ms, shared.clock_ms.get());
+        Ok(Self { chain, evidence: None, node, shared, fuse, rng, checked: None, checked_since_ms: 0, pace })
     }
 
     /// Returns the validators of the next height.
@@ -145,7 +134,7 @@ impl Application for SimApp {
         let moment = Moment {
             now_ms: self.now_ms(),
             parent_ms: self.chain.head().time_ms,
-            waited_ms: self.shared.clock_ms.get() - self.head_since_ms,
+            paced_ms: self.pace.time_at(self.shared.clock_ms.get()),
         };
         let draft = Draft {
             proposer,
@@ -179,7 +168,8 @@ impl Application for SimApp {
     fn decide(&mut self, block: &WholeBlock, commit: &Commit) -> Result<ValidatorSet, Fatal> {
         self.burn("decide")?;
         let known = self.checked.take().filter(|checked| checked.id() == commit.block);
-        self.head_since_ms = if known.is_some() { self.checked_since_ms } else { self.shared.clock_ms.get() };
+        let since_ms = if known.is_some() { self.checked_since_ms } else { self.shared.clock_ms.get() };
+        self.pace.see(block.header.time_ms, since_ms);
         let checked = if let Some(checked) = known {
             checked
         } else {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use netsplit_bft::{Application, Fatal, Verdict};
 use netsplit_chain::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, Retention};
-use netsplit_core::ledger::Moment;
+use netsplit_core::ledger::{Moment, Pace};
 use netsplit_core::{
     Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet, WholeBlock,
 };
@@ -26,10 +26,10 @@ const MAX_CHECKED: usize = 4;
 /// Bytes of a block that are not transactions, at most: header, evidence, and a commit of 128 validators.
 const OVERHEAD_BYTES: usize = 32 << 10;
 
-/// A valid block, and when this node first had it.
+/// A valid block, and the uptime at which this node first had it.
 pub(crate) struct Held {
     checked: CheckedBlock,
-    since: Instant,
+    since_ms: u64,
 }
 
 pub(crate) struct ChainApplication<S> {
@@ -38,8 +38,8 @@ pub(crate) struct ChainApplication<S> {
     pub feed: Arc<Feed>,
     pub metrics: Arc<Metrics>,
     pub clock: Clock,
-    /// When this process first had the last final block, or started.
-    pub head_since: Instant,
+    pub started: Instant,
+    pub pace: Pace,
     /// Gets the fees of the blocks that this node proposes; a full node never proposes.
     pub proposer: Option<Address>,
     pub retention: Retention,
@@ -62,11 +62,16 @@ impl<S: Store> ChainApplication<S> {
         }
     }
 
+    /// A monotonic clock, which no fault sets.
+    pub(crate) fn uptime_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
     fn keep(&mut self, checked: CheckedBlock) {
         if self.checked.len() == MAX_CHECKED {
             self.checked.remove(0);
         }
-        self.checked.push(Held { checked, since: Instant::now() });
+        self.checked.push(Held { checked, since_ms: self.uptime_ms() });
     }
 
     /// Stores a final block, and tells the mempool and the followers.
@@ -115,7 +120,7 @@ impl<S: Store> ChainApplication<S> {
         self.feed.join_at(last.height);
         self.chain.restore(snapshot).map_err(|error| Fatal::application("restore", last.height, error))?;
         self.checked.clear();
-        self.head_since = Instant::now();
+        self.pace.see(last.time_ms, self.uptime_ms());
         self.pool.clear(last.height);
         last.own = Own { final_at_ms: (self.clock)(), executed_root: Some(self.chain.head().state_root) };
         self.feed.publish(last);
@@ -139,7 +144,7 @@ impl<S: Store> Application for ChainApplication<S> {
         let moment = Moment {
             now_ms: (self.clock)(),
             parent_ms: self.chain.head().time_ms,
-            waited_ms: self.head_since.elapsed().as_millis() as u64,
+            paced_ms: self.pace.time_at(self.uptime_ms()),
         };
         let draft = Draft {
             proposer,
@@ -187,7 +192,7 @@ impl<S: Store> Application for ChainApplication<S> {
         let fatal = |error: StoreError| Fatal::application("decide", commit.height, error);
         let held = self.checked.iter().position(|held| held.checked.id() == commit.block);
         let held = held.map(|position| self.checked.swap_remove(position));
-        self.head_since = held.as_ref().map_or_else(Instant::now, |held| held.since);
+        self.pace.see(block.header.time_ms, held.as_ref().map_or(self.uptime_ms(), |held| held.since_ms));
         let checked = match held {
             Some(held) => held.checked,
             // Only a vote depends on the clock; this block is decided.

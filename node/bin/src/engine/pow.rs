@@ -34,7 +34,6 @@ pub(crate) struct Host<S> {
     pub net: NetHandle,
     /// To the relay.
     pub accepted: mpsc::Sender<Accepted>,
-    pub started: Instant,
 }
 
 pub(crate) struct Pow<S> {
@@ -86,7 +85,7 @@ impl<S: Store> Pow<S> {
         let hashes = |time: Duration| time.div_duration_f64(one_hash) as u32;
         let due = hashes(self.mined_until.elapsed());
         self.mined_until += one_hash * due;
-        let is_patient = self.engine.host.started.elapsed() < FOR_ALL_PEERS;
+        let is_patient = self.engine.host.app.started.elapsed() < FOR_ALL_PEERS;
         let needed_peers =
             if is_patient { self.first_peers.max(self.listed_peers) } else { self.first_peers };
         if self.engine.tip().is_none() && self.engine.heard_peers() < needed_peers {
@@ -185,7 +184,7 @@ impl<S: Store> netsplit_pow::Host for Host<S> {
     }
 
     fn uptime_ms(&self) -> u64 {
-        self.started.elapsed().as_millis() as u64
+        self.app.uptime_ms()
     }
 
     fn send(&mut self, to: &PublicKey, message: &Message) {

@@ -34,5 +34,5 @@ pub use record::{Record, created_by};
 pub use revision::Revision;
 pub use rules::{Rules, StakeRules, WorkRules};
 pub use stake::{Candidate, Delegation, StakeAction, StakeError, Staking, Standing};
-pub use time::Moment;
+pub use time::{Moment, Pace};
 pub use token::{Holding, Token, TokenAction, balance, pay};

@@ -9,23 +9,52 @@ use super::{Limits, Revision};
 /// The most that one block adds to a time that is ahead.
 const MAX_STEP_MS: u64 = 60_000;
 
+/// How a chain's time goes on without the wall clock. All `uptime_ms` are of one monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    time_ms: u64,
+    uptime_ms: u64,
+}
+
+impl Pace {
+    /// From a block that this node has had since then.
+    pub fn from_block(time_ms: u64, uptime_ms: u64) -> Self {
+        Self { time_ms, uptime_ms }
+    }
+
+    /// Takes a later block. One that has arrived late does not slow the pace down.
+    pub fn see(&mut self, time_ms: u64, uptime_ms: u64) {
+        if time_ms > self.time_at(uptime_ms) {
+            *self = Self { time_ms, uptime_ms };
+        }
+    }
+
+    /// The chain's time at seven eighths of real time.
+    pub fn time_at(&self, uptime_ms: u64) -> u64 {
+        let waited_ms = uptime_ms.saturating_sub(self.uptime_ms);
+        self.time_ms.saturating_add(waited_ms - waited_ms / 8)
+    }
+}
+
 /// What a node knows when it makes a block.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
     /// By its wall clock.
     pub now_ms: u64,
     pub parent_ms: u64,
-    /// How long it has had the parent, final or not, by a monotonic clock.
-    pub waited_ms: u64,
+    /// By its [`Pace`].
+    pub paced_ms: u64,
 }
 
 impl Revision {
     /// The time for a new block. It is valid on the clock of its maker.
     pub fn block_time(self, limits: &Limits, moment: Moment) -> u64 {
-        let Moment { now_ms, parent_ms, waited_ms } = moment;
-        let step_ms = if self == Self::First { 0 } else { waited_ms - waited_ms / 8 };
-        let paced_ms = parent_ms.saturating_add(step_ms.max(1));
-        paced_ms.clamp(now_ms, self.latest_time(limits, parent_ms, now_ms))
+        let Moment { now_ms, parent_ms, paced_ms } = moment;
+        let least_ms = parent_ms.saturating_add(1).max(now_ms);
+        if self == Self::First {
+            return least_ms;
+        }
+        paced_ms.clamp(least_ms, self.latest_time(limits, parent_ms, now_ms))
     }
 
     /// The latest time that a node with this clock accepts for a child of this parent.
@@ -46,12 +75,16 @@ mod tests {
     const LIMITS: Limits =
         Limits { max_block_bytes: 0, max_block_transactions: 0, max_time_ahead_ms: 10_000 };
 
-    /// The chain's time after so many blocks of 400 ms, from a lead of a minute. Each must be valid.
+    /// The chain's time after so many blocks of 400 ms, from a lead of a minute. Each must be valid, and
+    /// arrives only just before the next is made.
     fn lead_after(revision: Revision, blocks: u64) -> u64 {
         let mut parent_ms = 60_000;
+        let mut pace = Pace::from_block(parent_ms, 0);
         for now_ms in (1..=blocks).map(|block| 400 * block) {
-            let time_ms = revision.block_time(&LIMITS, Moment { now_ms, parent_ms, waited_ms: 400 });
+            let time_ms =
+                revision.block_time(&LIMITS, Moment { now_ms, parent_ms, paced_ms: pace.time_at(now_ms) });
             assert!(time_ms > parent_ms && time_ms <= revision.latest_time(&LIMITS, parent_ms, now_ms));
+            pace.see(time_ms, now_ms + 390);
             parent_ms = time_ms;
         }
         parent_ms - 400 * blocks
@@ -66,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_block_after_a_stall_is_valid() {
-        let moment = Moment { now_ms: 30_000, parent_ms: 20_000, waited_ms: 30_000 };
+        let moment = Moment { now_ms: 30_000, parent_ms: 20_000, paced_ms: 46_250 };
         assert_eq!(Revision::Second.block_time(&LIMITS, moment), 40_000);
     }
 
