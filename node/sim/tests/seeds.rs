@@ -97,6 +97,8 @@ fn a_fork_of_miners_is_caught_and_shrunk() {
         if let netsplit_core::ledger::Rules::Work(rules) = &mut scenario.rules {
             rules.final_depth = 1;
         }
+        // This is about partitions.
+        scenario.clocks_off_ms.fill(0);
         scenario
     };
     let faults = |scenario: &Scenario| scenario.to_string().lines().count() - 1;
