@@ -29,12 +29,14 @@ fn a_client_in_python_signs_and_sends(lab: &Lab) {
     let sender = client("sender.key", &[]);
     let receiver = client("receiver.key", &[]);
     lab.ok(&["wallet", "send", &sender, "1000"]);
+    let height = lab.status("market").top();
+    // validator-0 has been cut off.
+    until("the node has the block", Duration::from_secs(30), || {
+        lab.status("market").node("validator-1").final_height > height
+    });
     let status = lab.status("market");
-    let node = status.node("validator-0");
-    let coins = |address: &str| {
-        lab.json(&["wallet", "balance", address, "--node", "validator-0"])["balances"][0]["units"].as_u64()
-    };
-    until("the node has the block", Duration::from_secs(30), || coins(&sender) == Some(1000));
+    let node = status.node("validator-1");
+    let coins = |address: &str| lab.json(&["wallet", "balance", address])["balances"][0]["units"].as_u64();
     assert!(client("sender.key", &[&node.api, &receiver, "500"]).contains("is final in block"));
     assert_eq!([coins(&sender), coins(&receiver)], [Some(499), Some(500)]);
 }
