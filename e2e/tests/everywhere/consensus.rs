@@ -27,7 +27,15 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
         let (code, outcome) = lab.decided(&file);
         assert_eq!(code, exit::FAILED, "{}", outcome.words());
         assert!(outcome.words().contains("blocks have lost"), "{}", outcome.words());
+        lab.ok(&["down"]);
     }
+    // The control: the same miners meet both limits when all are honest.
+    let honest = documents[2..]
+        .join("---")
+        .replace(", byzantine: selfish", "")
+        .replace("settle: 12s", "settle: 5s")
+        .replace("{stale: 12%}", "{stale: 12%, deepest: 3}");
+    passes(lab, &honest);
 }
 
 pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place) {
