@@ -114,10 +114,9 @@ impl<S: Store, H: Host> Engine<S, H> {
         };
         // All of them before any becomes final: a losing branch may have more blocks than the best one.
         let mut best = head;
-        // Under the first rules a block was stored only if it was on time.
-        let now_ms = if engine.chain.revision() == Revision::First { u64::MAX } else { engine.host.now_ms() };
         for block in stored {
-            match engine.check(&block, now_ms) {
+            // On any clock: a block that was final before a crash must become so again.
+            match engine.check(&block, u64::MAX) {
                 Ok(Some((checked, timing))) => {
                     engine.tree.add(checked, timing);
                     best = engine.tree.heavier(best, block.id());

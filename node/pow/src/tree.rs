@@ -38,7 +38,7 @@ pub(crate) enum Timing {
     OnTime,
     /// Ahead, but by no more than a step from its parent.
     AsItsParent,
-    /// Its branch is followed once it has gained the work of half the final depth. Then most miners have taken
+    /// Its branch is followed once it has gained the work of a quarter of the final depth. Then most miners have taken
     /// the block, and a node that waited for its own clock would be left behind.
     Early,
 }
@@ -150,7 +150,7 @@ impl Tree {
             Timing::OnTime => place.held_until_work = 0,
             Timing::Early if parent.work >= parent.held_until_work => {
                 // In work, not in blocks: late times make a branch's blocks cheap.
-                let blocks = self.config.rules.final_depth.div_ceil(2);
+                let blocks = self.config.rules.final_depth.div_ceil(4);
                 place.held_until_work = place.work + blocks * u64::from(work::difficulty(header));
             }
             Timing::Early | Timing::AsItsParent => {}

@@ -145,7 +145,7 @@ fn a_branch_from_the_future_is_followed_only_under_enough_work() {
         blocks += 1;
         assert!(blocks <= RULES.final_depth);
     }
-    assert!(blocks > RULES.final_depth / 2 - 1, "followed after {blocks} blocks");
+    assert!(blocks > RULES.final_depth / 4, "followed after {blocks} blocks");
     assert_eq!(right.tip(), ahead.tip());
     assert_eq!(right.host.blamed, [""; 0]);
 }
