@@ -21,11 +21,10 @@ pub const MAX_CANDIDATES: usize = 256;
 const COMMISSION: u64 = 10;
 /// One part in so many is burnt for signing twice.
 const SLASH_DIVISOR: u64 = 20;
-/// Under the first rules a validator is away after a whole epoch and so many blocks without its signature: a
-/// stalled chain sets none aside.
+/// A validator is away after a whole epoch and so many blocks without its signature: a stalled chain sets none aside.
 const AWAY_BLOCKS: u32 = 10;
-/// Under later rules it must also have missed so many turns to propose, in place of those blocks. A commit holds
-/// the first two thirds of the votes, so the signature of a distant validator is in none.
+/// From the second rules on it must also have missed so many turns to propose. A commit holds the first two thirds
+/// of the votes, so the signature of a distant validator is in none.
 const AWAY_TURNS: u32 = 2;
 /// The failed rounds of one height that count, at most.
 const COUNTED_ROUNDS: u32 = 256;
@@ -59,7 +58,8 @@ impl Record for Candidate {
 /// The blocks in a row that a validator has neither signed nor proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 struct Absence {
-    /// Those blocks under the first rules; later the turns to propose that it has missed in them.
+    /// Their number. From the second rules on that is in the lower half, and the upper half counts the turns to
+    /// propose that it has missed in them: the encoding of a candidate is the same under all rules.
     missed: u32,
     /// The time of the first; 0 while it is present.
     since_ms: u64,
@@ -217,9 +217,15 @@ impl Staking {
         if is_present || self.last_validators.get(address).is_none() {
             return Absence::default();
         }
-        let missed = if revision == Revision::First { 1 } else { self.missed_turns(address, commit) };
+        let blocks = before.blocks(revision).saturating_add(1);
+        let missed = if revision == Revision::First {
+            blocks
+        } else {
+            let turns = before.turns() + self.missed_turns(address, commit);
+            (turns.min(Absence::HALF) << 16) | blocks.min(Absence::HALF)
+        };
         let since_ms = if before == Absence::default() { block.header.time_ms } else { before.since_ms };
-        Absence { missed: before.missed.saturating_add(missed), since_ms }
+        Absence { missed, since_ms }
     }
 
     /// Of equal stakes the smaller address wins. Without any eligible candidate the validators stay.
@@ -233,6 +239,24 @@ impl Staking {
         if let Ok(elected) = ValidatorSet::new(ranked) {
             self.validators = elected;
         }
+    }
+}
+
+impl Absence {
+    /// The most that either half of `missed` counts.
+    const HALF: u32 = 0xFFFF;
+
+    fn blocks(self, revision: Revision) -> u32 {
+        if revision == Revision::First { self.missed } else { self.missed & Self::HALF }
+    }
+
+    fn turns(self) -> u32 {
+        self.missed >> 16
+    }
+
+    fn is_too_long(self, now_ms: u64, epoch_ms: u64, revision: Revision) -> bool {
+        let has_missed_turns = revision == Revision::First || self.turns() >= AWAY_TURNS;
+        has_missed_turns && self.blocks(revision) >= AWAY_BLOCKS && now_ms - self.since_ms >= epoch_ms
     }
 }
 
@@ -358,7 +382,6 @@ pub(super) fn end_block<V: StateView>(
     let mut staking = Staking::read(state)?.ok_or(StakeError::NoStake)?;
     let rules = staking.rules;
     let now_ms = block.header.time_ms;
-    let away_after = if revision == Revision::First { AWAY_BLOCKS } else { AWAY_TURNS };
     let mut candidates = std::mem::take(&mut staking.candidates);
     for (address, candidate) in &mut candidates {
         if *address == block.header.proposer {
@@ -367,8 +390,7 @@ pub(super) fn end_block<V: StateView>(
             credit(state, address, rules.reward - shared)?;
         }
         candidate.absence = staking.absence(address, candidate.absence, block, revision);
-        let Absence { missed, since_ms } = candidate.absence;
-        if !candidate.is_slashed() && missed >= away_after && now_ms - since_ms >= rules.epoch_ms {
+        if !candidate.is_slashed() && candidate.absence.is_too_long(now_ms, rules.epoch_ms, revision) {
             candidate.standing = Standing::SetAside;
         }
     }
