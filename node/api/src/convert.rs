@@ -1,5 +1,6 @@
 //! Conversion between the node's types and the API's.
 
+use netsplit_core::ledger::Account;
 use netsplit_core::mempool::Refusal;
 use netsplit_core::{Address, Hash, KeyError};
 use netsplit_net::PeerStatus;
@@ -98,4 +99,8 @@ fn code(refused: &Refused) -> wire::RefusalCode {
             Refusal::Size { .. } | Refusal::Malformed(_) => Code::Malformed,
         },
     }
+}
+
+pub(crate) fn account(address: String, account: Account, at_height: u64) -> wire::Account {
+    wire::Account { address, balance: account.balance, nonce: account.nonce, at_height }
 }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use crate::About;
-use crate::convert::{address_of, batch_of, bytes_of, final_block, submit_result};
+use crate::convert::{self, address_of, batch_of, bytes_of, final_block, submit_result};
 use crate::followers::{BlockStream, Followers};
 use crate::http::Watched;
 use crate::scrape::Reading;
@@ -93,12 +93,7 @@ impl Node for LightService {
         let (account, at_height) = proven.ok_or_else(|| {
             Status::unavailable("no peer has proven the account; try again after the next block")
         })?;
-        Ok(Response::new(wire::Account {
-            address,
-            balance: account.balance,
-            nonce: account.nonce,
-            at_height,
-        }))
+        Ok(Response::new(convert::account(address, account, at_height)))
     }
 
     async fn submit_transactions(

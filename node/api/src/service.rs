@@ -15,7 +15,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use crate::blocks::{Blocks, Located, locate, store_error};
-use crate::convert::{address_of, batch_of, bytes_of, final_block, hash_of, submit_result};
+use crate::convert::{self, address_of, batch_of, bytes_of, final_block, hash_of, submit_result};
 use crate::followers::{BlockStream, Followers};
 use crate::http::Watched;
 use crate::ledger::LedgerService;
@@ -150,12 +150,7 @@ impl<S: Store + 'static> Node for NodeService<S> {
         // The height first: the account is then as of this height or a later one, never an earlier one.
         let at_height = self.context.chain.height();
         let account = self.context.chain.account(&key).map_err(|error| store_error(&error))?;
-        Ok(Response::new(wire::Account {
-            address,
-            balance: account.balance,
-            nonce: account.nonce,
-            at_height,
-        }))
+        Ok(Response::new(convert::account(address, account, at_height)))
     }
 
     async fn submit_transactions(
