@@ -27,6 +27,6 @@ pub struct Outcome {
     pub forged: u64,
     pub evidence: u64,
     pub max_round: u32,
-    /// Changes of who validates; with proof of work, reorganisations.
+    /// Changes of the validators; with proof of work, reorganisations.
     pub changes: u64,
 }

@@ -19,11 +19,11 @@ const MAX_DEPTH: usize = 8;
 /// Of the contracts that wait for each other: the cache may drop their code, but they hold on to it.
 const MAX_HELD_BYTES: u64 = 2 * MAX_COMPILED_BYTES;
 
-/// Who wants the result.
+/// What the result is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Block,
-    /// Nobody pays and no other node must agree, so the limits of a module hold under the first rules, too.
+    /// No account pays and no other node must agree, so the limits of a module hold under the first rules, too.
     Trial,
 }
 

@@ -32,7 +32,7 @@ pub struct Vm {
 }
 
 impl Vm {
-    /// The machine for calls that nobody pays for.
+    /// The machine for calls that no account pays for.
     pub fn trial(&self) -> Trial<'_> {
         Trial(self)
     }

@@ -1,4 +1,4 @@
-//! Contracts that nobody has thought of.
+//! Generated contracts.
 
 use arbitrary::Unstructured;
 use wasm_smith::{Config, Module};
