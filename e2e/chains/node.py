@@ -18,7 +18,7 @@ parser = argparse.ArgumentParser()
 parser.add_argument("--name", required=True)
 parser.add_argument("--bind", required=True)
 parser.add_argument("--leader", help="HOST:PORT; without it this node makes the blocks")
-parser.add_argument("--defect", required=True, help="none, fork, swap, hide, state, crash, null, slow or huge")
+parser.add_argument("--defect", required=True, help="`none`, or a word that `has` is called with")
 options = parser.parse_args()
 
 blocks = ["genesis"]
@@ -51,14 +51,15 @@ class Api(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         _, call, number = self.path.split("/")
-        value: object = len(blocks) - 1
+        value: object = 1 if has("fall") and cut_off.is_set() else len(blocks) - 1
         if call == "after":
             value = blocks[int(number) :]
         elif call == "block":
             if has("hide") and cut_off.is_set():
                 self.send_error(404)
                 return
-            block = blocks[int(number)] + ("!" if has("swap") and cut_off.is_set() else "")
+            is_replaced = (has("swap") and cut_off.is_set()) or (has("rewrite") and number == "2")
+            block = blocks[int(number)] + ("!" if is_replaced else "")
             value = {"hash": None if has("null") else block, "state": block + ("!" if has("state") else "")}
         if has("slow"):
             time.sleep(3)

@@ -105,6 +105,8 @@ fn each_planted_defect_gets_its_verdict() {
         ("none", exit::PASSED, "blocks compared"),
         ("fork", exit::FAILED, "n-0 and n-1 against n-2"),
         ("swap", exit::FAILED, "agreement: Failed"),
+        ("rewrite", exit::FAILED, "at height 2 "),
+        ("fall", exit::FAILED, "final height then fell to 1"),
         ("hide", exit::INVALID, "does not show the block"),
         ("state", exit::FAILED, "validity: Failed"),
         ("crash", exit::FAILED, "n-2"),

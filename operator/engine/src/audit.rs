@@ -1,9 +1,14 @@
-//! The audit: asks every honest node for its newest final block, by a call instead of its stream.
+//! The audit: asks every honest node for its newest final block, by a call instead of its stream, and once for the
+//! older ones.
 
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use netsplit_plan::{PlannedNode, experiment::Audited};
+use netsplit_chains::ReplacedBlock;
+use netsplit_plan::{
+    PlannedNode,
+    experiment::{Audited, Replaced, limits::HISTORY_MS},
+};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},
@@ -23,7 +28,15 @@ impl Auditor {
         let (tell, told) = mpsc::channel(1);
         let session = Arc::clone(session);
         tokio::spawn(async move {
-            while tell.send(audit(&session).await).await.is_ok() {
+            let mut histories = vec![History::Unread; session.plan.nodes.len()];
+            loop {
+                let answers = tokio::select! {
+                    answers = audit(&session, &mut histories) => answers,
+                    () = tell.closed() => return,
+                };
+                if tell.send(answers).await.is_err() {
+                    return;
+                }
                 sleep(PAUSE).await;
             }
         });
@@ -36,13 +49,36 @@ impl Auditor {
     }
 }
 
-/// A node that does not answer is left out.
-async fn audit(session: &Session) -> Vec<Audited> {
-    let honest = session.plan.nodes.iter().filter(|node| node.is_honest());
-    join_all(honest.map(|node| ask(session, node))).await.into_iter().flatten().collect()
+/// A node's older final blocks.
+#[derive(Clone)]
+enum History {
+    Unread,
+    Read(Option<Replaced>),
 }
 
-async fn ask(session: &Session, node: &PlannedNode) -> Option<Audited> {
+/// A node that does not answer is left out. `histories` is by node.
+async fn audit(session: &Session, histories: &mut [History]) -> Vec<Audited> {
+    let honest = session.plan.nodes.iter().zip(histories).filter(|(node, _)| node.is_honest());
+    join_all(honest.map(|(node, history)| ask(session, node, history))).await.into_iter().flatten().collect()
+}
+
+async fn read_history(session: &Session, node: &PlannedNode) -> Option<History> {
+    let streamed_height = session.observer()?.node(node.index)?.final_height;
+    let search = session.clients[node.index].replaced_block(streamed_height);
+    let found = timeout(Duration::from_millis(HISTORY_MS), search).await.ok()?;
+    let found = found
+        .inspect_err(|error| tracing::debug!(node = node.name, %error, "cannot read its blocks again"))
+        .ok()?;
+    let told =
+        |ReplacedBlock { height, was, is }| Replaced { height, was: was.to_string(), is: is.to_string() };
+    Some(History::Read(found.map(told)))
+}
+
+async fn ask(session: &Session, node: &PlannedNode, history: &mut History) -> Option<Audited> {
+    if matches!(history, History::Unread) {
+        *history = read_history(session, node).await?;
+    }
+    let History::Read(replaced) = history else { return None };
     let state = timeout(ANSWER_WITHIN, session.clients[node.index].status()).await.ok()?;
     let state = state
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "no answer to the audit"))
@@ -53,5 +89,6 @@ async fn ask(session: &Session, node: &PlannedNode) -> Option<Audited> {
         final_height: state.final_height,
         final_id: state.final_id.map(|id| id.to_string()),
         streamed_id: rival.map(|id| id.to_string()),
+        replaced: replaced.clone(),
     })
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netsplit_chains::{BlockSeen, ClientError, Complaint, ConsensusState, Id, NodeState};
-use netsplit_plan::experiment::limits::MUTE_MS;
+use netsplit_plan::experiment::{Fall, limits::MUTE_MS};
 use serde::Serialize;
 
 use crate::offset::Offset;
@@ -128,6 +128,12 @@ struct Inner {
     awaited: Awaited,
     /// What it holds, as far as it has answered since its stream was opened.
     holds: Holds,
+    /// The stream that is open has shown a block.
+    has_streamed: bool,
+    /// By its last answer. One answer is not enough: a node's status may be a moment behind its stream.
+    suspected_fall: Option<Fall>,
+    /// By two answers in a row; the last such fall.
+    fall: Option<Fall>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -160,6 +166,20 @@ pub(crate) struct NodeCursor {
 }
 
 impl Inner {
+    /// To be called with a final height that was requested after the newest block of the open stream.
+    fn see_fall(&mut self, told: u64, now_ms: u64) {
+        let from = self.view.final_height;
+        let fall = Fall { from, to: told, shown_at_ms: self.awaited.since_ms, at_ms: now_ms };
+        let fall = Some(fall).filter(|_| self.has_streamed && told < from);
+        match (self.suspected_fall, fall) {
+            (Some(first), Some(again)) if first.from == again.from => {
+                self.fall = Some(Fall { to: first.to.min(again.to), ..first });
+                self.suspected_fall = self.fall;
+            }
+            _ => self.suspected_fall = fall,
+        }
+    }
+
     /// Blocks that are timed on arrival and read late would show progress where there is none.
     fn lags(&self) -> bool {
         let is_late = |told: &Awaited| self.view.answered_at_ms > Some(told.since_ms + MAX_LAG_MS);
@@ -174,6 +194,7 @@ pub(crate) struct News {
     pub lost: u64,
     /// The stream still delivers blocks from before the observer's start, or lags.
     pub has_backlog: bool,
+    pub fall: Option<Fall>,
 }
 
 impl NodeView {
@@ -202,6 +223,9 @@ impl Node {
                 unread: VecDeque::new(),
                 awaited: Awaited::default(),
                 holds: Holds::Followed,
+                has_streamed: false,
+                suspected_fall: None,
+                fall: None,
             }),
         }
     }
@@ -235,6 +259,7 @@ impl Node {
             lost: overflown + (inner.skipped - cursor.skipped),
             view: inner.view.clone(),
             has_backlog: inner.backlog_height > Some(inner.view.final_height) || inner.lags(),
+            fall: inner.fall,
         };
         cursor.skipped = inner.skipped;
         news
@@ -244,6 +269,7 @@ impl Node {
     pub fn connected(&self, height: u64, now_ms: u64) {
         let inner = &mut *self.lock();
         inner.awaited = Awaited { height, since_ms: now_ms };
+        inner.has_streamed = false;
         inner.view.following = true;
         inner.view.error = None;
     }
@@ -307,6 +333,7 @@ impl Node {
                 _ => Holds::Followed,
             };
             inner.view.has_lost_blocks = inner.holds == Holds::Less;
+            inner.see_fall(state.final_height, now_ms);
         }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
@@ -337,6 +364,7 @@ impl Node {
         inner.unread.retain(|told| told.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
         inner.holds = Holds::Followed;
+        inner.has_streamed = true;
         let view = &mut inner.view;
         // The last status may be older than this block.
         view.height = view.height.max(block.height + 1);

@@ -127,6 +127,11 @@ impl Observer {
         self.shared.nodes.iter().map(|node| node.view()).collect()
     }
 
+    /// The node at this place of that order.
+    pub fn node(&self, index: usize) -> Option<NodeView> {
+        self.shared.nodes.get(index).map(|node| node.view())
+    }
+
     /// The chain over all nodes, with at most so many of its newest blocks.
     pub fn chain(&self, blocks: usize) -> ChainView {
         self.shared.chain().view(blocks)
@@ -250,6 +255,7 @@ impl Watch {
                 final_height: news.view.final_height,
                 new_blocks: news.blocks.iter().map(final_block).collect(),
                 lost_blocks: news.lost,
+                fall: news.fall,
                 peers: news.view.peers,
                 joined_height: news.view.joined_height,
                 name: news.view.name,

@@ -37,6 +37,20 @@ pub trait ChainClient: Send + Sync {
 
     /// Follows the final blocks. The caller reconnects: it knows the last height that it has.
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError>;
+
+    /// Reads the final blocks up to this height again, and finds the lowest that is not what a stream has shown.
+    /// A chain whose ids are known to cover all blocks before them needs no such search.
+    async fn replaced_block(&self, _up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
+        Ok(None)
+    }
+}
+
+/// A final block of a node, and the one that the node has at that height now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplacedBlock {
+    pub height: u64,
+    pub was: Id,
+    pub is: Id,
 }
 
 /// A 32-byte hash that names a block or a transaction.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, Id, Io,
-    MinedBlock, Network, NodeState, PeerState, StartAt,
+    MinedBlock, Network, NodeState, PeerState, ReplacedBlock, StartAt,
 };
 pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
 pub use launch::{

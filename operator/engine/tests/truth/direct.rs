@@ -72,7 +72,7 @@ impl Player {
             name: name(node),
             final_height: self.chain.nodes[node].height,
             final_id: Some(self.id(node, self.chain.nodes[node].height)),
-            streamed_id: None,
+            ..Audited::default()
         };
         let answering = (0..NODES).filter(|node| nodes[*node].up && !self.chain.nodes[*node].is_paused);
         Observed {

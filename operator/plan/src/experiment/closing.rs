@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     agreement::Agreement,
-    limits::{CLOSING_FINALITIES, CLOSING_MS, REPORT_GRACE_MS},
+    limits::{CLOSING_FINALITIES, CLOSING_MS, HISTORY_MS, REPORT_GRACE_MS},
     nodes::Nodes,
-    observed::Audited,
+    observed::{Audited, Replaced},
     reason::{Problem, Reason},
     record::Record,
 };
@@ -59,8 +59,8 @@ impl Closing {
         self.audited.clear();
     }
 
-    /// A block's id covers all blocks before it, so a node whose newest final block is in the chain that the
-    /// streams have shown has a prefix of that chain.
+    /// A node has a prefix of the chain that the streams have shown, if its newest final block is in that chain
+    /// and it has replaced no older one.
     pub fn see(
         &mut self,
         watched_ms: u64,
@@ -78,6 +78,9 @@ impl Closing {
             let answer = audit.iter().find(|answer| answer.name == node.name).filter(|_| node.is_honest());
             if let Some(Audited { final_height, final_id: Some(id), streamed_id, .. }) = answer {
                 agreement.audit(index, *final_height, id, streamed_id.as_deref());
+            }
+            if let Some(Replaced { height, was, is }) = answer.and_then(|answer| answer.replaced.as_ref()) {
+                agreement.audit(index, *height, is, Some(was));
             }
             if is_closing {
                 self.audited.push(answer.map(|answer| answer.final_height));
@@ -102,7 +105,8 @@ impl Closing {
                 let has_advanced = node.last_final_at_ms.is_some_and(|at| at + CLOSING_MS > record.now_ms);
                 node.height < self.needed_height && has_advanced
             });
-        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * finality_ms) && !catches_up
+        let reading_ms = if self.is_audited() { 0 } else { HISTORY_MS };
+        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * finality_ms) + reading_ms && !catches_up
     }
 
     /// Every honest node has come back lower than a block that was final.

@@ -73,6 +73,8 @@ impl State {
                     self.exits().map(|(node, exit)| self.exit_problem(node, exit)).collect(),
                 ));
             }
+        } else if let Some(fall) = self.falls.problem(&self.record(log.now_ms, false)) {
+            self.end(End::Failed(vec![fall]));
         } else if !invalid.is_empty() {
             self.end(End::Invalid(invalid));
         }

@@ -44,6 +44,8 @@ pub const EXIT_GRACE_MS: u64 = 2_000;
 /// The end of a run waits for blocks this many times the usual time to finality, and at least [`CLOSING_MS`].
 pub const CLOSING_FINALITIES: u64 = 3;
 pub const CLOSING_MS: u64 = 10_000;
+/// The first audit reads each node's final blocks again, and has this long for them.
+pub const HISTORY_MS: u64 = 60_000;
 
 /// A longer pause between two steps counts as an overloaded host.
 pub const STEP_GAP_MS: u64 = 1_000;

@@ -13,7 +13,8 @@
 //! - An expectation missed while the host was overloaded ([`limits`]) or no operator watched is Invalid,
 //!   otherwise Failed.
 //! - A node need not make progress while a fault holds it or cuts it off, and is judged afterwards.
-//! - An honest node that exits without a fault fails the run, unless exits are allowed.
+//! - An honest node that exits without a fault fails the run, unless exits are allowed. So does one that takes
+//!   final blocks back while it runs.
 //! - A node whose block stream is disconnected is not judged by its silence (Invalid).
 //! - One Failed expectation outweighs Invalid ones: it was missed under good conditions.
 //!
@@ -31,6 +32,7 @@ pub(crate) mod agreement;
 mod closing;
 mod ending;
 pub(crate) mod evidence;
+mod falls;
 pub(crate) mod faults;
 mod finality;
 mod gaps;
@@ -52,8 +54,8 @@ mod verdict;
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Audited, Branches, ConductObserved, Downloaded, FaultObserved, FinalBlock, Guesses, HostPressure,
-    LoadObserved, NodeObserved, Observed, OtherFault, Speeds,
+    Audited, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock, Guesses, HostPressure,
+    LoadObserved, NodeObserved, Observed, OtherFault, Replaced, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -66,6 +68,7 @@ use crate::faults::{Effect, PlannedFault};
 use agreement::Agreement;
 use closing::Closing;
 use ending::{Ending, Troubles};
+use falls::Falls;
 use gaps::{Gap, Gaps};
 use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
@@ -128,6 +131,8 @@ pub struct State {
     is_resumed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     closing: Closing,
+    #[serde(default, skip_serializing_if = "is_default")]
+    falls: Falls,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
@@ -186,6 +191,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         others: Others::default(),
         is_resumed: false,
         closing: Closing::default(),
+        falls: Falls::default(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),
@@ -338,6 +344,9 @@ impl State {
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
         let fresh = self.nodes.see(log, observed, &holds, books);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
+        if !self.is_plain() && self.phase != Phase::Pending {
+            self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
+        }
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {

@@ -33,6 +33,9 @@ pub(crate) struct NodeState {
     was_up: bool,
     /// When its last exit was observed.
     pub exited_at_ms: Option<u64>,
+    /// When it was last seen down or restarted, or a fault kept it down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interrupted_at_ms: Option<u64>,
     /// The highest height that it has reported.
     pub height: u64,
     /// It has reported every height from this one to that.
@@ -242,6 +245,9 @@ impl NodeState {
         let is_asked_by_others = seen.is_held_down || self.is_restarted_by_hand(seen);
         self.restarts_by_hand = Some(seen.restarts_by_hand);
         let is_asked = is_ended || is_asked_by_others;
+        if is_asked || restarted || !seen.up {
+            self.interrupted_at_ms = Some(log.now_ms);
+        }
         if is_asked && self.ended.is_none() {
             self.ended = Some(Ended::Asked);
         }

@@ -75,6 +75,9 @@ pub struct NodeObserved {
     /// Blocks that were final but could not be reported here (a bounded buffer overflowed), since the last
     /// step.
     pub lost_blocks: u64,
+    /// The last time that it has told a final height below a block of its open stream.
+    #[serde(default)]
+    pub fall: Option<Fall>,
     /// Connected neighbours.
     pub peers: u32,
     /// One of them is honest, and was chosen by this node or by its topology.
@@ -85,6 +88,16 @@ pub struct NodeObserved {
     /// Its votes, if it is among [`Observed::validators`].
     #[serde(default)]
     pub power: u64,
+}
+
+/// A node's final height has fallen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fall {
+    pub from: u64,
+    pub to: u64,
+    /// When it showed the block at `from`, and when it first told less.
+    pub shown_at_ms: u64,
+    pub at_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,6 +162,17 @@ pub struct Audited {
     pub final_id: Option<String>,
     /// Another block that streams have shown at that height, also before the run.
     pub streamed_id: Option<String>,
+    /// The lowest of its older final blocks that is another one now.
+    #[serde(default)]
+    pub replaced: Option<Replaced>,
+}
+
+/// The ids that one node has reported for one final height.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replaced {
+    pub height: u64,
+    pub was: String,
+    pub is: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

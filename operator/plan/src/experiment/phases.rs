@@ -129,7 +129,7 @@ impl State {
             return self.without_effect().is_none();
         }
         // These end the run at a later step.
-        if self.exits().next().is_some() || self.without_effect().is_some() {
+        if self.exits().next().is_some() || !self.falls.is_empty() || self.without_effect().is_some() {
             return false;
         }
         let record = self.record(now_ms, false);

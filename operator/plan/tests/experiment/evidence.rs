@@ -1,6 +1,8 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
-use netsplit_plan::experiment::{Branches, ConductObserved, HostPressure, Observed, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{
+    Branches, ConductObserved, Fall, HostPressure, Observed, Phase, Reason, Replaced, Verdict,
+};
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
 
@@ -40,6 +42,32 @@ fn the_closing_audit_finds_what_no_stream_shows() {
     ends(&verdict(rewritten, "expect: [progress]"), Phase::Failed, &Reason::Fork, "finalized other");
     let lower = World { audited_height: Some(12), ..World::default() };
     ends(&verdict(lower, "expect: [progress]"), Phase::Failed, &Reason::FinalBlocksLost, "more than 12 now");
+}
+
+#[test]
+fn an_old_final_block_that_a_node_has_replaced_is_a_fork() {
+    let replace = |_, observed: &mut Observed| {
+        for answer in observed.audit.iter_mut().flatten().take(1) {
+            answer.replaced = Some(Replaced { height: 0, was: "old".to_owned(), is: "new".to_owned() });
+        }
+    };
+    let verdict = verdict(World { edit: Box::new(replace), ..World::default() }, "expect: [progress]");
+    ends(&verdict, Phase::Failed, &Reason::Fork, "old was final, and then");
+}
+
+#[test]
+fn a_final_height_that_falls_fails_the_run_unless_the_node_has_restarted() {
+    let falls = |restarts_at: u64| {
+        let edit = move |now: u64, observed: &mut Observed| {
+            let fall = Fall { from: 9, to: 8, shown_at_ms: EPOCH + 5_900, at_ms: EPOCH + 6_000 };
+            observed.nodes[1].fall = Some(fall).filter(|_| now >= 6_500);
+            observed.nodes[1].restarts += u32::from(now >= restarts_at);
+        };
+        let world = World { edit: Box::new(edit), ..World::default() };
+        verdict(world, "allowExits: true\n  settle: 8s\n  expect: [agreement]")
+    };
+    ends(&falls(4_000), Phase::Failed, &Reason::FinalBlocksLost, "then fell to 8 without a restart");
+    assert_eq!(falls(7_000).phase, Phase::Passed, "the backend reports the restart late");
 }
 
 #[test]

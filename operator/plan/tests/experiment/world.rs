@@ -381,7 +381,7 @@ impl World {
             name: node.name.clone(),
             final_height: self.audited_height.unwrap_or(node.final_height),
             final_id: self.audited_id.map(str::to_owned),
-            streamed_id: None,
+            ..Audited::default()
         };
         observed.nodes.iter().filter(|node| node.following).map(answer).collect()
     }

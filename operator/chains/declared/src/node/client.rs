@@ -7,14 +7,16 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
-use netsplit_chains::{BlockStream, BlocksQuery, ChainClient, ClientError, NodeState, PeerState, StartAt};
+use netsplit_chains::{
+    BlockStream, BlocksQuery, ChainClient, ClientError, NodeState, PeerState, ReplacedBlock, StartAt,
+};
 use netsplit_spec::declaration::FinalityRule;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Node, With,
     blocks::{BARE, Branches},
-    follower::{Follower, Memory},
+    follower::{self, Follower, Memory},
     values,
 };
 use crate::locked;
@@ -180,5 +182,9 @@ impl ChainClient for Client {
             Ok(Some((block, follower)))
         });
         Ok(blocks.boxed())
+    }
+
+    async fn replaced_block(&self, up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
+        follower::replaced_block(&self.0, up_to).await
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, Id};
+use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, Id, ReplacedBlock};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
@@ -38,6 +38,30 @@ pub(super) struct Memory {
     ids: BTreeMap<u64, Id>,
     /// Since when the node tells its height, but does not show a final block below it.
     withholds_since: Option<Instant>,
+}
+
+/// See [`ChainClient::replaced_block`](netsplit_chains::ChainClient::replaced_block). A node may have pruned old
+/// blocks, so one that it no longer shows is left out.
+pub(super) async fn replaced_block(client: &Inner, up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
+    let up_to = up_to.min(client.node.heights().await?.last_final);
+    let known: Vec<(u64, Id)> =
+        locked(&client.memory).ids.range(..=up_to).map(|(height, id)| (*height, *id)).collect();
+    let read = |(height, was)| async move {
+        match client.node.block(height, BARE).await {
+            Ok(Block { seen, .. }) => {
+                Ok((seen.id != was).then_some(ReplacedBlock { height, was, is: seen.id }))
+            }
+            Err(error @ ClientError::Unreachable { .. }) => Err(error),
+            Err(_) => Ok(None),
+        }
+    };
+    let mut blocks = stream::iter(known).map(read).buffered(AT_ONCE);
+    while let Some(block) = blocks.try_next().await? {
+        if block.is_some() {
+            return Ok(block);
+        }
+    }
+    Ok(None)
 }
 
 pub(super) struct Follower {

@@ -1,0 +1,58 @@
+//! A process that has reported a block as final must not take that back. A node that has restarted may be lower.
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    limits::EXIT_GRACE_MS,
+    nodes::Nodes,
+    observed::{Fall, Observed},
+    reason::{Problem, Reason},
+    record::Record,
+};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Falls {
+    /// Those that no restart explains so far, the oldest first; one a node at most.
+    unexplained: Vec<NodeFall>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct NodeFall {
+    node: NodeIndex,
+    fall: Fall,
+}
+
+impl Falls {
+    /// With a `depth`, a branch may be replaced by a shorter one: only a fall by more than that loses final blocks.
+    pub fn see(&mut self, started_ms: u64, depth: u32, nodes: &Nodes, observed: &Observed) {
+        for seen in &observed.nodes {
+            let Some(fall) = seen.fall else { continue };
+            let Some(node) = nodes.list.iter().position(|node| node.name == seen.name) else { continue };
+            let counts = fall.at_ms >= started_ms
+                && fall.to + u64::from(depth) < fall.from
+                && nodes.list[node].is_honest();
+            if counts && self.unexplained.iter().all(|known| known.node != node) {
+                self.unexplained.push(NodeFall { node, fall });
+            }
+        }
+        self.unexplained
+            .retain(|NodeFall { node, fall }| nodes.list[*node].interrupted_at_ms < Some(fall.shown_at_ms));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.unexplained.is_empty()
+    }
+
+    /// The backend may report a restart later than the new process answers.
+    pub fn problem(&self, record: &Record<'_>) -> Option<Problem> {
+        let is_sure = |known: &&NodeFall| record.now_ms >= known.fall.at_ms + EXIT_GRACE_MS;
+        let NodeFall { node, fall: Fall { from, to, .. } } = self.unexplained.iter().find(is_sure)?;
+        let text = format!(
+            "block {from} was final on {}, whose final height then fell to {to} without a restart; {}",
+            record.nodes.name(*node),
+            record.faults_so_far()
+        );
+        Some(Problem::new(Reason::FinalBlocksLost, text))
+    }
+}
