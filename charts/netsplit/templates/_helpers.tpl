@@ -138,9 +138,10 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
   verbs: [list, watch, create, patch, delete]
 # create: only a dry run, which shows whether the namespace admits the agent.
 # delete: pods that never ran and whose spec is outdated.
+# patch: the image of a node's container, in an upgrade.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list, watch, create, delete]
+  verbs: [list, watch, create, patch, delete]
 # create: only a dry run, which shows whether a quota refuses the volumes.
 # list: finds volumes with the names of the nodes' volumes that are not the testnet's.
 - apiGroups: [""]

@@ -1,7 +1,13 @@
 //! The [`Backend`] trait and its types.
 
 use std::{
-    collections::BTreeMap, fmt, io, net::IpAddr, os::fd::OwnedFd, path::PathBuf, sync::Arc, time::Duration,
+    collections::BTreeMap,
+    fmt, io,
+    net::IpAddr,
+    os::fd::OwnedFd,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -16,6 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::{
     desired::{Desired, Ends, Observed},
     local::Refusal,
+    software::{Runs, Upgrade},
 };
 
 /// A byte stream in both directions to a node's port.
@@ -72,7 +79,7 @@ pub(crate) const LAUNCH_FILE: &str = ".netsplit/launch";
 impl NodeArtifacts {
     /// The same node, started by the launcher, which runs `init` in a new directory first.
     #[must_use]
-    pub fn launched(self, init: Vec<Vec<String>>) -> Self {
+    pub fn launched(self, init: Vec<Vec<String>>, sidecars: Vec<launch::Sidecar>) -> Self {
         let file = |file: NodeFile| launch::File {
             path: file.path.to_string_lossy().into_owned(),
             mode: file.mode,
@@ -81,11 +88,42 @@ impl NodeArtifacts {
         let mut environment = self.environment;
         environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
         let files = self.files.into_iter().map(file).collect();
-        let contents = launch::Launch { files, environment, init, command: self.command }.encode();
-        // It may hold keys, and is yet replaced when it changes.
-        let files = vec![NodeFile { path: LAUNCH_FILE.into(), contents, mode: 0o640 }];
-        Self { files, command: Vec::new(), environment: Vec::new(), is_launched: true, ..self }
+        let launch =
+            launch::Launch { files, environment, init, sidecars, command: self.command, is_laid_out: false };
+        Self {
+            files: vec![launch_file(&launch)],
+            command: Vec::new(),
+            environment: Vec::new(),
+            is_launched: true,
+            ..self
+        }
     }
+
+    /// The same node with the same files. If it has sidecars, the launcher starts them and the node.
+    #[must_use]
+    pub fn beside(mut self, sidecars: Vec<launch::Sidecar>) -> Self {
+        if !sidecars.is_empty() {
+            let command = std::mem::take(&mut self.command);
+            let launch = launch::Launch { sidecars, command, is_laid_out: true, ..launch::Launch::default() };
+            self.files.push(launch_file(&launch));
+        }
+        self
+    }
+
+    /// What its launcher reads, if it has one.
+    pub(crate) fn launch(&self) -> Option<launch::Launch> {
+        launch::Launch::decode(&self.files.iter().find(|file| file.path == Path::new(LAUNCH_FILE))?.contents)
+    }
+
+    /// The first word of the node's own command.
+    pub(crate) fn program(&self) -> Option<String> {
+        self.command.first().cloned().or_else(|| self.launch()?.command.into_iter().next())
+    }
+}
+
+/// It may hold keys, and is yet replaced when it changes.
+fn launch_file(launch: &launch::Launch) -> NodeFile {
+    NodeFile { path: LAUNCH_FILE.into(), contents: launch.encode(), mode: 0o640 }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +171,8 @@ pub struct NodeStatus {
     /// The state in which [`Backend::apply`] holds it.
     #[serde(default)]
     pub held: Option<Hold>,
+    #[serde(default)]
+    pub runs: Runs,
 }
 
 /// The state in which a fault holds a node's process.
@@ -394,6 +434,12 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// Ends a node's process if it runs (SIGTERM, then SIGKILL at the deadline) and starts it again with its
     /// data. Refused for a node that is held.
     async fn restart(&self, node: &str) -> Result<(), BackendError>;
+
+    /// These nodes run something else from their next start on, also after the testnet was stopped, until they
+    /// are given another program or image. The caller holds them down meanwhile. No data is touched.
+    async fn upgrade(&self, _nodes: &[String], _to: &Upgrade) -> Result<(), BackendError> {
+        Err(BackendError::Refused("these nodes cannot be upgraded".to_owned()))
+    }
 
     /// Ends all nodes (SIGTERM, then SIGKILL at the deadline), the network and the backend itself.
     async fn stop(&self) -> Result<(), BackendError>;

@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 use crate::backend::{
     BackendError, CutEvidence, CutRequest, LinksRequest, NodeHold, NodeStatus, Settings, SettingsSeen,
 };
+use crate::software::ProcessHold;
 
 /// All active faults together. What is left out is healed.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +20,8 @@ pub struct Desired {
     pub links: LinksRequest,
     /// Nodes whose processes are paused or down; all others run.
     pub holds: Vec<NodeHold>,
+    /// Single processes of nodes with sidecars, under the same lease. Backends apply them before the other parts.
+    pub processes: Vec<ProcessHold>,
     /// Settings in nodes; all other nodes have none.
     pub settings: Settings,
     /// The lease of holds and settings. Cuts and links carry their own.
@@ -28,8 +31,8 @@ pub struct Desired {
 impl Desired {
     /// Whether there is no fault and no shaped link.
     pub(crate) fn is_empty(&self) -> bool {
-        let Self { cuts, links, holds, settings, .. } = self;
-        cuts.is_empty() && links.is_empty() && holds.is_empty() && settings.is_empty()
+        let Self { cuts, links, holds, processes, settings, .. } = self;
+        cuts.is_empty() && links.is_empty() && holds.is_empty() && processes.is_empty() && settings.is_empty()
     }
 }
 
@@ -110,7 +113,7 @@ impl Applier {
     }
 
     pub(crate) async fn apply(&self, parts: &dyn Parts, desired: Desired) -> Result<(), BackendError> {
-        let Desired { cuts, links, holds, settings, lease } = desired;
+        let Desired { cuts, links, holds, settings, lease, .. } = desired;
         let mut last = self.last.lock().await;
         let next = Last {
             cuts: !cuts.is_empty(),

@@ -7,6 +7,7 @@ mod desired;
 pub mod kubernetes;
 pub mod local;
 mod settings;
+mod software;
 mod translate;
 mod words;
 
@@ -17,4 +18,6 @@ pub use backend::{
     ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
 pub use desired::{Desired, Ends, Observed, Parts};
+pub use netsplit_node_shim::launch::Sidecar;
+pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade};
 pub use words::first_few;

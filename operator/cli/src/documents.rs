@@ -76,6 +76,15 @@ pub fn check_at(text: &str, path: &Path) -> Result<Vec<Document>, netsplit_spec:
     for declaration in declarations.filter(|declaration| declaration.runs_a_path()) {
         Arc::make_mut(declaration).folder = std::path::absolute(folder(path)).ok();
     }
+    for document in &mut documents {
+        match document {
+            Document::Testnet(it) if it.runs_a_path() => it.folder = std::path::absolute(folder(path)).ok(),
+            Document::Experiment(it) if it.runs_a_path() => {
+                it.folder = std::path::absolute(folder(path)).ok()
+            }
+            _ => {}
+        }
+    }
     Ok(documents)
 }
 

@@ -69,7 +69,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Agent => netsplit_backend::local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
         Command::Sweeper => netsplit_backend::local::run_sweeper().context("the sweeper failed")?,
-        Command::Launch => return Err(netsplit_backend::local::run_launcher().into()),
+        Command::Launch => return Ok(netsplit_backend::local::run_launcher()?.into()),
         Command::Isolated { words } => return Err(netsplit_backend::local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {

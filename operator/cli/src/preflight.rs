@@ -9,7 +9,7 @@ use netsplit_host::{
     disk,
     paths::{self, TestnetDir},
 };
-use netsplit_spec::Testnet;
+use netsplit_spec::{Place, Testnet};
 use netsplit_supervisor::programs;
 
 use crate::problem::Usage;
@@ -36,6 +36,7 @@ fn refused(testnet: &Testnet, problems: &[String]) -> Usage {
 
 fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
+    netsplit_spec::fits(Place::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;
     wanted.iter().try_for_each(|program| programs::find_and_try(program, &config).map(drop))
 }

@@ -32,6 +32,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
         faults: vec![netsplit_spec::Fault {
             name: Some(word.to_owned()),
             at: Duration::ZERO,
+            height: None,
             lasts,
             every: None,
             repeat: None,
@@ -43,6 +44,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
         settle: None,
         abort: None,
         allow_exits: false,
+        folder: None,
         ttl_seconds_after_finished: None,
         origin: netsplit_spec::Origin::default(),
     }

@@ -96,9 +96,18 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         _ if PodFields::names().contains(&of_pods) => Takes::Nothing,
         // `faults` and `storage` have no effect on running nodes here.
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
-        ("topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily", ..)
+        (
+            "topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily"
+            | "folder",
+            ..,
+        )
         | ("load", "mix" | "offers", _)
-        | ("nodes", _, "regions" | "byzantine" | "identities" | "victim") => Takes::Restart,
+        | (
+            "nodes",
+            _,
+            "regions" | "byzantine" | "identities" | "victim" | "program" | "image" | "args" | "env"
+            | "files" | "sidecars",
+        ) => Takes::Restart,
         ("nodes", group, _) if !validates(group) => Takes::Restart,
         _ => Takes::Genesis,
     }

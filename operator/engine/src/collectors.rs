@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
-use netsplit_plan::experiment::{LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State};
+use netsplit_plan::experiment::{
+    LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
+};
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
 use crate::{
@@ -96,11 +98,28 @@ impl Collector for UnusableAnswers {
         if look.valid.expect.is_empty() || observed.spoiled.is_some() {
             return;
         }
-        let mut complaints = look.session.complaints(&look.views).into_iter();
+        let counts = |view: &&NodeView| {
+            view.unusable
+                .as_ref()
+                .is_some_and(|complaint| !was_held(look.session, &view.name, complaint.at_ms))
+        };
+        let views: Vec<NodeView> = look.views.iter().filter(counts).cloned().collect();
+        let mut complaints = look.session.complaints(&views).into_iter();
         let first =
             complaints.find(|complaint| complaint.is_unusable && complaint.at_ms >= state.started_ms());
         observed.spoiled = first.map(|complaint| Problem::new(Reason::AnswerUnusable, complaint.text));
     }
+}
+
+/// A node may answer, and yet have nothing to show, while one of its processes is held. Its blocks are read later.
+fn was_held(session: &Session, node: &str, at_ms: u64) -> bool {
+    let holds = |fault: &Fault| {
+        let of_one_process = fault.effect.process().filter(|held| held.process.is_some());
+        of_one_process.is_some_and(|held| held.nodes.iter().any(|name| name == node))
+            && fault.since_ms <= at_ms
+            && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
+    };
+    session.faults.watch().borrow().iter().any(holds)
 }
 
 struct OtherFaults;

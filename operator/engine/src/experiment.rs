@@ -259,6 +259,7 @@ fn outcome(
         verdict,
         faults,
         nodes: session.views().into_iter().map(node).collect(),
+        software: session.software(started_ms),
         load,
         timeline: state.timeline().iter().map(|event| since(event.clone(), started_ms)).collect(),
         links,

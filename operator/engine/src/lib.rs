@@ -28,6 +28,7 @@ mod record;
 mod run_view;
 mod session;
 mod shutdown;
+pub mod software;
 mod standing;
 pub mod table;
 

@@ -5,7 +5,7 @@ use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, table};
+use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, software::Ran, table};
 
 /// Keys are stable: add, never rename.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,6 +18,9 @@ pub struct RunOutcome {
     pub verdict: Verdict,
     pub faults: Vec<FaultOutcome>,
     pub nodes: Vec<NodeOutcome>,
+    /// What they ran, in the order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub software: Vec<Ran>,
     /// The sessions between `nodes` before the first fault; absent if this process did not see that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<Graph>,
@@ -250,6 +253,10 @@ impl RunOutcome {
             out += &table::render(&["NODE", ">FINAL", "BLOCK"], &rows);
             out.push('\n');
         }
+        if self.software.len() > 1 {
+            out += &table::render(&Ran::COLUMNS, &self.software.iter().map(Ran::row).collect::<Vec<_>>());
+            out.push('\n');
+        }
         if let Some(graph) = self.graph.as_ref().filter(|graph| !graph.is_as_asked()) {
             out += &graph.to_string();
             out += "\n\n";
@@ -403,6 +410,7 @@ pub mod sample {
             }],
             series: Series { points: (0..120).map(point).collect() },
             logs: Vec::new(),
+            software: Vec::new(),
             graph: None,
             cost: None,
             mining: None,

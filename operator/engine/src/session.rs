@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus};
+use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus, Sidecar};
 use netsplit_chains::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
@@ -22,7 +22,14 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{RunView, faults::FaultTable, identities::Identities, links::LinkBook, load::LoadSlot};
+use crate::{
+    RunView,
+    faults::FaultTable,
+    identities::Identities,
+    links::LinkBook,
+    load::LoadSlot,
+    software::{History, Ran},
+};
 
 /// How often the backend's nodes are read.
 const NODES_EVERY: Duration = Duration::from_millis(200);
@@ -78,6 +85,7 @@ pub struct Session {
     last_run: SyncMutex<Option<RunView>>,
     /// By node, how often a user has asked for its restart.
     restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
+    software: SyncMutex<History>,
     /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
     refreshing: Mutex<()>,
     /// By node, for the chain's attendant.
@@ -124,6 +132,7 @@ impl Session {
             }),
             last_run: SyncMutex::default(),
             restarts_by_hand: SyncMutex::default(),
+            software: SyncMutex::default(),
             refreshing: Mutex::default(),
             processes: watch::Sender::default(),
             tasks: SyncMutex::default(),
@@ -220,12 +229,24 @@ impl Session {
                 let status = nodes
                     .iter()
                     .find(|status| status.name == node.name && status.state == NodeState::Running)?;
-                Some(Process { address: status.address, restarts: status.restarts })
+                let own =
+                    status.runs.processes.iter().find(|process| process.name == netsplit_spec::MAIN_PROCESS);
+                // It may also be started again alone, beside sidecars that keep running.
+                let restarts = (status.restarts << 16).wrapping_add(own.map_or(0, |own| own.restarts));
+                Some(Process { address: status.address, restarts })
             };
             self.processes.send_replace(self.plan.nodes.iter().map(process).collect());
         }
+        let view = |name: &str| self.observer()?.node(self.plan.node(name)?.index);
+        self.software.lock().unwrap_or_else(PoisonError::into_inner).see(&nodes, view, crate::unix_ms());
         self.state.write().await.nodes = nodes;
         Ok(())
+    }
+
+    /// What the nodes have run from this Unix time on. From [`u64::MAX`] on, that is what each has run last.
+    pub fn software(&self, from_ms: u64) -> Vec<Ran> {
+        let nodes = self.plan.nodes.iter().map(|node| node.name.as_str());
+        self.software.lock().unwrap_or_else(PoisonError::into_inner).since(nodes, from_ms)
     }
 
     /// A chain that has begun again on every node is followed in place of the old one, but not within a run: to
@@ -403,8 +424,10 @@ pub fn for_backend(node: netsplit_chains::NodeArtifacts) -> NodeArtifacts {
         admin_socket: node.admin_socket,
         is_launched: false,
     };
+    let sidecar = |netsplit_chains::Sidecar { name, command, port }| Sidecar { name, command, port };
+    let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
-        Start::Direct => direct,
-        Start::Launched { init } => direct.launched(init),
+        Start::Direct => direct.beside(sidecars),
+        Start::Launched { init } => direct.launched(init, sidecars),
     }
 }

@@ -1,10 +1,7 @@
 //! The launcher: prepares a node's folder, and then becomes the node. It is the same on one machine and in a pod,
-//! where it needs no shell.
-//!
-//! A launch file has records of a word, a space, a length, a line feed, and so many bytes.
+//! where it needs no shell. With sidecars it stays as the parent of all processes.
 
 use std::{
-    convert::Infallible,
     fs,
     io::{self, ErrorKind, Write as _},
     os::unix::{
@@ -15,6 +12,14 @@ use std::{
     process::Command,
 };
 
+use crate::{
+    processes, records,
+    sidecars::{self, Member},
+    upgrade::{self, Upgrade},
+};
+
+/// The name of the node's own process, beside those of its sidecars.
+const MAIN_PROCESS: &str = "node";
 /// The launcher's own folder, in the node's.
 pub const RECORDS: &str = ".netsplit";
 /// Exists once `init` has ended well.
@@ -31,7 +36,19 @@ pub struct Launch {
     pub environment: Vec<(String, String)>,
     /// Commands for a new folder.
     pub init: Vec<Vec<String>>,
+    pub sidecars: Vec<Sidecar>,
     pub command: Vec<String>,
+    /// The backend has laid out the node's folder, which may be read-only.
+    pub is_laid_out: bool,
+}
+
+/// A process that starts before the node's own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sidecar {
+    pub name: String,
+    pub command: Vec<String>,
+    /// The TCP port on which it listens once it is ready.
+    pub port: Option<u16>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,10 +69,14 @@ impl std::fmt::Debug for Launch {
 impl Launch {
     pub fn encode(&self) -> Vec<u8> {
         let mut all = Vec::new();
-        let mut record = |word: &str, bytes: &[u8]| {
-            all.extend_from_slice(format!("{word} {}\n", bytes.len()).as_bytes());
-            all.extend_from_slice(bytes);
-        };
+        let mut record = |word: &str, bytes: &[u8]| records::push(&mut all, word, bytes);
+        if self.is_laid_out {
+            record("laid-out", &[]);
+        }
+        for sidecar in &self.sidecars {
+            record("sidecar", format!("{} {}", sidecar.port.unwrap_or_default(), sidecar.name).as_bytes());
+            sidecar.command.iter().for_each(|word| record("sidecar-word", word.as_bytes()));
+        }
         for file in &self.files {
             record("file", format!("{:o} {}", file.mode, file.path).as_bytes());
             record("contents", &file.contents);
@@ -74,13 +95,9 @@ impl Launch {
     }
 
     /// `None` if it is malformed.
-    pub fn decode(mut rest: &[u8]) -> Option<Self> {
+    pub fn decode(all: &[u8]) -> Option<Self> {
         let mut launch = Self::default();
-        while !rest.is_empty() {
-            let (head, after) = rest.split_at(rest.iter().position(|byte| *byte == b'\n')? + 1);
-            let (word, length) = str::from_utf8(head).ok()?.trim_end().split_once(' ')?;
-            let (bytes, after) = after.split_at_checked(length.parse().ok()?)?;
-            rest = after;
+        for (word, bytes) in records::split(all)? {
             let text = || str::from_utf8(bytes).ok();
             match word {
                 "file" => {
@@ -93,6 +110,13 @@ impl Launch {
                     let (name, value) = text()?.split_once('=')?;
                     launch.environment.push((name.to_owned(), value.to_owned()));
                 }
+                "laid-out" => launch.is_laid_out = true,
+                "sidecar" => {
+                    let (port, name) = text()?.split_once(' ')?;
+                    let port = Some(port.parse().ok()?).filter(|port| *port > 0);
+                    launch.sidecars.push(Sidecar { name: name.to_owned(), command: Vec::new(), port });
+                }
+                "sidecar-word" => launch.sidecars.last_mut()?.command.push(text()?.to_owned()),
                 "command" => launch.init.push(Vec::new()),
                 "word" => launch.init.last_mut()?.push(text()?.to_owned()),
                 _ => return None,
@@ -100,6 +124,19 @@ impl Launch {
         }
         launch.command = launch.init.pop()?;
         Some(launch)
+    }
+
+    /// Another program also replaces the node's in `init` and in sidecars: one version makes and reads the data.
+    fn upgrade(&mut self, upgrade: Upgrade) {
+        let usual = self.command.first().cloned();
+        self.command = upgrade.command(&self.command);
+        let others = self.init.iter_mut().chain(self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command));
+        for first in others.filter_map(|command| command.first_mut()) {
+            if let Some(program) = upgrade.program.as_ref().filter(|_| usual.as_ref() == Some(first)) {
+                first.clone_from(program);
+            }
+        }
+        self.environment.extend(upgrade.environment);
     }
 
     /// Brings the folder to where the node can start in it.
@@ -139,6 +176,7 @@ impl Launch {
         for inherited in ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"] {
             command.env_remove(inherited);
         }
+        command.env_remove(upgrade::VARIABLE).env_remove(processes::FOLDER_VARIABLE);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }
@@ -214,14 +252,29 @@ pub fn forget(folder: &Path) -> io::Result<()> {
     fs::write(folder.join(FORGET), "")
 }
 
-/// Launches the node in the current folder. It returns only if that fails, with a sentence.
-pub fn run(file: &Path) -> Result<Infallible, String> {
+/// Launches the node in the current folder. Of a node with sidecars it returns the exit code. Otherwise it
+/// returns only if it fails, with a sentence.
+pub fn run(file: &Path) -> Result<u8, String> {
     let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let launch = Launch::decode(&bytes).ok_or_else(|| format!("{} is malformed", file.display()))?;
+    let mut launch = Launch::decode(&bytes).ok_or_else(|| format!("{} is malformed", file.display()))?;
+    let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
+    launch.upgrade(upgrade.ok_or("the node's upgrade is malformed")?);
     let folder =
         std::env::current_dir().map_err(|error| format!("cannot tell the node's folder: {error}"))?;
-    launch.prepare(&folder)?;
-    Err(not_started(&launch.command, &launch.command_of(&launch.command, &folder)?.exec()))
+    if !launch.is_laid_out {
+        launch.prepare(&folder)?;
+    }
+    let mut own = launch.command_of(&launch.command, &folder)?;
+    if launch.sidecars.is_empty() {
+        return Err(not_started(&launch.command, &own.exec()));
+    }
+    let mut members = Vec::new();
+    for Sidecar { name, command, port } in &launch.sidecars {
+        members.push(Member::new(name, launch.command_of(command, &folder)?, *port));
+    }
+    members.push(Member::new(MAIN_PROCESS, own, None));
+    let holds = std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from);
+    sidecars::run(members, holds.as_deref()).map(|code| u8::try_from(code).unwrap_or(u8::MAX))
 }
 
 #[cfg(test)]
@@ -234,6 +287,12 @@ mod tests {
             files: vec![file("config/a b", 0o644, config), file("data/signed", 0o600, config)],
             environment: vec![("WORD".to_owned(), "a=\nb".to_owned())],
             init: vec![["sh", "-c", init].map(str::to_owned).to_vec()],
+            sidecars: vec![Sidecar {
+                name: "app".to_owned(),
+                command: vec!["node".to_owned()],
+                port: Some(9),
+            }],
+            is_laid_out: false,
             command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
         }
     }
@@ -244,6 +303,18 @@ mod tests {
         let bytes = launch.encode();
         assert_eq!(Launch::decode(&bytes), Some(launch.clone()));
         assert!((0..bytes.len()).all(|end| Launch::decode(&bytes[..end]).as_ref() != Some(&launch)));
+    }
+
+    #[test]
+    fn an_upgrade_replaces_the_nodes_program_wherever_it_runs() {
+        let mut launch = launch("", "true");
+        launch.upgrade(Upgrade {
+            program: Some("new".to_owned()),
+            args: vec!["-x".to_owned()],
+            ..Upgrade::default()
+        });
+        assert_eq!(launch.command, ["new", "", "two\nlines", "-x"]);
+        assert_eq!([&launch.sidecars[0].command[0], &launch.init[0][0]], ["new", "sh"]);
     }
 
     #[test]

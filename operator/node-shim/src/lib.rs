@@ -1,15 +1,20 @@
 //! The protocol of a node shim: a line for each request and answer, over a Unix socket.
 //!
 //! ```text
-//! hold kill 30000    ->  state=killed:9 pid=7 paused=no held=kill left=30000 restarts=0
-//! free               ->  state=running pid=9 paused=no held=none left=0 restarts=1
+//! hold kill 30000    ->  state=killed:9 pid=7 paused=no held=kill left=30000 restarts=0 upgrade=0
+//! free               ->  state=running pid=9 paused=no held=none left=0 restarts=1 upgrade=0
 //! status             ->  the same, and changes nothing
 //! anything else      ->  error WHY
 //! ```
 //!
 //! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
 
+pub mod kernel;
 pub mod launch;
+pub mod processes;
+mod records;
+mod sidecars;
+pub mod upgrade;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
@@ -86,6 +91,8 @@ pub struct Status {
     pub left: Duration,
     /// How often the program was restarted after a fault had ended it.
     pub restarts: u32,
+    /// The id of the [upgrade](upgrade::Upgrade) with which the last process was started.
+    pub upgrade: u64,
 }
 
 /// A line that is not part of this version's protocol.
@@ -159,12 +166,15 @@ impl State {
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { state, pid, paused, held, left, restarts } = self;
+        let Self { state, pid, paused, held, left, restarts, upgrade } = self;
         let pid = pid.map_or_else(|| "none".to_owned(), |pid| pid.to_string());
         let paused = if *paused { "yes" } else { "no" };
         let held = held.map_or("none", Hold::word);
         let left = left.as_millis();
-        write!(f, "state={state} pid={pid} paused={paused} held={held} left={left} restarts={restarts}")
+        write!(
+            f,
+            "state={state} pid={pid} paused={paused} held={held} left={left} restarts={restarts} upgrade={upgrade}"
+        )
     }
 }
 
@@ -191,6 +201,8 @@ impl FromStr for Status {
                 },
                 left: Duration::from_millis(read("left")?.parse().ok()?),
                 restarts: read("restarts")?.parse().ok()?,
+                // A shim of an earlier release has none.
+                upgrade: read("upgrade").unwrap_or("0").parse().ok()?,
             })
         };
         status().ok_or_else(|| WordError(format!("malformed status of a shim: {line:?}")))
@@ -213,7 +225,7 @@ mod tests {
         for (place, (state, held)) in states.into_iter().zip(held).enumerate() {
             let paused = place == 1;
             let pid = (place > 0).then_some(7);
-            let status = Status { state, pid, paused, held, left: lease, restarts: 2 };
+            let status = Status { state, pid, paused, held, left: lease, restarts: 2, upgrade: 7 };
             assert_eq!(status.to_string().parse(), Ok(status));
         }
     }

@@ -30,6 +30,8 @@ use self::{args::Args, node::Node, program::Program, socket::Socket};
 
 /// With this flag and a launch file, this program is the launcher of a node instead of its parent.
 const LAUNCH: &str = "--launch";
+/// The same for a node whose folder is laid out already, and which forgets its data by itself.
+const RUN: &str = "--run";
 
 /// Why the shim ends without its node, and its exit code.
 #[derive(Debug)]
@@ -72,13 +74,13 @@ fn say(what: impl fmt::Display) {
 /// Runs the node until it ends by itself; returns its exit code.
 fn run() -> Result<u8, Failure> {
     if let [flag, file] = &std::env::args_os().skip(1).collect::<Vec<_>>()[..]
-        && flag == LAUNCH
+        && (flag == LAUNCH || flag == RUN)
     {
-        let Err(why) = netsplit_node_shim::launch::run(file.as_ref());
-        return Err(Failure::new(Failure::NOT_STARTED, why));
+        return netsplit_node_shim::launch::run(file.as_ref())
+            .map_err(|why| Failure::new(Failure::NOT_STARTED, why));
     }
     let Args { socket, program, arguments } = args::read(std::env::args_os().skip(1))?;
-    let program = Program::find(&program, arguments)?;
+    let program = Program::find(&program, arguments, socket.parent().unwrap_or(&socket))?;
     // Before the node starts, so that no signal is missed. The kernel drops signals that process 1 does not
     // handle, but keeps blocked ones.
     let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT]);

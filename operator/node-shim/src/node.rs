@@ -1,11 +1,8 @@
 //! Starts, holds, releases and reaps the node's process.
 
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use netsplit_node_shim::{Hold, Request, State, Status};
+use netsplit_node_shim::{Hold, Request, State, Status, kernel::is_stopped};
 use nix::{
     errno::Errno,
     sys::{
@@ -15,7 +12,11 @@ use nix::{
     unistd::Pid,
 };
 
-use super::{Failure, program::Program, say};
+use super::{
+    Failure,
+    program::{Program, Started},
+    say,
+};
 
 /// The agent starts before the node and sends the node's hold at once. Without a request for this long, the
 /// node starts without it.
@@ -40,6 +41,8 @@ pub(super) struct Node {
     pid: Option<Pid>,
     state: State,
     restarts: u32,
+    /// The id of the last one's upgrade.
+    upgrade: u64,
     held: Option<Held>,
     /// It must start once no hold keeps it down: for the first time, or after a hold has ended it.
     needs_start: bool,
@@ -63,6 +66,7 @@ impl Node {
             pid: None,
             state: State::Starting,
             restarts: 0,
+            upgrade: 0,
             held: None,
             needs_start: true,
             forgets: false,
@@ -151,7 +155,8 @@ impl Node {
         {
             say(format_args!("cannot end what is left of the node: {errno}"));
         }
-        let pid = self.program.start()?;
+        let Started { pid, upgrade } = self.program.start()?;
+        self.upgrade = upgrade;
         self.needs_start = false;
         self.restarts += u32::from(self.pid.is_some());
         (self.child, self.pid, self.state) = (Some(pid), Some(pid), State::Running);
@@ -242,13 +247,7 @@ impl Node {
             held: self.hold(),
             left: left.unwrap_or_default(),
             restarts: self.restarts,
+            upgrade: self.upgrade,
         }
     }
-}
-
-/// Whether the kernel has stopped a process.
-fn is_stopped(pid: Pid) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name before it may have any character, also `)`.
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
 }

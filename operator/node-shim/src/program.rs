@@ -3,12 +3,17 @@
 use std::{
     env,
     ffi::{OsStr, OsString},
+    fmt::Display,
     fs, io,
     os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::Command,
 };
 
+use netsplit_node_shim::{
+    processes,
+    upgrade::{self, Upgrade},
+};
 use nix::{
     errno::Errno,
     sys::{
@@ -23,41 +28,84 @@ use super::Failure;
 #[derive(Debug)]
 pub(super) struct Program {
     name: OsString,
-    path: PathBuf,
     arguments: Vec<OsString>,
+    /// Where the pod's agent leaves upgrades and the holds of single processes.
+    folder: PathBuf,
+}
+
+/// A process that was started.
+#[derive(Debug)]
+pub(super) struct Started {
+    pub pid: Pid,
+    pub upgrade: u64,
+}
+
+/// A name with a slash is a path; any other is looked for in PATH and in the image's root, where images with a
+/// single program have it.
+fn find(name: &OsStr) -> Result<PathBuf, Failure> {
+    let search = env::var_os("PATH").unwrap_or_default();
+    let found = if Path::new(name).components().count() > 1 {
+        is_program(Path::new(name)).then(|| PathBuf::from(name))
+    } else {
+        let folders = env::split_paths(&search).chain([PathBuf::from("/")]);
+        folders.map(|folder| folder.join(name)).find(|path| is_program(path))
+    };
+    found.ok_or_else(|| {
+        let (name, search) = (name.display(), search.display());
+        let why =
+            format!("the image has no program {name}: put it at /{name} or into a folder of PATH ({search})");
+        Failure::new(Failure::NOT_FOUND, why)
+    })
 }
 
 impl Program {
-    /// A name with a slash is a path; any other is looked for in PATH and in the image's root, where images
-    /// with a single program have it.
-    pub(super) fn find(name: &OsStr, arguments: Vec<OsString>) -> Result<Self, Failure> {
-        let search = env::var_os("PATH").unwrap_or_default();
-        let found = if Path::new(name).components().count() > 1 {
-            is_program(Path::new(name)).then(|| PathBuf::from(name))
-        } else {
-            let folders = env::split_paths(&search).chain([PathBuf::from("/")]);
-            folders.map(|folder| folder.join(name)).find(|path| is_program(path))
-        };
-        let missing = || {
-            let (name, search) = (name.display(), search.display());
-            let why = format!(
-                "the image has no program {name}: put it at /{name} or into a folder of PATH ({search})"
-            );
-            Failure::new(Failure::NOT_FOUND, why)
-        };
-        Ok(Self { path: found.ok_or_else(missing)?, name: name.to_owned(), arguments })
+    /// Fails at once for a missing program, unless an upgrade may replace it.
+    pub(super) fn find(name: &OsStr, arguments: Vec<OsString>, folder: &Path) -> Result<Self, Failure> {
+        let program = Self { name: name.to_owned(), arguments, folder: folder.to_owned() };
+        if program.upgrade()?.id == 0 {
+            find(name)?;
+        }
+        Ok(program)
     }
 
-    /// Whether it is the launcher.
+    fn upgrade(&self) -> Result<Upgrade, Failure> {
+        let unread = |why: &dyn Display| {
+            Failure::new(Failure::SYSTEM, format!("cannot read the node's upgrade: {why}"))
+        };
+        match fs::read_to_string(self.folder.join(upgrade::FILE)) {
+            Ok(text) => Upgrade::decode(&text).ok_or_else(|| unread(&"it is malformed")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Upgrade::default()),
+            Err(error) => Err(unread(&error)),
+        }
+    }
+
+    /// A launcher applies the upgrade itself.
+    fn command(&self, upgrade: &Upgrade) -> Result<Command, Failure> {
+        let is_launcher =
+            self.is_launched() || self.arguments.first().is_some_and(|first| first == super::RUN);
+        let name =
+            upgrade.program.as_ref().filter(|_| !is_launcher).map_or(self.name.as_os_str(), OsStr::new);
+        let mut command = Command::new(find(name)?);
+        command.arg0(name).args(&self.arguments);
+        if is_launcher {
+            command.env(upgrade::VARIABLE, upgrade.encode()).env(processes::FOLDER_VARIABLE, &self.folder);
+        } else {
+            command.args(&upgrade.args).envs(upgrade.environment.iter().cloned());
+        }
+        Ok(command)
+    }
+
+    /// Whether it is the launcher, and owns the node's folder.
     pub(super) fn is_launched(&self) -> bool {
         self.arguments.first().is_some_and(|first| first == super::LAUNCH)
     }
 
     /// Starts it in a process group of its own, so that one signal reaches it and its children.
     #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
-    pub(super) fn start(&self) -> Result<Pid, Failure> {
-        let mut command = Command::new(&self.path);
-        command.arg0(&self.name).args(&self.arguments).process_group(0);
+    pub(super) fn start(&self) -> Result<Started, Failure> {
+        let upgrade = self.upgrade()?;
+        let mut command = self.command(&upgrade)?;
+        command.process_group(0);
         let parent = getpid();
         let prepare = move || -> io::Result<()> {
             SigSet::empty().thread_set_mask()?;
@@ -71,10 +119,10 @@ impl Program {
         }
         // `Node::reap` reaps it with its orphans.
         let child = command.spawn().map_err(|error| {
-            let why = format!("cannot start {}: {error}", self.path.display());
+            let why = format!("cannot start {}: {error}", command.get_program().display());
             Failure::new(Failure::NOT_STARTED, why)
         })?;
-        Ok(Pid::from_raw(child.id().cast_signed()))
+        Ok(Started { pid: Pid::from_raw(child.id().cast_signed()), upgrade: upgrade.id })
     }
 }
 

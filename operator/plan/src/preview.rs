@@ -113,7 +113,7 @@ fn stretch<'a>(
             Subject::Nodes { effect, other } => (effect, other),
         };
         others.extend(other.clone());
-        if let Some(process) = effect.process() {
+        if let Some(process) = effect.process().filter(|_| other.is_none()) {
             process.nodes.iter().for_each(|node| held[*node] = held[*node].max(Some(process.what)));
         }
         if let Some(clock) = effect.clock() {

@@ -1,10 +1,10 @@
 //! From a testnet's spec to its nodes.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use netsplit_spec::{
-    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, Retention, Role, Testnet,
-    Timeouts, Topology, units,
+    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, Retention, Role, Software,
+    Testnet, Timeouts, Topology, units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ pub struct TestnetPlan {
     /// Unless the chain is built in.
     #[serde(skip)]
     pub declaration: Option<Arc<Declaration>>,
+    /// Where the relative paths of its groups' programs begin.
+    #[serde(skip)]
+    pub folder: Option<PathBuf>,
     /// The seed of all randomness, keys included.
     pub seed: u64,
     #[serde(with = "units::serde_duration")]
@@ -65,6 +68,9 @@ pub struct PlannedNode {
     /// Of a miner, in millionths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash_rate: Option<u32>,
+    /// What its group adds to the chain's command and files.
+    #[serde(skip)]
+    pub software: Arc<Software>,
     /// Index in its group.
     pub ordinal: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,6 +125,17 @@ impl TestnetPlan {
         .min(self.nodes.len() - 1)
     }
 
+    /// The same plan for pods, where a group's image has the chain's own program.
+    #[must_use]
+    pub fn in_pods(mut self) -> Self {
+        let has_both =
+            |node: &&mut PlannedNode| node.software.image.is_some() && node.software.program.is_some();
+        for node in self.nodes.iter_mut().filter(has_both) {
+            Arc::make_mut(&mut node.software).program = None;
+        }
+        self
+    }
+
     pub fn node(&self, name: &str) -> Option<&PlannedNode> {
         self.nodes.iter().find(|node| node.name == name)
     }
@@ -130,18 +147,21 @@ impl TestnetPlan {
 
 /// The plan of a testnet that [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] has passed.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
-    let members =
-        testnet.nodes.iter().flat_map(|group| (0..group.count).map(move |ordinal| (group, ordinal)));
+    let members = testnet.nodes.iter().flat_map(|group| {
+        let software = Arc::new(group.software.clone());
+        (0..group.count).map(move |ordinal| (group, ordinal, Arc::clone(&software)))
+    });
     let nodes = members
         .zip(netsplit_spec::neighbours(testnet))
         .enumerate()
-        .map(|(index, ((group, ordinal), peers))| PlannedNode {
+        .map(|(index, ((group, ordinal, software), peers))| PlannedNode {
             name: format!("{}-{ordinal}", group.name),
             group: group.name.clone(),
             role: group.role,
             conduct: group.conduct.clone(),
             stake: group.stake,
             hash_rate: testnet.hash_rate_of(group),
+            software,
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
             index,
@@ -152,6 +172,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         name: testnet.name.clone(),
         chain: testnet.chain.clone(),
         declaration: testnet.declared(),
+        folder: testnet.folder.clone(),
         seed: testnet.seed(),
         block_time: testnet.consensus.block_time(),
         timeouts: testnet.consensus.timeouts(),

@@ -5,6 +5,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use netsplit_engine::outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
+use netsplit_engine::software::Ran;
 use netsplit_plan::experiment::Outcome;
 
 use super::{
@@ -66,6 +67,12 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
                 }
                 (timeline(outcome))
                 (nodes(outcome))
+                @if !outcome.software.is_empty() {
+                    section {
+                        h2 { "What the nodes ran" }
+                        (table(&Ran::COLUMNS, &outcome.software.iter().map(Ran::row).collect::<Vec<_>>()))
+                    }
+                }
                 (logs(outcome))
                 (repeat(about))
             }

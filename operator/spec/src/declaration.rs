@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::form::{HasForm as _, Written, between, list, text};
 use crate::problem::Origin;
 use crate::read::declaration::{named, source};
+use crate::software::{Sidecar, sidecars};
 
 /// The most files, variables, keys, ports and commands of each kind.
 pub(crate) const MAX_ITEMS: usize = 64;
@@ -78,6 +79,10 @@ pub struct Declaration {
     /// The node's command: a template, which is split into words without a shell.
     #[field(need = "command: my-node --port 26600", form = source(), or = String::new())]
     pub command: String,
+    /// Further processes of each node. They start in this order, before the node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = sidecars(), or = Vec::new())]
+    pub sidecars: Vec<Sidecar>,
     /// An expression that runs on each node after each of its starts. It may run twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
@@ -156,6 +161,7 @@ impl Declaration {
             .init
             .iter()
             .chain([&self.command])
+            .chain(self.sidecars.iter().map(|sidecar| &sidecar.command))
             .chain(setup)
             .filter_map(|it| it.split_whitespace().next());
         firsts.into_iter().any(|first| first.contains(['/', '{']))

@@ -1,6 +1,6 @@
 //! Experiments: the faults of a testnet, and what is expected of its chain.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -8,10 +8,11 @@ use serde_json::json;
 use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_TTL_SECONDS};
 use crate::crd::rules;
 use crate::expectation::Expectation;
-use crate::form::{HasForm as _, Written, between, label, list, selectors, some_name};
+use crate::form::{HasForm as _, Written, at_least, between, label, list, selectors, some_name};
 use crate::links::LinkChange;
 use crate::problem::Origin;
 use crate::read;
+use crate::software::{Upgrade, is_relative};
 use crate::units::{self, Offset, Share};
 
 /// Faults at set times, and what is expected of the chain. Without `expect` it is a plain fault.
@@ -51,6 +52,10 @@ pub struct Experiment {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, MAX_TTL_SECONDS))]
     pub ttl_seconds_after_finished: Option<u32>,
+    /// The folder of its file, if [`Self::runs_a_path`]. It is not written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(skip)]
+    pub folder: Option<PathBuf>,
     /// Where it was read, for the lines of later problems. Not part of its value.
     #[serde(skip)]
     #[field(skip)]
@@ -85,6 +90,19 @@ impl Experiment {
         first.map_or(Self::DEFAULT_BASELINE, |at| at.min(Self::DEFAULT_BASELINE))
     }
 
+    /// What its upgrades lead to, with the index of each fault.
+    pub fn upgrades(&self) -> impl Iterator<Item = (usize, &Upgrade)> {
+        self.faults.iter().enumerate().filter_map(|(n, fault)| match &fault.kind {
+            FaultKind::Upgrade { to, .. } => Some((n, &**to)),
+            _ => None,
+        })
+    }
+
+    /// Whether an upgrade names a program by a relative path, which needs [`Self::folder`].
+    pub fn runs_a_path(&self) -> bool {
+        self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
+    }
+
     /// As configured; by default 2 s, or zero for a plain fault.
     pub fn settle(&self) -> Duration {
         match self.settle {
@@ -98,7 +116,7 @@ impl Experiment {
 /// One fault: what, when and for how long.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
-#[field(schema = rules::fault())]
+#[field(check = read::fault::has_times, schema = rules::fault())]
 pub struct Fault {
     /// The name that `after` refers to; by default `fault-N`, N being its index from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,11 +124,15 @@ pub struct Fault {
     pub name: Option<String>,
     /// When it starts, up to 24h from the start of the run. The baseline is the first part of the run.
     #[serde(with = "units::serde_duration")]
-    #[field(need = "at: 5s", or = Duration::ZERO)]
+    #[field(or = Duration::ZERO)]
     pub at: Duration,
-    /// How long it lasts, 1s to 24h.
+    /// In place of `at`: it starts when the block of this height is final on some node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = at_least(1))]
+    pub height: Option<u64>,
+    /// How long it lasts, 1s to 24h. An `upgrade` keeps its nodes down for so long; 1s by default.
     #[serde(rename = "for", with = "units::serde_duration")]
-    #[field(name = "for", need = "for: 15s", or = Duration::ZERO)]
+    #[field(name = "for", or = Fault::SHORTEST)]
     pub lasts: Duration,
     /// Time from one start to the next, at least 1s longer than `for`; needs `repeat`.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
@@ -125,6 +147,11 @@ pub struct Fault {
     #[serde(flatten)]
     #[field(flatten = read::fault::Action, with = read::fault::kind, or = FaultKind::Kill { kill: Vec::new() })]
     pub kind: FaultKind,
+}
+
+impl Fault {
+    /// A shorter fault cannot be proven.
+    pub const SHORTEST: Duration = Duration::from_secs(1);
 }
 
 /// The latency and loss of a `link` change from these values to its own, in equal steps.
@@ -162,6 +189,29 @@ pub enum FaultKind<N = String> {
     },
     Link {
         link: LinkChange<N>,
+    },
+    /// As `Kill`, for one process of each node. It stands first, since the first variant that fits is read.
+    KillOne {
+        kill: Vec<N>,
+        process: String,
+    },
+    /// As `Pause`, for one process of each node.
+    PauseOne {
+        pause: Vec<N>,
+        process: String,
+    },
+    Upgrade {
+        /// These nodes are terminated, and started with their data and another program or image.
+        upgrade: Vec<N>,
+        to: Box<Upgrade>,
+        /// One node after the other, with this pause. Always `None` once it is checked: each turn is a fault then.
+        #[serde(
+            rename = "inTurn",
+            default,
+            with = "units::serde_duration_option",
+            skip_serializing_if = "Option::is_none"
+        )]
+        in_turn: Option<Duration>,
     },
     Kill {
         /// These nodes are killed, and started again with their data after the fault.
@@ -213,7 +263,10 @@ impl<N> FaultKind<N> {
             Self::Leave { leave } => Some((NodeFault::Leave, leave)),
             Self::Join { join } => Some((NodeFault::Join, join)),
             Self::FullDisk { disk, .. } => Some((NodeFault::FullDisk, disk)),
-            Self::Partition { .. }
+            Self::Upgrade { upgrade, .. } => Some((NodeFault::Upgrade, upgrade)),
+            Self::KillOne { .. }
+            | Self::PauseOne { .. }
+            | Self::Partition { .. }
             | Self::Cut { .. }
             | Self::Link { .. }
             | Self::Clock { .. }
@@ -232,6 +285,8 @@ pub enum NodeFault {
     FullDisk,
     /// It exits, and forgets its data.
     Join,
+    /// As `Restart`, into another program or image.
+    Upgrade,
     /// As `Restart`.
     Leave,
     /// It is terminated (SIGTERM).
@@ -247,6 +302,7 @@ impl NodeFault {
             Self::Pause => "pause",
             Self::FullDisk => "full disk",
             Self::Restart => "restart",
+            Self::Upgrade => "upgrade",
             Self::Leave => "leave",
             Self::Join => "join",
             Self::Kill => "kill",
@@ -258,7 +314,7 @@ impl NodeFault {
         match self {
             Self::Pause => "paused",
             Self::FullDisk => "exited (1)",
-            Self::Restart | Self::Leave | Self::Join => "exited",
+            Self::Restart | Self::Upgrade | Self::Leave | Self::Join => "exited",
             Self::Kill => "killed (9)",
         }
     }
@@ -267,7 +323,7 @@ impl NodeFault {
     pub fn is_gradual(self) -> bool {
         match self {
             Self::Pause | Self::Kill => false,
-            Self::FullDisk | Self::Restart | Self::Leave | Self::Join => true,
+            Self::FullDisk | Self::Restart | Self::Upgrade | Self::Leave | Self::Join => true,
         }
     }
 }

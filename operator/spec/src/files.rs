@@ -50,15 +50,20 @@ fn documents(text: &str) -> Vec<Node> {
     std::iter::once(text).chain(cleaned.as_deref()).flat_map(|text| tree::read(text).0).collect()
 }
 
-/// A testnet's matrix, or the files that a chain takes `from` elsewhere.
+/// A testnet's matrix, and the files that a chain or a group takes `from` elsewhere.
 fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
-    let files = match field(spec, "files").map(|files| &files.value) {
-        Some(Value::Map(entries)) => entries.as_slice(),
+    let groups = match field(spec, "nodes").map(|nodes| &nodes.value) {
+        Some(Value::List(groups)) => groups.as_slice(),
         _ => &[],
     };
-    let given = files.iter().filter_map(|file| field(&file.value, "from"));
+    let files =
+        groups.iter().chain([spec]).flat_map(|owner| match field(owner, "files").map(|files| &files.value) {
+            Some(Value::Map(entries)) => entries.as_slice(),
+            _ => &[],
+        });
+    let given = files.filter_map(|file| field(&file.value, "from"));
     matrix.into_iter().chain(given).filter_map(scalar).collect()
 }
 

@@ -25,6 +25,7 @@ mod problem;
 mod read;
 mod report;
 mod sharing;
+mod software;
 mod suggest;
 mod table;
 mod testnet;
@@ -37,7 +38,7 @@ pub mod wan;
 
 pub use attack::{Attack, Conduct};
 pub use capabilities::{Capabilities, Feature};
-pub use check::{MAX_VALIDATORS, Standing, select};
+pub use check::{MAX_VALIDATORS, Place, Standing, fits, select};
 pub use consensus::{Consensus, Timeouts};
 pub use declaration::Declaration;
 pub use discovery::{Discovery, DiscoveryMethod};
@@ -48,13 +49,16 @@ pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
 pub use sharing::{Download, FileLimits};
+pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{Layer, Topology, neighbours};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,
 };
-pub use valid::{Finality, LiveFault, NodeIndex, Pick, ValidExpectation, ValidExperiment, ValidFault};
+pub use valid::{
+    Finality, LiveFault, NodeIndex, Pick, Trigger, ValidExpectation, ValidExperiment, ValidFault,
+};
 
 use std::sync::Arc;
 

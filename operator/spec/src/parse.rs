@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::check::experiment::TestnetContext;
 use crate::check::{NodeTable, experiment as check_experiment, regions, testnet as check_testnet};
+use crate::declaration::ChainFile;
 use crate::experiment::Experiment;
 use crate::files::Files;
 use crate::links::Matrix;
@@ -54,10 +55,14 @@ fn read(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Docume
 
 /// Reads the `spec` of a Kubernetes object.
 pub(crate) fn testnet_object(name: &str, spec: &impl Serialize) -> Result<Testnet, Problems> {
-    match object("Testnet", name, spec)? {
-        Document::Testnet(testnet) => Ok(testnet),
-        _ => unreachable!("it was read as the kind that was given"),
+    let Document::Testnet(testnet) = object("Testnet", name, spec)? else {
+        unreachable!("it was read as the kind that was given");
+    };
+    let mut report = Report::checking(&testnet.origin, "Testnet", name);
+    for (n, group) in testnet.nodes.iter().enumerate() {
+        refuse_named_files(&mut report, &format!("spec.nodes[{n}].files"), &group.software.files);
     }
+    if report.problems.is_empty() { Ok(testnet) } else { Err(Problems::of(report.take_problems())) }
 }
 
 /// Reads the `spec` of a Kubernetes object.
@@ -74,10 +79,14 @@ pub(crate) fn chain_object(name: &str, spec: &impl Serialize) -> Result<Arc<Decl
         unreachable!("it was read as the kind that was given");
     };
     let mut report = Report::checking(&chain.origin, "Chain", name);
-    for (path, _) in chain.files.iter().filter(|(_, file)| file.from.is_some()) {
-        report.problem(&format!("spec.files.{path}.from"), "an object has no files beside it: write `text`");
-    }
+    refuse_named_files(&mut report, "spec.files", &chain.files);
     if report.problems.is_empty() { Ok(chain) } else { Err(Problems::of(report.take_problems())) }
+}
+
+fn refuse_named_files(report: &mut Report, place: &str, files: &BTreeMap<String, ChainFile>) {
+    for (path, _) in files.iter().filter(|(_, file)| file.from.is_some()) {
+        report.problem(&format!("{place}.{path}.from"), "an object has no files beside it: write `text`");
+    }
 }
 
 fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Problems> {

@@ -1,6 +1,6 @@
 //! The configuration of a test network.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -16,6 +16,7 @@ use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
 use crate::read::testnet as read;
+use crate::software::{Software, is_relative};
 use crate::topology::Topology;
 use crate::units::Share;
 
@@ -95,6 +96,10 @@ pub struct Testnet {
     #[serde(flatten)]
     #[field(flatten)]
     pub pods: Box<PodFields>,
+    /// The folder of its file, if [`Self::runs_a_path`]. It is not written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(skip)]
+    pub folder: Option<PathBuf>,
     /// Where it was read, for the lines of later problems. Not part of its value.
     #[serde(skip)]
     #[field(skip)]
@@ -129,6 +134,11 @@ impl Testnet {
         // Testnets of earlier releases have no copy.
         let bundled = || bundled::find(self.chain.as_str()).filter(|_| self.chain == Chain::Cometbft {});
         self.declaration.clone().or_else(|| bundled().map(Bundled::declaration))
+    }
+
+    /// Whether a group names a program by a relative path, which needs [`Self::folder`].
+    pub fn runs_a_path(&self) -> bool {
+        self.nodes.iter().flat_map(|group| group.software.programs()).any(is_relative)
     }
 
     /// It names a chain whose declaration it lacks.
@@ -244,6 +254,9 @@ pub struct NodeGroup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = share("a share such as `30%`"))]
     pub hash_rate: Option<Share>,
+    #[serde(flatten)]
+    #[field(flatten)]
+    pub software: Software,
     /// Pod settings of this group; see [`Testnet::pods_of`].
     #[serde(flatten)]
     #[field(flatten)]

@@ -64,8 +64,11 @@ pub struct Pick {
 pub struct ValidFault {
     /// Unique in its experiment: its name or `fault-N`, followed by `/1`, `/2`, ... if the fault repeats.
     pub id: String,
+    /// With a `trigger` it is a guess, for previews.
     #[serde(with = "units::serde_duration")]
     pub at: Duration,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
     #[serde(with = "units::serde_duration")]
     pub lasts: Duration,
     /// For a `link` only.
@@ -79,12 +82,31 @@ pub struct ValidFault {
     pub live: Option<LiveFault>,
 }
 
+/// What starts a fault whose time is not known beforehand.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Trigger {
+    /// This height is final on some node, and the run is at least `earliest_ms` old.
+    Height { height: u64, earliest_ms: u64 },
+    /// The fault before it in the list has been healed for so long, and is seen to be over.
+    AfterPrevious { pause_ms: u64 },
+}
+
 /// What [`resolve`](crate::resolve) needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveFault {
     pub(crate) scope: String,
     pub(crate) path: String,
     pub(crate) kind: FaultKind,
+}
+
+impl LiveFault {
+    /// Replaces what an upgrade leads to.
+    pub fn upgrade_to(&mut self, located: &crate::Upgrade) {
+        if let FaultKind::Upgrade { to, .. } = &mut self.kind {
+            located.clone_into(to);
+        }
+    }
 }
 
 impl ValidFault {

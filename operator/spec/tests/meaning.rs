@@ -178,6 +178,7 @@ fn documents_that_were_never_text_are_checked_too() {
                 partition: vec![vec!["validator".to_owned()], vec!["ful".to_owned()]],
                 rest: Some(Rest::Word("isolate".to_owned())),
             },
+            height: None,
         }],
         expect: Vec::new(),
         baseline: None,
@@ -186,6 +187,7 @@ fn documents_that_were_never_text_are_checked_too() {
         allow_exits: false,
         ttl_seconds_after_finished: None,
         origin: Origin::default(),
+        folder: None,
     };
     let found: Vec<String> =
         validate(&made, &documents(QUICKSTART).0[0]).unwrap_err().iter().map(ToString::to_string).collect();

@@ -151,7 +151,7 @@ impl Control for Service {
             Document::Experiment(one) if request.name.is_empty() || one.name == request.name => Some(one),
             _ => None,
         });
-        let (Some(experiment), None) = (meant.next(), meant.next()) else {
+        let (Some(mut experiment), None) = (meant.next(), meant.next()) else {
             let text = format!("{} has no single experiment `{}`", request.file, request.name);
             return Err(Status::invalid_argument(text));
         };
@@ -164,8 +164,9 @@ impl Control for Service {
             );
             return Err(Status::invalid_argument(text));
         }
-        let valid = netsplit_spec::validate(&experiment, &self.testnet.spec().await)
-            .map_err(|problems| Status::invalid_argument(problems.to_string()))?;
+        experiment.folder = Some(request.folder.into());
+        let valid = crate::upgrades::validate(&experiment, &self.testnet.spec().await)
+            .map_err(|error| Status::invalid_argument(format!("{error:#}")))?;
         let testnet = Arc::clone(&self.testnet);
         let listed = self.runs.begin(request.run);
         let run = |sender| experiment::run(testnet, valid, listed, sender);

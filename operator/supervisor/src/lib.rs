@@ -18,6 +18,7 @@ pub mod progress;
 pub mod quality;
 pub mod selector;
 mod testnet;
+pub mod upgrades;
 mod web;
 
 use std::{path::Path, sync::Arc};

@@ -17,6 +17,7 @@ use netsplit_engine::{
     family,
     faults::Fault,
     links::{LinkBook, SeenLink},
+    software::Ran,
     unix_ms,
 };
 use netsplit_host::{disk, paths::TestnetDir};
@@ -276,12 +277,15 @@ impl Testnet {
         let state = members.session.state().await;
         let views = members.session.views();
         let forwards = members.forwards.get();
+        let software = members.session.software(u64::MAX);
+        let unknown = Ran::default();
         let node = |(index, planned): (usize, &netsplit_plan::PlannedNode)| {
             let status = state.nodes.iter().find(|status| status.name == planned.name);
             let view = views.iter().find(|view| view.name == planned.name);
             let (api, http) = forwards
                 .and_then(|all| all.get(index))
                 .map_or_else(Default::default, |forwards| (forwards.api.clone(), forwards.http.clone()));
+            let ran = software.iter().find(|ran| ran.nodes.contains(&planned.name)).unwrap_or(&unknown);
             control::Node {
                 name: planned.name.clone(),
                 role: planned.role.as_str().to_owned(),
@@ -295,6 +299,10 @@ impl Testnet {
                 api,
                 http,
                 is_unknown: false,
+                version: ran.version.clone(),
+                program: ran.program.clone(),
+                image: ran.image.clone(),
+                digest: ran.digest.clone(),
             }
         };
         let plan = &members.session.plan;

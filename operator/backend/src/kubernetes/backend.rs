@@ -5,6 +5,7 @@ mod machines;
 mod missing;
 mod pods;
 mod trouble;
+mod upgrades;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +29,7 @@ pub use self::{
     pods::{Pods, address, restarts, state},
     trouble::Trouble,
 };
-use self::{missing::Missing, trouble::Lasting};
+use self::{missing::Missing, trouble::Lasting, upgrades::Upgrades};
 use super::{
     apply::{Applied, apply, delete, delete_ours},
     config::KubernetesConfig,
@@ -42,6 +43,7 @@ use crate::{
         NodeStatus, NodeStream, SettingsSeen,
     },
     desired::{Applier, Desired, Ends, Observed},
+    software::Upgrade,
 };
 
 /// The folder with a node's files.
@@ -59,6 +61,10 @@ pub struct KubernetesBackend {
     /// As applied last.
     sets: Mutex<Vec<StatefulSet>>,
     links: Option<Arc<TestnetLinks>>,
+    /// With `links`.
+    upgrades: Option<Arc<Upgrades>>,
+    /// By node, the first word of its command.
+    programs: Mutex<BTreeMap<String, String>>,
     applier: Applier,
     pods: watch::Receiver<Pods>,
     config_changed: watch::Sender<KubernetesConfig>,
@@ -99,6 +105,12 @@ impl KubernetesBackend {
         if let Some(links) = &links {
             tasks.spawn(announce::follow(pods.clone(), configs.clone(), Arc::clone(links)));
         }
+        let upgrades = links
+            .clone()
+            .map(|links| Arc::new(Upgrades::new(client.clone(), config.clone(), links, pods.clone())));
+        if let Some(upgrades) = &upgrades {
+            tasks.spawn(Arc::clone(upgrades).keep());
+        }
         tasks.spawn(machines::follow(pods.clone(), configs.clone(), links.clone(), found_lost));
         tasks.spawn(pods::follow(client.clone(), configs, links.clone(), seen));
         Ok(Self {
@@ -106,6 +118,8 @@ impl KubernetesBackend {
             config: Mutex::new(config),
             sets: Mutex::default(),
             links,
+            upgrades,
+            programs: Mutex::default(),
             applier: Applier::unknown(),
             pods,
             config_changed,
@@ -132,6 +146,8 @@ impl KubernetesBackend {
         let objects = render(&config, nodes).map_err(|error| BackendError::Invalid(error.to_string()))?;
         *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config.clone();
         self.config_changed.send_replace(config);
+        let programs = nodes.iter().filter_map(|node| Some((node.node.clone(), node.program()?)));
+        *self.programs.lock().unwrap_or_else(PoisonError::into_inner) = programs.collect();
         self.sets.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&objects.stateful_sets);
         apply(&self.client, &objects).await
     }
@@ -239,11 +255,18 @@ impl Backend for KubernetesBackend {
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
         let pods = self.listed().await?.statuses(&self.config());
-        let Some(links) = &self.links else { return Ok(pods) };
-        let observed = links.nodes()?;
-        let merge = |pod: NodeStatus| match observed.get(&pod.name) {
-            Some(node) => node.merge(pod),
-            None => pod,
+        let observed = self.links.as_ref().map(|links| links.nodes()).transpose()?.unwrap_or_default();
+        let programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
+        let merge = |pod: NodeStatus| {
+            let mut status = match observed.get(&pod.name) {
+                Some(node) => node.merge(pod),
+                None => pod,
+            };
+            status.runs.program = programs.get(&status.name).cloned().unwrap_or_default();
+            if let Some(upgrades) = &self.upgrades {
+                upgrades.describe(&mut status);
+            }
+            status
         };
         Ok(pods.into_iter().map(merge).collect())
     }
@@ -269,6 +292,10 @@ impl Backend for KubernetesBackend {
             Some(links) => {
                 // The agents of all running pods have to confirm.
                 self.listed().await?;
+                if let Some(upgrades) = &self.upgrades {
+                    upgrades.load().await?;
+                }
+                links.set_processes(desired.processes.clone(), desired.lease)?;
                 self.applier.apply(&**links, desired).await
             }
         }
@@ -325,6 +352,13 @@ impl Backend for KubernetesBackend {
 
     async fn restart(&self, node: &str) -> Result<(), BackendError> {
         self.replace(node).await
+    }
+
+    async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
+        match &self.upgrades {
+            Some(upgrades) => upgrades.set(nodes, to).await,
+            None => self.links().map(drop),
+        }
     }
 
     /// Deletes what [`start`](Backend::start) applied. Does not wait until the pods have ended.

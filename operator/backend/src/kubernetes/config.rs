@@ -160,12 +160,27 @@ pub struct GroupSpec {
     pub pod: PodTemplateSpec,
     /// The storage class of the volumes; `None`: the cluster's default.
     pub storage_class: Option<String>,
+    /// In place of the testnet's.
+    pub image: Option<String>,
+    /// The program that it names itself, in place of the image's entry point.
+    pub program: Option<String>,
 }
 
 impl KubernetesConfig {
     /// The name of a group's StatefulSet and Secret.
     pub fn set_name(&self, group: &str) -> String {
         format!("{}-{group}", self.testnet)
+    }
+
+    /// The image that a group's pods are made with.
+    pub(super) fn image_of<'a>(&'a self, group: &'a GroupSpec) -> &'a str {
+        group.image.as_ref().unwrap_or(&self.images.node)
+    }
+
+    /// The group of a node, also of one that is scaled away.
+    pub(super) fn group_of(&self, node: &str) -> Option<&GroupSpec> {
+        let (name, _) = node.rsplit_once('-')?;
+        self.groups.iter().find(|group| group.name == name)
     }
 
     /// The name of a node's pod.

@@ -88,7 +88,7 @@ struct GroupFiles<'a> {
     shared: Vec<(&'a Path, String)>,
     /// In the group's Secret: path and key without the pod's name.
     own: Vec<(&'a Path, String)>,
-    /// Empty for launched nodes.
+    /// Empty for nodes that the launcher starts.
     program: &'a str,
     args: &'a [String],
     environment: &'a [(String, String)],
@@ -187,7 +187,7 @@ fn group_files<'a>(
     let (shared, own) = all.into_iter().partition(|(_, key)| shared.contains_key(key));
     let (program, args) = match first.command.split_first() {
         Some((program, args)) => (program.as_str(), args),
-        None if first.is_launched => ("", &[][..]),
+        None if first.launch().is_some() => ("", &[][..]),
         None => return Err(RenderError::NoProgram { node: first.node.clone() }),
     };
     // So that a change of the count alone replaces no pod.

@@ -26,7 +26,7 @@ use self::testnet::{Awaited, TestnetState};
 pub use self::{
     review::{ApiReviewer, PodIdentity, ReviewError, TokenReviewer},
     serve::TablesService,
-    testnet::{AgentStatus, Member, ObservedNode},
+    testnet::{AgentStatus, Member, NodeUpgrade, ObservedNode},
 };
 use crate::{
     backend::{
@@ -149,6 +149,16 @@ impl TestnetLinks {
     /// Updates the pods; `members` has one entry for each node of the testnet.
     pub fn set_members(&self, members: Vec<Member>) -> Result<(), BackendError> {
         self.with(|testnet| testnet.set_members(members, Instant::now()))
+    }
+
+    /// What each node runs from its next start on, where that is not what its pod says.
+    pub fn set_upgrades(&self, upgrades: BTreeMap<String, NodeUpgrade>) -> Result<(), BackendError> {
+        self.with(|testnet| testnet.set_upgrades(upgrades, Instant::now()))
+    }
+
+    /// See [`Desired::processes`](crate::Desired::processes).
+    pub fn set_processes(&self, holds: Vec<crate::ProcessHold>, lease: Duration) -> Result<(), BackendError> {
+        self.with(|testnet| testnet.set_processes(holds, lease, Instant::now()))
     }
 
     /// Kills a node's process, as a crash would, and has its shim restart it. Faults stay in force.

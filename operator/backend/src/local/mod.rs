@@ -33,6 +33,7 @@ mod rights;
 pub(crate) mod rpc;
 mod sandbox;
 mod settings;
+mod software;
 mod spawn;
 mod supervisor;
 mod sweeper;
@@ -103,10 +104,9 @@ pub fn run_agent() -> Result<(), LocalError> {
     Ok(netsplit_links::agent::run(&control, options)?)
 }
 
-/// Prepares the current directory and becomes its node; returns only if that fails.
-pub fn run_launcher() -> LocalError {
-    let Err(why) = netsplit_node_shim::launch::run(crate::backend::LAUNCH_FILE.as_ref());
-    LocalError::Launch(why)
+/// Prepares the current directory and becomes its node. Of one with sidecars it returns the exit code.
+pub fn run_launcher() -> Result<u8, LocalError> {
+    netsplit_node_shim::launch::run(crate::backend::LAUNCH_FILE.as_ref()).map_err(LocalError::Launch)
 }
 
 /// Becomes a command in a network without any link; returns only if that fails.

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use netsplit_node_shim::{kernel::is_stopped, launch, processes, upgrade};
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -18,9 +19,10 @@ use tokio::{sync::watch, time::timeout};
 
 use super::{
     spawn::{Group, confine},
-    wire::{Failure, NodeSpec},
+    wire::{Failure, NodeSpec, Startup},
 };
 use crate::backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus};
+use crate::software::{Runs, Upgrade};
 
 /// The longest time from SIGKILL to the end of a process.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
@@ -40,6 +42,10 @@ pub(super) struct Node {
 struct Current {
     pid: Option<u32>,
     restarts: u32,
+    /// Of its next process.
+    startup: Startup,
+    /// Of its last one.
+    runs: Runs,
     /// The state in which a fault holds it.
     held: Option<Hold>,
     /// A hold has ended its process, which starts again after the heal.
@@ -65,9 +71,15 @@ impl Node {
             pid: current.pid,
             address: self.spec.address,
             restarts: current.restarts,
-            paused: current.running().is_some_and(is_stopped),
+            paused: current.running().is_some_and(|pid| is_stopped(Pid::from_raw(pid.cast_signed()))),
             held: current.held,
+            runs: current.runs.clone(),
         }
+    }
+
+    /// For its next start.
+    pub(super) fn upgrade(&self, to: Upgrade) {
+        self.current().startup.upgrade = to;
     }
 
     pub(super) fn name(&self) -> &str {
@@ -108,18 +120,33 @@ impl Node {
             .open(&spec.log)
             .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
-        let mut command = self.command(&spec.command)?;
+        let startup = self.current().startup.clone();
+        let upgrade = startup.upgrade.of_command();
+        let words = if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
+        let mut command = self.command(&words)?;
+        if startup.has_launcher {
+            command.env(upgrade::VARIABLE, upgrade.encode());
+            command.env(processes::FOLDER_VARIABLE, spec.directory.join(launch::RECORDS));
+        } else {
+            command.envs(upgrade.environment);
+        }
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
         let namespace = self.namespace.try_clone().map_err(|error| cannot("share the namespace", &error))?;
         confine(&mut command, namespace, Group::Own);
         let mut child = tokio::process::Command::from(command)
             .spawn()
-            .map_err(|error| cannot(&format!("start {:?}", spec.command[0]), &error))?;
+            .map_err(|error| cannot(&format!("start {:?}", words[0]), &error))?;
         {
             let mut current = self.current();
             // Together with the new state, so that no status shows a restarted node with its old count.
             current.restarts += u32::from(current.pid.is_some());
             current.pid = child.id();
+            current.runs = Runs {
+                options: startup.upgrade.options(),
+                upgrade: upgrade.id,
+                program: upgrade.program.unwrap_or(startup.program),
+                ..Runs::default()
+            };
             current.is_ending = false;
             current.state.send_replace(NodeState::Running);
         }
@@ -154,7 +181,7 @@ impl Node {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
-        command.envs(self.spec.environment.iter().map(|(name, value)| (name, value)));
+        command.envs(self.current().startup.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }
 
@@ -212,13 +239,6 @@ impl Current {
     }
 }
 
-/// Whether the kernel has stopped a process.
-fn is_stopped(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name before it may contain `)`.
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
-}
-
 fn exit(status: ExitStatus) -> ExecExit {
     ExecExit { code: status.code(), signal: status.signal() }
 }
@@ -242,6 +262,8 @@ impl Nodes {
             current: Mutex::new(Current {
                 pid: None,
                 restarts: 0,
+                startup: spec.startup.clone(),
+                runs: Runs::default(),
                 held: None,
                 is_owed: false,
                 forgets: false,
@@ -262,13 +284,18 @@ impl Nodes {
         self.members.values()
     }
 
-    /// Makes these added nodes the testnet. Members whose files are unchanged are left alone.
+    /// Makes these added nodes the testnet. Members whose files and commands are unchanged are left alone.
     pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
-        let stays = |name: &String| specs.iter().any(|spec| spec.name == *name && !spec.is_changed);
-        self.spare.extend(self.members.extract_if(.., |name, _| !stays(name)));
+        let stays = |node: &Node| {
+            let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current().startup;
+            specs.iter().any(|spec| spec.name == node.spec.name && is_same(spec))
+        };
+        self.spare.extend(self.members.extract_if(.., |_, node| !stays(node)));
         end_together(self.spare.values(), grace).await?;
-        for (name, node) in self.spare.extract_if(.., |name, _| specs.iter().any(|spec| spec.name == *name)) {
-            self.members.entry(name).or_insert(node).spawn().map_err(Failure::Failed)?;
+        for spec in specs {
+            let Some(node) = self.spare.remove(&spec.name) else { continue };
+            node.current().startup = spec.startup.clone();
+            self.members.entry(spec.name.clone()).or_insert(node).spawn().map_err(Failure::Failed)?;
         }
         Ok(())
     }
@@ -343,7 +370,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         if std::mem::take(&mut node.current().forgets) {
             let cannot =
                 |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
-            netsplit_node_shim::launch::forget(&node.spec.directory).map_err(cannot)?;
+            launch::forget(&node.spec.directory).map_err(cannot)?;
         }
         node.spawn().map_err(Failure::Failed)?;
     }

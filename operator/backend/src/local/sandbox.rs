@@ -201,6 +201,11 @@ impl Sandbox {
                 let node = self.nodes.lock().await.get(&node)?;
                 process::restart(&node, grace).await.map(|()| Response::Done)?
             }
+            Request::Upgrade { nodes, to } => {
+                let known = self.nodes.lock().await;
+                nodes.iter().try_for_each(|node| known.get(node).map(|node| node.upgrade(to.clone())))?;
+                Response::Done
+            }
             Request::Stop { grace } => {
                 let ended = self.nodes.lock().await.end_all(grace).await;
                 if let Some(sweeper) = self.sweeper.lock().await.take()

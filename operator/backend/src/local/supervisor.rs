@@ -30,8 +30,9 @@ use super::{
     network::{MAX_NODES, Network},
     rpc::Channel,
     settings::AllSettings,
+    software::Software,
     uplink,
-    wire::{Hello, NodeSpec, Opening, Request, Response},
+    wire::{Hello, NodeSpec, Opening, Request, Response, Startup},
 };
 use crate::{
     backend::{
@@ -39,6 +40,7 @@ use crate::{
         NodeSignal, NodeStatus, NodeStream,
     },
     desired::{Applier, Desired, Observed},
+    software::Upgrade,
     translate::{Names, links_evidence},
 };
 
@@ -107,6 +109,7 @@ pub struct LocalBackend {
     /// The base that the sandbox has; `None` if that is not known.
     pub(super) applied_base: tokio::sync::Mutex<Option<AppliedBase>>,
     pub(super) settings: AllSettings,
+    software: Software,
     applier: Applier,
 }
 
@@ -163,6 +166,7 @@ impl LocalBackend {
             placed: Mutex::default(),
             applied_base: tokio::sync::Mutex::default(),
             settings: AllSettings::default(),
+            software: Software::default(),
             applier: Applier::new(),
         })
     }
@@ -221,25 +225,30 @@ impl LocalBackend {
     /// Also writes its files.
     fn prepare(&self, artifacts: &NodeArtifacts) -> Result<NodeSpec, BackendError> {
         let name = &artifacts.node;
+        let launch = artifacts.launch();
         let command = match artifacts.command.split_first() {
             // The sandbox's own program, even if its file was replaced.
-            _ if artifacts.is_launched => vec!["/proc/self/exe".to_owned(), LAUNCH_COMMAND.to_owned()],
+            _ if launch.is_some() => vec!["/proc/self/exe".to_owned(), LAUNCH_COMMAND.to_owned()],
             Some((program, arguments)) => [&[self.find_program(program)?], arguments].concat(),
             None => return Err(BackendError::Invalid(format!("{name} has no command"))),
         };
         let directory = self.directory(name)?;
         let environment = artifacts.environment.clone();
         let address = locked(&self.places).address(name)?;
+        let is_changed = write_files(&directory, artifacts)?;
+        let own = launch.as_ref().map_or(&command, |launch| &launch.command);
+        let program = own.first().cloned().unwrap_or_default();
+        let has_sidecars = launch.as_ref().is_some_and(|launch| !launch.sidecars.is_empty());
+        let upgrade = self.software.place(name, &directory, &program, has_sidecars)?;
         Ok(NodeSpec {
             name: name.clone(),
             place: locked(&self.placed).iter().take_while(|other| *other != name).count(),
-            is_changed: write_files(&directory, artifacts)?,
+            is_changed,
             address,
             directory,
             log: self.log_path(name),
-            command,
-            environment,
             is_launched: artifacts.is_launched,
+            startup: Startup { command, environment, has_launcher: launch.is_some(), program, upgrade },
         })
     }
 
@@ -419,7 +428,10 @@ impl Backend for LocalBackend {
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
         match self.call(Request::Nodes).await? {
-            Response::Nodes(nodes) => Ok(nodes),
+            Response::Nodes(mut nodes) => {
+                self.software.describe(&mut nodes).await;
+                Ok(nodes)
+            }
             other => Err(unexpected(&other)),
         }
     }
@@ -449,11 +461,12 @@ impl Backend for LocalBackend {
     }
 
     async fn apply(&self, desired: Desired) -> Result<(), BackendError> {
+        self.software.hold(desired.processes.clone(), desired.lease)?;
         self.applier.apply(self, desired).await
     }
 
     async fn renew(&self) -> Result<(), BackendError> {
-        let settings = self.settings.renew();
+        let settings = self.settings.renew().and(self.software.renew());
         self.done(Request::Renew).await?;
         settings
     }
@@ -477,6 +490,11 @@ impl Backend for LocalBackend {
 
     async fn restart(&self, node: &str) -> Result<(), BackendError> {
         self.done(Request::Restart { node: node.to_owned(), grace: self.config.grace }).await
+    }
+
+    async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
+        nodes.iter().try_for_each(|node| self.software.record(node, to))?;
+        self.done(Request::Upgrade { nodes: nodes.to_vec(), to: to.clone() }).await
     }
 
     async fn stop(&self) -> Result<(), BackendError> {

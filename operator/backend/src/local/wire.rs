@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{doctor::Check, network::Network, preflight::Demand, refusal::Refusal};
 use crate::backend::{ExecExit, NodeHold, NodeSignal, NodeStatus};
+use crate::software::Upgrade;
 
 /// The sandbox's first message.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,9 +40,20 @@ pub(super) struct NodeSpec {
     pub(super) is_changed: bool,
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
+    pub(super) is_launched: bool,
+    pub(super) startup: Startup,
+}
+
+/// How a node's process is started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Startup {
     pub(super) command: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
-    pub(super) is_launched: bool,
+    /// The command is that of the launcher, which applies the upgrade itself.
+    pub(super) has_launcher: bool,
+    /// The node's own, without the upgrade.
+    pub(super) program: String,
+    pub(super) upgrade: Upgrade,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,6 +111,10 @@ pub(super) enum Request {
     Restart {
         node: String,
         grace: Duration,
+    },
+    Upgrade {
+        nodes: Vec<String>,
+        to: Upgrade,
     },
     Stop {
         grace: Duration,

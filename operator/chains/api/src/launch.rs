@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_spec::declaration::ChainFile;
 
 /// Where a node listens and how others call it. The two differ where an address is not known before its node
 /// starts.
@@ -90,6 +91,27 @@ pub struct NodeArtifacts {
     /// The Unix socket of `netsplit.admin.v1`, relative to the node's folder; none if it does not serve that.
     pub admin_socket: Option<PathBuf>,
     pub start: Start,
+    /// They start in this order, before the command.
+    pub sidecars: Vec<Sidecar>,
+}
+
+/// A further process of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sidecar {
+    pub name: String,
+    pub command: Vec<String>,
+    /// The TCP port on which it listens once it is ready.
+    pub port: Option<u16>,
+}
+
+/// What a group adds to one of its nodes.
+#[derive(Debug, Clone)]
+pub struct Additions {
+    pub program: Option<String>,
+    pub args: Vec<String>,
+    pub environment: Vec<(String, String)>,
+    pub files: Vec<ArtifactFile>,
+    pub sidecars: Vec<Sidecar>,
 }
 
 impl NodeArtifacts {
@@ -99,7 +121,25 @@ impl NodeArtifacts {
             Start::Direct => &mut [],
             Start::Launched { init } => init.as_mut_slice(),
         };
-        init.iter_mut().chain([&mut self.command])
+        let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command);
+        init.iter_mut().chain(sidecars).chain([&mut self.command])
+    }
+
+    /// Another program also replaces the chain's in `init` and in sidecars: one version makes and reads the data.
+    #[must_use]
+    pub fn with(mut self, additions: Additions) -> Self {
+        let Additions { program, args, environment, files, sidecars } = additions;
+        self.sidecars.extend(sidecars);
+        if let Some((usual, program)) = self.command.first().cloned().zip(program) {
+            let firsts = self.commands().filter_map(|command| command.first_mut());
+            firsts.filter(|first| **first == usual).for_each(|first| first.clone_from(&program));
+        }
+        self.command.extend(args);
+        self.environment.retain(|(name, _)| environment.iter().all(|(other, _)| other != name));
+        self.environment.extend(environment);
+        self.files.retain(|file| files.iter().all(|other| other.path != file.path));
+        self.files.extend(files);
+        self
     }
 }
 
@@ -146,6 +186,18 @@ pub struct ArtifactFile {
     pub bytes: Bytes,
     /// Permission bits: 0600 for keys, 0644 for the rest.
     pub mode: u32,
+}
+
+impl ArtifactFile {
+    /// A file of a chain or a group, with the text that it has for one node.
+    pub fn given(path: &str, file: &ChainFile, text: String) -> Self {
+        let mode = if file.executable { 0o755 } else { 0o644 };
+        Self {
+            path: path.into(),
+            bytes: Bytes::from(text),
+            mode: if file.secret { mode & 0o700 } else { mode },
+        }
+    }
 }
 
 // Key files must not end up in a log through a derived Debug.
@@ -203,6 +255,34 @@ pub struct Program {
     pub knows_version: bool,
 }
 
+impl Program {
+    /// One that a user names. A relative path begins at `folder`, which is that of the file of this `kind`.
+    pub fn named(name: &str, folder: Option<&Path>, kind: &str) -> Self {
+        let is_path = name.contains('/');
+        let word = |one: char| if one.is_ascii_alphanumeric() { one.to_ascii_uppercase() } else { '_' };
+        let variable = format!("NETSPLIT_{}", name.chars().map(word).collect::<String>());
+        let remedy = if is_path {
+            format!("a relative path begins at the folder of the {kind}'s file")
+        } else {
+            format!("install it, or set {variable} to its path")
+        };
+        Self {
+            name: name.to_owned(),
+            path: is_path.then(|| folder.unwrap_or(Path::new("")).join(name)),
+            // Nodes and `exec` have NETSPLIT_NODE, for another purpose.
+            variable: Some(variable).filter(|variable| !is_path && variable != "NETSPLIT_NODE"),
+            remedy,
+            knows_version: false,
+        }
+    }
+}
+
+/// Whether a program is one of the node's own files, which is there when the node starts.
+pub fn is_own_file(plan: &TestnetPlan, node: &PlannedNode, program: &str) -> bool {
+    let mut files = plan.declaration.iter().map(|chain| &chain.files).chain([&node.software.files]);
+    program.contains('/') && files.any(|files| files.contains_key(program.trim_start_matches("./")))
+}
+
 /// Whether there is one host for each node of the plan.
 pub fn hosts_fit(plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<(), ArtifactsError> {
     if hosts.len() == plan.nodes.len() {
@@ -241,7 +321,7 @@ pub enum ArtifactsError {
     Hosts { testnet: String, nodes: usize, hosts: usize },
     #[error("the chain `{0}` is not known here")]
     UnknownChain(String),
-    /// A mistake in a template or an expression.
+    /// A mistake in a template, an expression or a command.
     #[error("{place}: {problem}")]
     Declared { place: String, problem: String },
     #[error("testnet `{testnet}` has no validator: no node could make a block")]

@@ -18,8 +18,8 @@ pub use client::{
 };
 pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
 pub use launch::{
-    AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
-    Port, Ports, Program, Protocol, Start,
+    Additions, AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts,
+    NodeHost, Pods, Port, Ports, Program, Protocol, Sidecar, Start,
 };
 pub use load::{
     Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind, Sender,

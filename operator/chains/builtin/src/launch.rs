@@ -1,5 +1,6 @@
 //! The genesis, and the files and command of each node.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,8 +21,8 @@ use crate::accounts::{BALANCE, LoadWallet};
 use crate::keys::{Purpose, delegator_key, derive, identity};
 use crate::{Netsplit, peers};
 use netsplit_chains::launch::{
-    AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports, Program,
-    Protocol, Start, at_port, hosts_fit,
+    Additions, AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
+    Program, Protocol, Sidecar, Start, at_port, hosts_fit, is_own_file,
 };
 use netsplit_chains::load::Wallet;
 
@@ -58,8 +59,18 @@ pub fn program() -> Program {
 }
 
 impl Launch for Netsplit {
-    fn programs(&self, _: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
-        Ok(vec![program()])
+    fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
+        let mut programs = BTreeMap::new();
+        for node in plan.nodes.iter().filter(|node| node.ordinal == 0) {
+            let Additions { program: own, sidecars, .. } = additions(plan, node)?;
+            let named = |name: &String| Program::named(name, plan.folder.as_deref(), "Testnet");
+            let main = own.as_ref().map_or_else(program, |own| Program { knows_version: true, ..named(own) });
+            let all = sidecars.iter().filter_map(|sidecar| sidecar.command.first()).map(named).chain([main]);
+            programs.extend(
+                all.filter(|one| !is_own_file(plan, node, &one.name)).map(|one| (one.name.clone(), one)),
+            );
+        }
+        Ok(programs.into_values().collect())
     }
 
     fn pods(&self) -> Result<Pods, String> {
@@ -121,7 +132,7 @@ fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> 
         chain_name: plan.name.clone(),
         genesis_time_ms: GENESIS_TIME_MS,
         protocol_version: plan.rules.unwrap_or(PROTOCOL_VERSION),
-        activation_heights: std::collections::BTreeMap::new(),
+        activation_heights: BTreeMap::new(),
         consensus: consensus(plan),
         validators: plan.validators().map(validator).collect(),
         accounts: wallet.keys().iter().map(|key| account(key.public())).collect(),
@@ -232,13 +243,44 @@ fn node_artifacts(
     }
     let command = [PROGRAM, "--config", CONFIG_FILE].map(String::from).to_vec();
     let admin_socket = config.admin.map(|admin| admin.socket);
-    Ok(NodeArtifacts {
+    let usual = NodeArtifacts {
         node: node.name.clone(),
         files,
         command,
         environment: Vec::new(),
         admin_socket,
         start: Start::Direct,
+        sidecars: Vec::new(),
+    };
+    Ok(usual.with(additions(plan, node)?))
+}
+
+/// This chain has no templates: all is taken as it is written.
+fn additions(plan: &TestnetPlan, node: &PlannedNode) -> Result<Additions, ArtifactsError> {
+    let own = &node.software;
+    let mistake = |field: String, problem: &str| ArtifactsError::Declared {
+        place: format!("Testnet/{}: group `{}`: {field}", plan.name, node.group),
+        problem: problem.to_owned(),
+    };
+    let file = |(path, file): (&String, &spec::declaration::ChainFile)| {
+        let text = file.text.as_ref().or(file.template.as_ref());
+        let text =
+            text.ok_or_else(|| mistake(format!("files.{path}"), "the file that it names was not read"))?;
+        Ok(ArtifactFile::given(path, file, text.clone()))
+    };
+    let sidecar = |(n, sidecar): (usize, &spec::Sidecar)| {
+        let command = shlex::split(&sidecar.command).filter(|words| !words.is_empty());
+        let wrong = || {
+            mistake(format!("sidecars[{n}].command"), "names no program, or has a quote that is not closed")
+        };
+        Ok(Sidecar { name: sidecar.name.clone(), command: command.ok_or_else(wrong)?, port: sidecar.port })
+    };
+    Ok(Additions {
+        program: own.program.clone(),
+        args: own.args.clone(),
+        environment: own.env.clone().into_iter().collect(),
+        files: own.files.iter().map(file).collect::<Result<_, _>>()?,
+        sidecars: own.sidecars.iter().enumerate().map(sidecar).collect::<Result<_, _>>()?,
     })
 }
 

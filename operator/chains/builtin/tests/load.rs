@@ -33,6 +33,7 @@ fn plan(accounts: u32) -> TestnetPlan {
             conduct: netsplit_spec::Conduct::default(),
             stake: None,
             hash_rate: None,
+            software: netsplit_spec::Software::default(),
         }],
         topology: None,
         discovery: None,
@@ -48,6 +49,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         snapshot_lag: None,
         rules: None,
         files: None,
+        folder: None,
     })
 }
 

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
-use bytes::Bytes;
 use minijinja::Value;
 use netsplit_chains::{
-    ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
-    Program, Protocol, Start, launch::hosts_fit,
+    Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
+    Port, Ports, Program, Protocol, Sidecar, Start,
+    launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::{
-    Declaration,
+    Declaration, Software,
     declaration::{self, ChainFile, PeerPort, SetupCommand},
 };
 
@@ -25,16 +25,17 @@ impl Launch for Declared {
         };
         let hosts: Vec<NodeHost> = plan.nodes.iter().map(anywhere).collect();
         let mut nodes = self.build(plan, &hosts)?;
-        let mut ceremony = self.ceremony(plan, &hosts)?;
-        let steps =
-            ceremony.iter_mut().flat_map(|ceremony| &mut ceremony.steps).map(|step| &mut step.command);
-        let commands = nodes.iter_mut().flat_map(NodeArtifacts::commands).chain(steps);
-        let mut names: Vec<String> = commands.filter_map(|command| command.first().cloned()).collect();
-        names.sort();
-        names.dedup();
-        // One of its files is there when the node starts.
-        names.retain(|name| !name.contains('/') || !chain.files.contains_key(name.trim_start_matches("./")));
-        Ok(names.into_iter().map(|name| program(chain, name)).collect())
+        let steps = self.ceremony(plan, &hosts)?.into_iter().flat_map(|ceremony| ceremony.steps);
+        let mut of_steps: Vec<Vec<String>> = steps.map(|step| step.command).collect();
+        let mut programs = BTreeMap::new();
+        for (node, artifacts) in plan.nodes.iter().zip(&mut nodes) {
+            let steps = of_steps.iter_mut().filter(|_| node.index == 0);
+            let names = artifacts.commands().chain(steps).filter_map(|command| command.first());
+            for name in names.filter(|name| !is_own_file(plan, node, name)) {
+                programs.entry(name.clone()).or_insert_with(|| program(chain, plan, node, name));
+            }
+        }
+        Ok(programs.into_values().collect())
     }
 
     fn pods(&self) -> Result<Pods, String> {
@@ -50,7 +51,11 @@ impl Launch for Declared {
                 "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
             )
         };
-        Ok(Pods::OwnImage { image: chain.image.clone().ok_or_else(lacks)?, user: chain.user })
+        // Where each group has its own, any of them will do.
+        let of_groups: Option<Vec<&String>> =
+            self.0.plan.nodes.iter().map(|node| node.software.image.as_ref()).collect();
+        let image = chain.image.as_ref().or(of_groups.and_then(|images| images.first().copied()));
+        Ok(Pods::OwnImage { image: image.cloned().ok_or_else(lacks)?, user: chain.user })
     }
 
     fn ports(&self) -> Ports {
@@ -94,16 +99,20 @@ impl Launch for Declared {
             };
             let init =
                 |(n, command): (usize, &String)| templates.command(&format!("init[{n}]"), command, &scope);
-            Ok(NodeArtifacts {
+            let usual = NodeArtifacts {
                 node: node.name.clone(),
                 files: chain.files.iter().map(file).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
                 },
                 command: templates.command("command", &chain.command, &scope)?,
-                environment: environment(chain, &templates, &scope)?,
+                environment: environment(&chain.env, &templates, &scope)?,
                 admin_socket: None,
-            })
+                sidecars: sidecars(&chain.sidecars, &templates, &scope)?,
+            };
+            let added =
+                templates.of_group(&plan.name, &node.group, || additions(&node.software, &templates, &scope));
+            Ok(usual.with(added?))
         };
         plan.nodes.iter().map(of).collect()
     }
@@ -144,7 +153,7 @@ impl Launch for Declared {
                         steps.push(CeremonyStep {
                             folder: folder.clone(),
                             command,
-                            environment: environment(chain, &templates, &scope)?,
+                            environment: environment(&chain.env, &templates, &scope)?,
                         });
                     }
                 }
@@ -158,15 +167,39 @@ impl Launch for Declared {
     }
 }
 
+fn additions(own: &Software, templates: &Templates<'_>, scope: &Value) -> Result<Additions, ArtifactsError> {
+    let argument = |(n, word): (usize, &String)| templates.text(&format!("args[{n}]"), word, scope);
+    let file = |(path, file): (&String, &ChainFile)| render_file(templates, path, file, scope);
+    Ok(Additions {
+        program: own.program.clone(),
+        args: own.args.iter().enumerate().map(argument).collect::<Result<_, _>>()?,
+        environment: environment(&own.env, templates, scope)?,
+        files: own.files.iter().map(file).collect::<Result<_, _>>()?,
+        sidecars: sidecars(&own.sidecars, templates, scope)?,
+    })
+}
+
+fn sidecars(
+    written: &[netsplit_spec::Sidecar],
+    templates: &Templates<'_>,
+    scope: &Value,
+) -> Result<Vec<Sidecar>, ArtifactsError> {
+    let sidecar = |(n, sidecar): (usize, &netsplit_spec::Sidecar)| {
+        let command = templates.command(&format!("sidecars[{n}].command"), &sidecar.command, scope)?;
+        Ok(Sidecar { name: sidecar.name.clone(), command, port: sidecar.port })
+    };
+    written.iter().enumerate().map(sidecar).collect()
+}
+
 fn environment(
-    chain: &Declaration,
+    written: &BTreeMap<String, String>,
     templates: &Templates<'_>,
     scope: &Value,
 ) -> Result<Vec<(String, String)>, ArtifactsError> {
     let variable = |(name, value): (&String, &String)| {
         Ok((name.clone(), templates.text(&format!("env.{name}"), value, scope)?))
     };
-    chain.env.iter().map(variable).collect()
+    written.iter().map(variable).collect()
 }
 
 fn render_file(
@@ -181,29 +214,13 @@ fn render_file(
         (None, Some(text)) => text.clone(),
         (None, None) => return Err(templates.mistake(&field, "the file that it names was not read")),
     };
-    let mode = if file.executable { 0o755 } else { 0o644 };
-    Ok(ArtifactFile {
-        path: path.into(),
-        bytes: Bytes::from(text),
-        mode: if file.secret { mode & 0o700 } else { mode },
-    })
+    Ok(ArtifactFile::given(path, file, text))
 }
 
-fn program(chain: &Declaration, name: String) -> Program {
-    let is_path = name.contains('/');
-    let word = |one: char| if one.is_ascii_alphanumeric() { one.to_ascii_uppercase() } else { '_' };
-    let variable = format!("NETSPLIT_{}", name.chars().map(word).collect::<String>());
-    let remedy = match &chain.install {
-        Some(install) => install.clone(),
-        None if is_path => "a relative path begins at the folder of the Chain's file".to_owned(),
-        None => format!("install it, or set {variable} to its path"),
-    };
-    Program {
-        path: is_path.then(|| chain.folder.clone().unwrap_or_default().join(&name)),
-        // Nodes and `exec` have NETSPLIT_NODE, for another purpose.
-        variable: Some(variable).filter(|variable| !is_path && variable != "NETSPLIT_NODE"),
-        remedy,
-        knows_version: false,
-        name,
+fn program(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, name: &str) -> Program {
+    if node.software.programs().any(|own| own == name) {
+        return Program::named(name, plan.folder.as_deref(), "Testnet");
     }
+    let named = Program::named(name, chain.folder.as_deref(), "Chain");
+    Program { remedy: chain.install.clone().unwrap_or(named.remedy), ..named }
 }

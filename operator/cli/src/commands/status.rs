@@ -1,7 +1,7 @@
 //! `netsplit status`.
 
 use anyhow::Result;
-use netsplit_engine::{table, unix_ms};
+use netsplit_engine::{software::short_digest, table, unix_ms};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
 use serde_json::{Value, json};
 
@@ -83,6 +83,7 @@ pub fn text(testnet: &Testnet) -> String {
     if testnet.nodes.iter().any(|node| node.is_unknown && node.state == "running") {
         out.push_str(WHY_UNKNOWN);
     }
+    out += &software(&testnet.nodes);
     if !testnet.faults.is_empty() {
         let rows: Vec<Vec<String>> = testnet.faults.iter().map(fault_row).collect();
         out.push('\n');
@@ -95,6 +96,29 @@ pub fn text(testnet: &Testnet) -> String {
         out.push_str(&line);
     }
     out
+}
+
+/// One row for the nodes that run the same; nothing before that is known of any.
+fn software(nodes: &[Node]) -> String {
+    let mut groups: Vec<([&str; 3], Vec<String>)> = Vec::new();
+    for node in nodes.iter().filter(|node| !node.digest.is_empty()) {
+        let what = if node.image.is_empty() { &node.program } else { &node.image };
+        let runs = [node.version.as_str(), what, short_digest(&node.digest)];
+        match groups.iter_mut().find(|(other, _)| *other == runs) {
+            Some((_, names)) => names.push(node.name.clone()),
+            None => groups.push((runs, vec![node.name.clone()])),
+        }
+    }
+    let row = |(runs, names): &([&str; 3], Vec<String>)| {
+        let names = if names.len() == nodes.len() { "all".to_owned() } else { names.join(", ") };
+        runs.map(str::to_owned).into_iter().chain([names]).collect()
+    };
+    let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
+    if rows.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", table::render(&["VERSION", "RUNS", "DIGEST", "NODES"], &rows))
+    }
 }
 
 /// A figure of a node, unless the node could not be asked.
@@ -124,6 +148,7 @@ pub fn json(testnet: &Testnet) -> Value {
             "name": node.name, "role": node.role, "state": node.state, "pid": node.pid, "address": node.address,
             "height": known(node, node.height), "finalHeight": known(node, node.final_height),
             "peers": known(node, node.peers), "restarts": node.restarts, "api": node.api, "http": node.http,
+            "version": node.version, "program": node.program, "image": node.image, "digest": node.digest,
         })
     };
     let fault = |fault: &Fault| {

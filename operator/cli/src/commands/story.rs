@@ -87,6 +87,7 @@ impl Story {
             graph: None,
             cost: None,
             mining: None,
+            software: Vec::new(),
         }
     }
 }

@@ -100,7 +100,6 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked
 
 /// The first mistake in a template or an expression of the testnet's chain.
 fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
-    testnet.declaration.as_ref()?;
     crate::chains::programs(testnet).err().map(|mistake| mistake.to_string())
 }
 

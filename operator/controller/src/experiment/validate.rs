@@ -9,7 +9,7 @@ use kube::{
 use netsplit_backend::kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_spec::{
-    ValidExperiment,
+    Place, ValidExperiment,
     crd::{Experiment, ExperimentStatus},
 };
 
@@ -57,7 +57,9 @@ pub fn validate(
         return Err(Refused::Waits(awaited(&testnet, fleet, experiment)));
     };
     let session = Arc::clone(&followed.session);
-    let valid = match netsplit_spec::validate(&spec, &session.spec) {
+    let valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
+        .and_then(|()| netsplit_spec::validate(&spec, &session.spec))
+    {
         Ok(valid) => valid,
         Err(problems) => return Err(Refused::Unfit(followed, sentences(problems))),
     };

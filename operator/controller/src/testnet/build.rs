@@ -10,7 +10,7 @@ use netsplit_chains::{AdminPlace, Chain, NodeHost, Pods};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};
-use netsplit_spec::{NodeGroup, Role, Testnet};
+use netsplit_spec::{NodeGroup, Place, Role, Testnet};
 
 use super::validate::Valid;
 use crate::context::Context;
@@ -33,13 +33,17 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
         pod: pods.template(),
         resources: pods.resources.unwrap_or_default(),
         storage_class: pods.storage_class_name,
+        image: group.software.image.clone(),
+        program: group.software.program.clone().filter(|_| group.software.image.is_none()),
     }
 }
 
 /// Fails with a sentence if no objects can be made of a valid spec: its chain does not run as pods, or the
 /// objects' names or files outgrow what the API takes.
 pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
-    let plan = plan_testnet(&valid.spec);
+    let sentences = |problems| super::validate::sentences(&problems).join("; ");
+    netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
+    let plan = plan_testnet(&valid.spec).in_pods();
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
     let ports = chain.ports();
     let mut images = context.args.images();

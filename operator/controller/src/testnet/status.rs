@@ -8,11 +8,13 @@ use netsplit_backend::{
     NodeState,
     kubernetes::{KubernetesBackend, Trouble, Troubles},
 };
+use netsplit_engine::software::Ran;
 use netsplit_engine::{
     Session,
     links::{LinkSummary, SeenLink},
 };
 use netsplit_observe::NodeView;
+use netsplit_spec::crd::SoftwareStatus;
 use netsplit_spec::crd::{
     Condition, LinkStatus, LinksStatus, Testnet, TestnetStatus, set_condition, set_progress,
 };
@@ -182,6 +184,10 @@ fn link_status(link: SeenLink) -> LinkStatus {
     }
 }
 
+fn software_status(Ran { nodes, version, program, image, digest, .. }: Ran) -> SoftwareStatus {
+    SoftwareStatus { nodes, version, program, image, digest }
+}
+
 /// Whether the counts of links are the same.
 fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let counts = |status: &TestnetStatus| {
@@ -195,6 +201,7 @@ fn same_words(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let words = |status: &TestnetStatus| TestnetStatus {
         final_height: 0,
         links: None,
+        software: Vec::new(),
         accepted: None,
         ..status.clone()
     };
@@ -283,6 +290,7 @@ async fn look(
         experiment: (!state.experiment.is_empty()).then_some(state.experiment),
         problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,
+        software: session.software(u64::MAX).into_iter().map(software_status).collect(),
         conditions: updated,
         accepted: (facts.accepted.spec.len() <= MAX_ACCEPTED).then(|| facts.accepted.as_ref().clone()),
     }

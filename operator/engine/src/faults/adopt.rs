@@ -67,7 +67,13 @@ impl Adopted {
         // The state may have been stored just before a renewal was due.
         let surely_leased_ms = self.kept_at_ms + lease_ms - lease_ms / u64::from(RENEWALS);
         let ended_ms = now_ms.min(self.kept_at_ms + lease_ms).min(end_ms.unwrap_or(u64::MAX));
-        if self.is_over {
+        if self.effect.upgrade().is_some() && self.healed_at_ms.is_none() {
+            fault.healed_at_ms = Some(now_ms);
+            fault.violate(
+                "another operator took over during it, and does not know what its nodes ran before"
+                    .to_owned(),
+            );
+        } else if self.is_over {
             fault.healed_at_ms = Some(self.healed_at_ms.unwrap_or(now_ms));
         } else if now_ms.min(until_ms) >= surely_leased_ms {
             // To apply it again would hide the gap.

@@ -1,8 +1,8 @@
 //! One fault and its evidence.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use netsplit_backend::{CutEvidence, CutState, ProbeTotals, Proof};
+use netsplit_backend::{CutEvidence, CutState, ProbeTotals, Proof, Runs};
 use netsplit_plan::{Effect, LinkFault, LinkSet, experiment::FaultObserved};
 use netsplit_spec::Links;
 use tokio::time::Instant;
@@ -32,6 +32,8 @@ pub struct Fault {
     pub(super) measured: String,
     /// Earlier errors of the emulation, which do not count against it. `None` before the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
+    /// For an upgrade: by node, what it ran before.
+    pub(super) ran: BTreeMap<String, Runs>,
     pub since_ms: u64,
     /// The planned end; `None`: it lasts until it is healed.
     pub until: Option<(Instant, u64)>,
@@ -64,6 +66,7 @@ impl Fault {
             change: None,
             measured: String::new(),
             earlier_faults: None,
+            ran: BTreeMap::new(),
             since_ms,
             until: lasts.map(|lasts| (Instant::now() + lasts, since_ms + lasts.as_millis() as u64)),
             applied_at_ms: None,
@@ -206,7 +209,8 @@ impl Fault {
             proven,
             doubt: (!proven && self.evidence.is_some()).then(evidence),
             violations: self.violations.clone(),
-            healed_at_ms: self.healed_at_ms,
+            // An upgrade lasts until its nodes run again.
+            healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || self.is_open()),
             confirmed_open: self.is_open(),
         }
     }

@@ -10,8 +10,10 @@ mod ends;
 mod evidence;
 mod fault;
 mod nodes;
+mod processes;
 mod settings;
 mod shape;
+mod upgrades;
 
 use std::{
     collections::BTreeMap,
@@ -217,6 +219,11 @@ impl FaultTable {
             fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
             fault.grow(unix_ms());
         }
+        for fault in faults.iter_mut().filter(|fault| fault.effect.upgrade().is_some()) {
+            let own =
+                self.backend.nodes().await?.into_iter().filter(|status| fault.nodes().contains(&status.name));
+            fault.ran = own.map(|status| (status.name, status.runs)).collect();
+        }
         entries.active.extend(faults);
         if let Err(error) = self.apply_all(entries).await {
             entries.active.truncate(before);
@@ -225,6 +232,14 @@ impl FaultTable {
                 tracing::warn!(%error, "cannot undo faults that could not be applied; they expire with their lease");
             }
             return Err(error);
+        }
+        // Their nodes are held now.
+        for fault in &mut entries.active[before..] {
+            if let Some(to) = upgrades::request(fault)
+                && let Err(error) = self.backend.upgrade(fault.nodes(), &to).await
+            {
+                fault.violate(format!("{:#}", anyhow::Error::from(error)));
+            }
         }
         let now = Instant::now();
         let now_ms = unix_ms();
@@ -446,6 +461,7 @@ impl FaultTable {
             cuts: cuts(&entries.active).map(cut).collect(),
             links: self.book().request(&active, &healing, self.lease),
             holds: nodes::holds(&entries.active),
+            processes: processes::holds(&entries.active),
             settings: settings.clone(),
             lease: self.lease,
         };

@@ -7,7 +7,7 @@ use netsplit_backend::{CutState, Hold, NodeHold, NodeState, NodeStatus, Proof};
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, ProcessFault};
 
-use super::{Entries, Fault, evidence::evidence};
+use super::{Entries, Fault, evidence::evidence, processes, upgrades};
 use crate::unix_ms;
 
 /// A node is silent after this time without an answer. It is called twice as often.
@@ -17,7 +17,7 @@ const LEAST_SILENT_MS: u64 = 650;
 
 /// The whole desired state.
 pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
-    let held = active.iter().filter_map(|fault| fault.effect.process());
+    let held = active.iter().filter_map(|fault| fault.effect.process()).filter(|held| held.process.is_none());
     held.flat_map(|held| held.nodes.iter().map(|node| NodeHold { node: node.clone(), hold: hold(held.what) }))
         .collect()
 }
@@ -26,7 +26,7 @@ fn hold(what: NodeFault) -> Hold {
     match what {
         NodeFault::Pause => Hold::Paused,
         NodeFault::FullDisk | NodeFault::Join => Hold::Failed,
-        NodeFault::Restart | NodeFault::Leave => Hold::Ended,
+        NodeFault::Restart | NodeFault::Upgrade | NodeFault::Leave => Hold::Ended,
         NodeFault::Kill => Hold::Killed,
     }
 }
@@ -35,9 +35,14 @@ fn hold(what: NodeFault) -> Hold {
 pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
     let now_ms = unix_ms();
     let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
+    let wanted = processes::holds(&entries.active);
+    for fault in entries.active.iter_mut().chain(&mut entries.healed).filter(|fault| !fault.is_open()) {
+        upgrades::take(fault, nodes);
+        processes::take(fault, nodes, &wanted);
+    }
     let mut expired = Vec::new();
     for fault in &mut entries.active {
-        let Some(held) = fault.effect.process().cloned() else { continue };
+        let Some(held) = of_whole_nodes(fault) else { continue };
         if let Some(node) = seen.released(&held) {
             fault.violate(format!("its lease ended before it was renewed: {node} was released"));
             expired.push(fault.id.clone());
@@ -51,12 +56,17 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
         fault.take(evidence(fault, CutState::Active, proof));
     }
     for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
-        let Some(held) = fault.effect.process().cloned() else { continue };
+        let Some(held) = of_whole_nodes(fault) else { continue };
         let proof = seen.judge_free(&held);
         let state = if proof.is_proven() { CutState::Open } else { CutState::Healing };
         fault.evidence = Some(evidence(fault, state, proof));
     }
     expired
+}
+
+/// Upgrades and faults of single processes have proofs of their own.
+fn of_whole_nodes(fault: &Fault) -> Option<ProcessFault<String>> {
+    fault.effect.process().filter(|held| held.process.is_none() && held.to.is_none()).cloned()
 }
 
 struct Seen<'a> {
@@ -151,7 +161,7 @@ mod tests {
 
     /// The proof of a fault on node `a-0`, `after_ms` after the fault was applied.
     fn seen(status: &NodeStatus, view: &NodeView, what: NodeFault, after_ms: u64, was_proven: bool) -> Proof {
-        let held = ProcessFault { what, nodes: vec!["a-0".to_owned()] };
+        let held = ProcessFault::new(what, vec!["a-0".to_owned()]);
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
         Seen { nodes, views, now_ms: SINCE + after_ms, silent_ms: SILENT_MS }
             .judge(&held, SINCE, was_proven)
@@ -167,6 +177,7 @@ mod tests {
             restarts: 0,
             paused: false,
             held: Some(Hold::Killed),
+            runs: netsplit_backend::Runs::default(),
         }
     }
 
@@ -225,7 +236,7 @@ mod tests {
     #[test]
     fn a_node_that_the_backend_no_longer_holds_was_released() {
         let free = NodeStatus { held: None, ..killed() };
-        let held = ProcessFault { what: NodeFault::Kill, nodes: vec!["a-0".to_owned()] };
+        let held = ProcessFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
         let of = |nodes: &[NodeStatus]| {
             let seen = Seen { nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS };
             (seen.released(&held).map(str::to_owned), seen.judge_free(&held).is_proven())

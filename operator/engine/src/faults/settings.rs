@@ -309,6 +309,7 @@ mod tests {
             restarts: 0,
             paused: false,
             held: None,
+            runs: netsplit_backend::Runs::default(),
         }
     }
 

@@ -150,6 +150,7 @@ impl World {
                     FaultKind::Partition { partition: vec![side, others], rest: None }
                 }
             },
+            trigger: None,
         };
         let expectation = |expect: &Expect| match *expect {
             Expect::Progress => ValidExpectation::Progress { within: time(PROGRESS_MS) },

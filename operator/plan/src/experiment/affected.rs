@@ -37,10 +37,21 @@ impl State {
         let others = || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.has(node));
         let is_ended = others().any(|(_, other)| other.ends(node));
         let is_held = others().next().is_some();
+        let process = self.faults[fault].plan.effect.process();
+        let name = |fault: &FaultState| fault.plan.effect.process().and_then(|held| held.process.clone());
+        let own = name(&self.faults[fault]);
+        // Another fault of the whole node, or an earlier one of the same process.
+        let hides = |other: &FaultState| {
+            name(other).is_none() || (name(other) == own && other.applied_at_ms.is_some())
+        };
+        let is_hidden = others().any(|(_, other)| hides(other));
         // Of two pauses that begin together, neither finds the node paused.
-        let is_paused = others().any(|(_, other)| other.applied_at_ms.is_some());
+        let is_paused = others().any(|(_, other)| other.applied_at_ms.is_some() && name(other).is_none());
         let node = &self.nodes.list[node];
-        match self.faults[fault].plan.effect.process().map(|process| process.what) {
+        match process.map(|process| process.what) {
+            Some(_) if own.is_some() => node.up && !is_hidden,
+            // What runs afterwards shows its effect.
+            Some(NodeFault::Upgrade) => true,
             // To keep a node down that another fault has released is an effect, too.
             Some(NodeFault::Kill | NodeFault::Restart | NodeFault::Leave) => {
                 node.up || (node.is_down_as_asked() && !is_ended)

@@ -144,19 +144,25 @@ impl State {
         self.ending = Some(Ending { phase, reasons, reason_codes, waited_ms: 0 });
     }
 
-    /// Derives the outcome from the expectations, all of which are judged.
-    pub(super) fn conclude(&mut self, log: &mut Log) {
-        let results: Vec<ExpectationResult> = self.expect.iter().map(Judge::result).collect();
-        let problem = |result: &ExpectationResult| Problem {
-            reason: result.reason.clone().unwrap_or(Reason::Unspecified),
+    /// The expectations that have this outcome.
+    pub(super) fn problems_of(&self, outcome: Outcome) -> Vec<Problem> {
+        let problem = |result: ExpectationResult| Problem {
+            reason: result.reason.unwrap_or(Reason::Unspecified),
             text: format!("{}: {}", result.text, result.detail),
         };
-        let of = |outcome: Outcome| {
-            results.iter().filter(|result| result.outcome == outcome).map(problem).collect::<Vec<_>>()
-        };
-        let mut failed = of(Outcome::Failed);
-        let mut invalid = of(Outcome::Invalid);
-        invalid.extend(of(Outcome::NotJudged));
+        self.expect
+            .iter()
+            .map(Judge::result)
+            .filter(|result| result.outcome == outcome)
+            .map(problem)
+            .collect()
+    }
+
+    /// Derives the outcome from the expectations, all of which are judged.
+    pub(super) fn conclude(&mut self, log: &mut Log) {
+        let mut failed = self.problems_of(Outcome::Failed);
+        let mut invalid = self.problems_of(Outcome::Invalid);
+        invalid.extend(self.problems_of(Outcome::NotJudged));
         for node in self.nodes.list.iter().filter(|_| !self.is_plain()) {
             match node.attack_acts {
                 None => {}

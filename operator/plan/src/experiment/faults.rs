@@ -217,6 +217,10 @@ impl FaultState {
                 Problem::new(Reason::FaultNotApplied, text)
             });
         };
+        // Only what runs afterwards proves an upgrade.
+        if self.plan.effect.upgrade().is_some() {
+            return None;
+        }
         if seen.proven {
             // A proof that lapses has as much time to return as the first one had.
             self.waited_ms = 0;
@@ -265,6 +269,10 @@ impl FaultState {
             self.given_at_ms = None;
             self.waited_ms = self.waited_ms.min(now_ms.saturating_sub(at_ms));
             log.note_at(at_ms, TimelineKind::FaultHealed, format!("{} healed", self.id()));
+            if seen.proven && self.plan.effect.upgrade().is_some() {
+                let proof = self.kind().words().proof;
+                log.note_at(at_ms, TimelineKind::FaultProven, format!("{} proven: {proof}", self.id()));
+            }
             // It may have been proven while no operator watched.
             if seen.proven {
                 self.proven_at_ms.get_or_insert(at_ms);
@@ -285,7 +293,10 @@ impl FaultState {
             return self.is_late().then(|| {
                 let within = seconds(self.proof_ms());
                 let text = format!("fault `{}` was not healed within {within}", self.id());
-                Problem::new(Reason::FaultNotHealed, text)
+                match self.plan.effect.upgrade() {
+                    Some(_) => not_proven(text, seen),
+                    None => Problem::new(Reason::FaultNotHealed, text),
+                }
             });
         }
         if self.open_at_ms.is_none() {
@@ -304,12 +315,15 @@ impl FaultState {
         None
     }
 
-    /// Requests the fault and its heal when they are due on the run's clock, whose zero is at `zero_ms`.
-    pub(crate) fn drive(&mut self, log: &mut Log, zero_ms: u64) {
+    /// Requests the fault once it `is_due`, and its heal when its time is over. The run's clock is zero at `zero_ms`.
+    pub(crate) fn drive(&mut self, log: &mut Log, zero_ms: u64, is_due: bool) {
         let now_ms = log.now_ms;
         if self.requested_at_ms.is_none() {
-            if now_ms < zero_ms.saturating_add(self.plan.at_ms) {
+            if !is_due {
                 return;
+            }
+            if self.plan.trigger.is_some() {
+                self.plan.at_ms = now_ms.saturating_sub(zero_ms);
             }
             self.requested_at_ms = Some(now_ms);
             self.unaffected = self.kind().nodes().to_vec();

@@ -9,6 +9,8 @@ pub const PROOF_MS: u64 = 5_000;
 pub const MEASURE_LINK_MS: u64 = 35;
 /// Added to [`PROOF_MS`] for a `restart`: the time that nodes have to exit.
 pub const ORDERLY_MS: u64 = 5_000;
+/// The same for an `upgrade` that may need another image, which a machine has to pull.
+pub const PULL_MS: u64 = 300_000;
 /// A fault may end this long before its time, because the caller has a timer of its own. Earlier is Invalid.
 pub const EARLY_MS: u64 = 500;
 /// All nodes must run, with connected block streams, within this time of the start.

@@ -48,6 +48,7 @@ mod reach;
 mod reason;
 pub(crate) mod record;
 pub(crate) mod span;
+mod triggers;
 pub(crate) mod validity;
 mod verdict;
 
@@ -73,7 +74,7 @@ use gaps::{Gap, Gaps};
 use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
 use log::{Log, Timeline, seconds};
-use nodes::{Books, Hold, Nodes};
+use nodes::{Books, Hold, NodeState, Nodes};
 use others::Others;
 use pressure::Pressure;
 use span::Span;
@@ -347,6 +348,7 @@ impl State {
         if !self.is_plain() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
+        let height_before = self.nodes.height;
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
@@ -363,7 +365,7 @@ impl State {
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() {
             let was_pending = self.phase == Phase::Pending;
-            self.move_on(log);
+            self.move_on(log, height_before);
             if was_pending && self.phase != Phase::Pending && !self.is_plain() {
                 Others::note_earlier(log, self.started_ms, &observed.other_faults);
             }
@@ -409,8 +411,8 @@ impl State {
         }
     }
 
-    /// By node, whether it runs; `None` for a node that another fault holds. Empty for a fault that waits for
-    /// no node.
+    /// By node, whether it runs; `None` for a node that another fault holds, or that has exited at its start.
+    /// Empty for a fault that waits for no node.
     fn seen_up(&self, observed: &Observed, fault: usize) -> Vec<Option<bool>> {
         if !self.faults[fault].waits_for_nodes() {
             return Vec::new();
@@ -418,7 +420,10 @@ impl State {
         let runs = |name: &str| observed.nodes.iter().any(|seen| seen.name == name && seen.up);
         let others = || self.faults.iter().enumerate().filter(|(other, _)| *other != fault);
         let nodes = self.nodes.list.iter().enumerate();
-        nodes.map(|(n, node)| (!others().any(|(_, other)| other.has(n))).then(|| runs(&node.name))).collect()
+        let is_awaited = |n: usize, node: &NodeState| {
+            !node.has_failed_to_return() && !others().any(|(_, other)| other.has(n))
+        };
+        nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
     }
 
     /// An error of the link emulation since the run began: it lost packets, or let them pass unshaped.

@@ -29,6 +29,9 @@ pub(crate) struct NodeState {
     pub up: bool,
     pub following: bool,
     restarts: Option<u32>,
+    /// Its restarts when a fault last kept it down; `None` again once it runs, and that fault is over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restarts_when_held: Option<u32>,
     /// It has been seen running: from then on its absence is an exit.
     was_up: bool,
     /// When its last exit was observed.
@@ -234,12 +237,34 @@ impl NodeState {
         !self.up && self.ended == Some(Ended::AsAsked)
     }
 
+    /// A fault has released it, and its new process has ended by itself.
+    pub fn has_failed_to_return(&self) -> bool {
+        self.restarts_when_held.is_some() && self.ended == Some(Ended::ByItself)
+    }
+
+    /// A process that ends at its start may never be seen running, or only before its fault is seen to be over.
+    fn see_return(&mut self, log: &mut Log, seen: &NodeObserved) {
+        if seen.is_held_down {
+            self.restarts_when_held = self.restarts_when_held.max(Some(seen.restarts));
+        } else if (seen.up && self.ended.is_none()) || self.is_restarted_by_hand(seen) {
+            self.restarts_when_held = None;
+        } else if let Some(how) = seen.ending.as_ref().filter(|_| !seen.up)
+            && self.restarts_when_held.is_some_and(|before| seen.restarts > before)
+            && self.ended != Some(Ended::ByItself)
+        {
+            log.note(TimelineKind::NodeDown, format!("{} exited at its start", self.name));
+            self.ended = Some(Ended::ByItself);
+            self.exit.get_or_insert_with(|| Exit { at_ms: log.now_ms, how: format!("{how} at its start") });
+        }
+    }
+
     /// Whether a user has asked for its restart since the last step.
     pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
     fn see(&mut self, log: &mut Log, seen: &NodeObserved, Hold { is_ended, stays_ended, .. }: Hold) {
+        self.see_return(log, seen);
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
         let is_asked_by_others = seen.is_held_down || self.is_restarted_by_hand(seen);

@@ -17,8 +17,9 @@ impl State {
         log.note(TimelineKind::Phase, format!("{phase}: {text}"));
     }
 
-    /// Several phases may pass in one step.
-    pub(super) fn move_on(&mut self, log: &mut Log) {
+    /// Several phases may pass in one step. `height_before` is the chain's height at the last one.
+    pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64) {
+        let could_begin_faults = self.phase == Phase::Running && height_before > 0;
         if self.phase == Phase::Pending {
             self.pending(log);
         }
@@ -28,7 +29,10 @@ impl State {
         if matches!(self.phase, Phase::Running | Phase::Recovering)
             && let Some(zero_ms) = self.zero_ms
         {
-            self.run(log, zero_ms);
+            self.see_heights_of_faults(log, zero_ms, could_begin_faults.then_some(height_before));
+            if self.ending.is_none() {
+                self.run(log, zero_ms);
+            }
         }
     }
 
@@ -93,9 +97,11 @@ impl State {
     }
 
     fn run(&mut self, log: &mut Log, zero_ms: u64) {
-        for (n, fault) in self.faults.iter_mut().enumerate() {
+        for n in 0..self.faults.len() {
+            let is_due = self.is_due(n, log.now_ms, zero_ms);
+            let fault = &mut self.faults[n];
             let healing = fault.heal_requested_at_ms.is_some();
-            fault.drive(log, zero_ms);
+            fault.drive(log, zero_ms, is_due);
             if !healing && fault.heal_requested_at_ms.is_some() {
                 self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
             }
@@ -142,7 +148,7 @@ impl State {
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
     }
 
-    fn judge(&mut self, log: &mut Log, at_end: bool) {
+    pub(super) fn judge(&mut self, log: &mut Log, at_end: bool) {
         self.with_judges(log.now_ms, at_end, |judge, record| {
             if judge.judge(record) {
                 let result = judge.result();

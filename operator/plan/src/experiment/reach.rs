@@ -101,7 +101,7 @@ mod tests {
     }
 
     fn kill(nodes: &[NodeIndex]) -> Effect {
-        Effect::Process(ProcessFault { what: NodeFault::Kill, nodes: nodes.to_vec() })
+        Effect::Process(ProcessFault::new(NodeFault::Kill, nodes.to_vec()))
     }
 
     fn cut(from: &[NodeIndex], to: &[NodeIndex]) -> Effect {

@@ -13,7 +13,7 @@ mod stored;
 
 use std::fmt::{self, Display};
 
-use netsplit_spec::{FaultKind, NodeFault, NodeIndex, Ramp, ValidFault};
+use netsplit_spec::{FaultKind, NodeFault, NodeIndex, Ramp, Trigger, Upgrade, ValidFault};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
@@ -81,7 +81,13 @@ pub trait Kind<N> {
 impl<N: Clone + Ord> Effect<N> {
     /// What a fault of the spec does. Only a `link` has a `ramp`.
     pub fn of(kind: &FaultKind<N>, ramp: Option<Ramp>) -> Self {
-        let process = |what, nodes: &[N]| Self::Process(ProcessFault { what, nodes: nodes.to_vec() });
+        let process = |what, nodes: &[N]| Self::Process(ProcessFault::new(what, nodes.to_vec()));
+        let one = |what, nodes: &[N], name: &String| {
+            Self::Process(ProcessFault {
+                process: Some(name.clone()),
+                ..ProcessFault::new(what, nodes.to_vec())
+            })
+        };
         match kind {
             FaultKind::Partition { partition, .. } => {
                 Self::Cut(CutFault { link_sets: LinkSet::between_sides(partition) })
@@ -93,6 +99,12 @@ impl<N: Clone + Ord> Effect<N> {
                 link_sets: LinkSet::between(&link.from, &link.to, link.one_way),
                 links: link.links,
                 ramp,
+            }),
+            FaultKind::KillOne { kill, process } => one(NodeFault::Kill, kill, process),
+            FaultKind::PauseOne { pause, process } => one(NodeFault::Pause, pause, process),
+            FaultKind::Upgrade { upgrade, to, .. } => Self::Process(ProcessFault {
+                to: Some(to.clone()),
+                ..ProcessFault::new(NodeFault::Upgrade, upgrade.clone())
             }),
             FaultKind::Kill { kill } => process(NodeFault::Kill, kill),
             FaultKind::Pause { pause } => process(NodeFault::Pause, pause),
@@ -147,9 +159,12 @@ impl<N> Effect<N> {
                 links: link.links,
                 ramp: link.ramp,
             }),
-            Self::Process(process) => {
-                Effect::Process(ProcessFault { what: process.what, nodes: rename(&process.nodes) })
-            }
+            Self::Process(process) => Effect::Process(ProcessFault {
+                what: process.what,
+                nodes: rename(&process.nodes),
+                process: process.process.clone(),
+                to: process.to.clone(),
+            }),
             Self::Clock(clock) => {
                 Effect::Clock(ClockFault { nodes: rename(&clock.nodes), offset: clock.offset })
             }
@@ -169,6 +184,11 @@ impl<N> Effect<N> {
 
     pub fn process(&self) -> Option<&ProcessFault<N>> {
         if let Self::Process(process) = self { Some(process) } else { None }
+    }
+
+    /// What the nodes of an upgrade run afterwards.
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        self.process()?.to.as_deref()
     }
 
     pub fn clock(&self) -> Option<&ClockFault<N>> {
@@ -193,7 +213,9 @@ impl<N: Display> Display for Effect<N> {
 #[serde(from = "stored::StoredFault", into = "stored::StoredFault")]
 pub struct PlannedFault {
     pub id: String,
+    /// With a `trigger` it is a guess until the fault begins.
     pub at_ms: u64,
+    pub trigger: Option<Trigger>,
     pub lasts_ms: u64,
     pub effect: Effect,
 }
@@ -203,6 +225,7 @@ impl PlannedFault {
         Self {
             id: fault.id.clone(),
             at_ms: fault.at.as_millis() as u64,
+            trigger: fault.trigger,
             lasts_ms: fault.lasts.as_millis() as u64,
             effect: Effect::of(&fault.kind, fault.ramp),
         }

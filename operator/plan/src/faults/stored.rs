@@ -3,7 +3,7 @@
 //!
 //! Fields may be added, each with a default; none is renamed or removed.
 
-use netsplit_spec::{Links, NodeIndex, Ramp};
+use netsplit_spec::{Links, NodeIndex, Ramp, Trigger};
 use serde::{Deserialize, Serialize};
 
 use super::{ClockFault, CutFault, Effect, LinkFault, LinkSet, PlannedFault, ProcessFault};
@@ -12,6 +12,8 @@ use super::{ClockFault, CutFault, Effect, LinkFault, LinkSet, PlannedFault, Proc
 pub(super) struct StoredFault {
     id: String,
     at_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trigger: Option<Trigger>,
     lasts_ms: u64,
     /// Of a fault that is done to links.
     #[serde(rename = "rects")]
@@ -40,10 +42,11 @@ struct StoredLinkSet {
 
 impl From<PlannedFault> for StoredFault {
     fn from(fault: PlannedFault) -> Self {
-        let PlannedFault { id, at_ms, lasts_ms, effect } = fault;
+        let PlannedFault { id, at_ms, trigger, lasts_ms, effect } = fault;
         let nothing = Self {
             id,
             at_ms,
+            trigger,
             lasts_ms,
             link_sets: Vec::new(),
             links: None,
@@ -69,7 +72,8 @@ impl From<PlannedFault> for StoredFault {
 
 impl From<StoredFault> for PlannedFault {
     fn from(stored: StoredFault) -> Self {
-        let StoredFault { id, at_ms, lasts_ms, link_sets, links, ramp, held, clocks, effect } = stored;
+        let StoredFault { id, at_ms, trigger, lasts_ms, link_sets, links, ramp, held, clocks, effect } =
+            stored;
         let link_sets =
             link_sets.into_iter().map(|StoredLinkSet { from, to }| LinkSet { from, to }).collect();
         let effect = effect.unwrap_or(match (held, clocks, links) {
@@ -78,7 +82,7 @@ impl From<StoredFault> for PlannedFault {
             (None, None, Some(links)) => Effect::Link(LinkFault { link_sets, links, ramp }),
             (None, None, None) => Effect::Cut(CutFault { link_sets }),
         });
-        Self { id, at_ms, lasts_ms, effect }
+        Self { id, at_ms, trigger, lasts_ms, effect }
     }
 }
 

@@ -14,5 +14,6 @@ mod reasons;
 mod restarts;
 mod stored;
 mod timelines;
+mod upgrades;
 mod validity;
 mod world;

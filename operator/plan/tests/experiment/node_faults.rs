@@ -44,7 +44,7 @@ fn the_action_has_the_nodes_and_what_is_done_to_them() {
         Action::ApplyFault(fault) => Some(&fault.effect),
         _ => None,
     });
-    let effect = Effect::Process(ProcessFault { what: NodeFault::Pause, nodes: vec![4, 5] });
+    let effect = Effect::Process(ProcessFault::new(NodeFault::Pause, vec![4, 5]));
     assert_eq!(applied, Some(&effect));
 }
 

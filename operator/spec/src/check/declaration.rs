@@ -1,14 +1,11 @@
 //! Rules of a declared chain. Those of its templates and expressions need their language, and are not here.
 
-use super::{label, testnet::between};
+use super::{label, software, testnet::between};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
-use crate::units::clip;
 
 /// Those of the link agent's probes, and of its answer to the kubelet.
 const RESERVED_PORTS: std::ops::RangeInclusive<u16> = 26_603..=26_605;
-/// The folder in which a node's launcher keeps its records.
-const RESERVED_FOLDER: &str = ".netsplit";
 
 pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if chain.name == "netsplit" {
@@ -17,7 +14,10 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         label(report, "metadata.name", &chain.name);
     }
     ports(report, chain);
-    names(report, chain);
+    software::identifiers(report, "spec.keys", chain.keys.keys());
+    software::identifiers(report, "spec.env", chain.env.keys());
+    software::files(report, "spec.files", &chain.files);
+    software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
     if let FinalityRule::Depth(depth) = chain.finality {
         between(report, "spec.finality.depth", depth.into(), 1, 200);
     }
@@ -53,31 +53,5 @@ fn ports(report: &mut Report, chain: &Declaration) {
                 format!("netsplit's probes use 26603 to 26605: give the node another port than {port}");
             report.problem(&format!("spec.ports.{field}"), message);
         }
-    }
-}
-
-fn names(report: &mut Report, chain: &Declaration) {
-    let is_identifier = |name: &str| {
-        name.starts_with(|first: char| !first.is_ascii_digit())
-            && name.chars().all(|one| one.is_ascii_alphanumeric() || one == '_')
-    };
-    let keys = chain.keys.keys().map(|name| ("keys", name));
-    for (field, name) in keys.chain(chain.env.keys().map(|name| ("env", name))) {
-        if !is_identifier(name) {
-            let message = "a name has letters, digits and `_`, and begins with no digit";
-            report.problem(&format!("spec.{field}.{}", clip(name)), message);
-        }
-    }
-    for path in chain.files.keys() {
-        let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
-        let below = format!("{path}/");
-        let why = if path.split('/').any(is_odd) {
-            "is no path below the node's folder: write for example `config/genesis.json`"
-        } else if path == "data" || chain.files.keys().any(|other| other.starts_with(&below)) {
-            "is a folder: give the file another name"
-        } else {
-            continue;
-        };
-        report.problem(&format!("spec.files.{}", clip(path)), why);
     }
 }

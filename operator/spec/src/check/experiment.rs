@@ -7,7 +7,7 @@ use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;
 use crate::capabilities::{Capabilities, Feature};
-use crate::experiment::{Experiment, FaultKind, Ramp};
+use crate::experiment::{Experiment, Fault, FaultKind, Ramp};
 use crate::read::experiment::{Draft, ExpectDraft, FaultDraft};
 use crate::report::Report;
 use crate::units::{clip, format_duration};
@@ -20,7 +20,7 @@ pub(crate) const MAX_SIDES: usize = 1_000;
 pub(crate) const MAX_SELECTORS: usize = 1_000;
 
 /// A fault must last long enough to be proven, and end within a day.
-pub(crate) const LASTS: (Duration, Duration) = (Duration::from_secs(1), Experiment::LONGEST_FAULT);
+pub(crate) const LASTS: (Duration, Duration) = (Fault::SHORTEST, Experiment::LONGEST_FAULT);
 pub(super) const LATEST_START: Duration = Duration::from_hours(24);
 /// The limit of the same field of a Job.
 pub(crate) const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
@@ -61,13 +61,17 @@ pub(crate) fn check(
     }
     let ids = fault_ids(report, draft);
     times(report, draft);
-    let occurrences = repeats::occurrences(report, draft, &ids);
+    let occurrences = repeats::occurrences(report, draft, &ids, context);
     let mut resolver = context.map(|context| Resolver::new(context, &draft.experiment.name));
     let mut whole = true;
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
+        bounded(report, &format!("{path}.inTurn"), fault.in_turn(), (Duration::ZERO, LONGEST_WATCH));
+        if fault.height == Some(0) {
+            report.problem(&format!("{path}.height"), "0 is too small: the first block has height 1");
+        }
         if let Some(resolver) = &mut resolver {
             let own = occurrences.iter().filter(|occurrence| occurrence.fault == n);
             resolver.add(report, &path, fault, &ids[n], own);
@@ -168,7 +172,7 @@ fn times(report: &mut Report, draft: &Draft) {
         let message = format!("{seconds} is too large: the maximum is {MAX_TTL_SECONDS}");
         report.problem("spec.ttlSecondsAfterFinished", message);
     }
-    let first = draft.faults.iter().filter_map(|fault| fault.at).min();
+    let first = draft.faults.iter().filter(|fault| fault.height.is_none()).filter_map(|fault| fault.at).min();
     if let (Some(baseline), Some(first)) = (draft.experiment.baseline, first)
         && baseline > first
     {
@@ -408,6 +412,13 @@ fn faults_of(
             report.problem(&format!("{path}.after"), message);
         }
         return (!found.is_empty()).then_some(found);
+    }
+    if experiment.faults.len() > 1 && experiment.faults.iter().any(|fault| fault.height.is_some()) {
+        report.problem(
+            path,
+            "needs `after` with a fault's name: with a `height`, it is not known which is the last",
+        );
+        return None;
     }
     let time = |n: usize| {
         let occurrence = &occurrences[n];

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::selector::is_random;
-use super::{NodeSelector, NodeTable, links};
+use super::{NodeSelector, NodeTable, links, software};
 use crate::capabilities::{Capabilities, Feature};
 use crate::experiment::{Cut, FaultKind, Rest};
 use crate::links::LinkChange;
 use crate::report::Report;
+use crate::software::MAIN_PROCESS;
 use crate::suggest;
 use crate::testnet::Role;
 use crate::units::{Offset, clip, format_duration};
@@ -47,6 +48,21 @@ pub(crate) fn check(
         }
         FaultKind::Cut { cut } => cut_of(report, &format!("{path}.cut"), cut, selection),
         FaultKind::Link { link } => link_of(report, &format!("{path}.link"), link, selection),
+        FaultKind::KillOne { kill, process } => {
+            let nodes = selected(report, &format!("{path}.kill"), kill, selection)?;
+            with_process(report, path, nodes, process, selection.table)
+                .map(|kill| FaultKind::KillOne { kill, process: process.clone() })
+        }
+        FaultKind::PauseOne { pause, process } => {
+            let nodes = selected(report, &format!("{path}.pause"), pause, selection)?;
+            with_process(report, path, nodes, process, selection.table)
+                .map(|pause| FaultKind::PauseOne { pause, process: process.clone() })
+        }
+        FaultKind::Upgrade { upgrade, to, .. } => {
+            software::upgrade(report, &format!("{path}.to"), to);
+            selected(report, &format!("{path}.upgrade"), upgrade, selection)
+                .map(|upgrade| FaultKind::Upgrade { upgrade, to: to.clone(), in_turn: None })
+        }
         FaultKind::Kill { kill } => {
             selected(report, &format!("{path}.kill"), kill, selection).map(|kill| FaultKind::Kill { kill })
         }
@@ -79,6 +95,30 @@ pub(crate) fn check(
         FaultKind::FullDisk { disk, full } => disk_of(report, path, disk, chain, selection)
             .map(|disk| FaultKind::FullDisk { disk, full: *full }),
     }
+}
+
+fn with_process(
+    report: &mut Report,
+    path: &str,
+    nodes: Vec<NodeIndex>,
+    process: &str,
+    table: &NodeTable,
+) -> Nodes {
+    for node in &nodes {
+        let name = table.name(*node);
+        let sidecars = table.sidecars(*node).iter().map(String::as_str);
+        let known: Vec<&str> = sidecars.chain([MAIN_PROCESS]).collect();
+        let message = if known.len() == 1 {
+            format!("`{name}` has no `sidecars`: remove `process`, or name other nodes")
+        } else if known.contains(&process) {
+            continue;
+        } else {
+            format!("`{name}`: {}", suggest::unknown("process", process, &known))
+        };
+        report.problem(&format!("{path}.process"), message);
+        return None;
+    }
+    Some(nodes)
 }
 
 fn disk_of(

@@ -12,12 +12,14 @@ pub(crate) mod regions;
 mod repeats;
 mod roles;
 mod selector;
+mod software;
 mod standing;
 pub(crate) mod testnet;
 
 pub(crate) use node_table::NodeTable;
 pub(crate) use selector::NodeSelector;
 pub use selector::select;
+pub use software::{Place, fits};
 pub use standing::Standing;
 pub use testnet::MAX_VALIDATORS;
 pub(crate) use testnet::region_name;

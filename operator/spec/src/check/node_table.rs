@@ -18,6 +18,8 @@ pub(crate) struct NodeTable {
     /// By index.
     roles: Vec<Role>,
     attacks: Vec<Option<Attack>>,
+    /// By group, its nodes and the names of their sidecars.
+    sidecars: Vec<(std::ops::Range<NodeIndex>, Vec<String>)>,
     /// Includes regions without a node.
     regions: BTreeMap<String, Vec<NodeIndex>>,
     /// The testnet's.
@@ -63,6 +65,8 @@ impl NodeTable {
         let mut groups = BTreeMap::new();
         let (mut roles, mut attacks) = (Vec::new(), Vec::new());
         let mut regions: BTreeMap<String, Vec<NodeIndex>> = BTreeMap::new();
+        let chain = testnet.declared();
+        let mut sidecars = Vec::new();
         for group in &testnet.nodes {
             let first = roles.len();
             for region in &group.regions {
@@ -76,6 +80,8 @@ impl NodeTable {
                 attacks.push(group.conduct.byzantine);
             }
             groups.insert(group.name.clone(), first..roles.len());
+            let all = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
+            sidecars.push((first..roles.len(), all.map(|sidecar| sidecar.name.clone()).collect()));
         }
         Self {
             finality: finality(testnet, &roles),
@@ -84,6 +90,7 @@ impl NodeTable {
             groups,
             roles,
             attacks,
+            sidecars,
             regions,
             seed: testnet.seed(),
             standing: Standing::assumed(testnet),
@@ -105,6 +112,11 @@ impl NodeTable {
 
     pub fn attack(&self, index: NodeIndex) -> Option<Attack> {
         self.attacks[index]
+    }
+
+    pub fn sidecars(&self, index: NodeIndex) -> &[String] {
+        let group = self.sidecars.partition_point(|(nodes, _)| nodes.end <= index);
+        &self.sidecars[group].1
     }
 
     /// A node by its name.

@@ -8,7 +8,7 @@ use crate::experiment::FaultKind;
 use crate::read::experiment::{Draft, FaultDraft};
 use crate::report::Report;
 use crate::units::format_duration;
-use crate::valid::{LiveFault, NodeIndex, Pick, ValidFault};
+use crate::valid::{LiveFault, NodeIndex, Pick, Trigger, ValidFault};
 
 /// From the heal of a fault to its next start: the heal must be observed.
 const HEAL_TIME: Duration = Duration::from_secs(1);
@@ -20,20 +20,91 @@ pub(super) struct Occurrence {
     /// Index in the spec.
     pub fault: usize,
     pub id: String,
+    /// With a trigger it is a guess.
     pub at: Option<Duration>,
+    pub trigger: Option<Trigger>,
+}
+
+/// How often a fault runs.
+#[derive(Clone, Copy)]
+struct Series {
+    count: u32,
+    /// From the heal of one occurrence to the next.
+    pause: Duration,
+}
+
+impl FaultDraft {
+    /// The pause between the turns of an upgrade.
+    pub(super) fn in_turn(&self) -> Option<Duration> {
+        match &self.kind {
+            Some(FaultKind::Upgrade { in_turn, .. }) => *in_turn,
+            _ => None,
+        }
+    }
+}
+
+/// One for each node, if an upgrade takes turns. A problem of its selectors is reported when it is resolved.
+fn turns(
+    path: &str,
+    fault: &FaultDraft,
+    scope: &str,
+    context: Option<&TestnetContext<'_>>,
+) -> Option<Series> {
+    let Some(FaultKind::Upgrade { upgrade, in_turn: Some(pause), .. }) = &fault.kind else { return None };
+    let table = context?.table;
+    let mut selection = NodeSelector::new(table, scope).with(&table.standing);
+    let nodes =
+        fault::selected(&mut Report::reading(""), &format!("{path}.upgrade"), upgrade, &mut selection)?;
+    Some(Series { count: nodes.len() as u32, pause: *pause })
+}
+
+/// The occurrences of a fault whose times are not known beforehand: each begins after the one before.
+fn chained(
+    n: usize,
+    id: &str,
+    fault: &FaultDraft,
+    series: Option<Series>,
+    block_time: Duration,
+) -> Vec<Occurrence> {
+    let earliest_ms = fault.at.unwrap_or_default().as_millis() as u64;
+    let first = fault.height.map(|height| Trigger::Height { height, earliest_ms });
+    let reached = fault.height.map(|height| block_time.saturating_mul(height.try_into().unwrap_or(u32::MAX)));
+    let at = fault.at.map(|at| at.max(reached.unwrap_or_default().min(LATEST_START)));
+    let Some(Series { count, pause }) = series else {
+        return vec![Occurrence { fault: n, id: id.to_owned(), at, trigger: first }];
+    };
+    let every = fault.lasts.unwrap_or_default().saturating_add(pause);
+    let occurrence = |time: u32| Occurrence {
+        fault: n,
+        id: format!("{id}/{}", time + 1),
+        at: at.map(|at| at.saturating_add(every.saturating_mul(time))),
+        trigger: if time == 0 {
+            first
+        } else {
+            Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64 })
+        },
+    };
+    (0..count).map(occurrence).collect()
 }
 
 /// In the order of the spec. Expectations refer to a fault by its index in this list.
-pub(super) fn occurrences(report: &mut Report, draft: &Draft, ids: &[String]) -> Vec<Occurrence> {
+pub(super) fn occurrences(
+    report: &mut Report,
+    draft: &Draft,
+    ids: &[String],
+    context: Option<&TestnetContext<'_>>,
+) -> Vec<Occurrence> {
+    let block_time = context.map_or(Duration::ZERO, |context| context.block_time);
     let mut all = Vec::new();
     // Too many are counted, not listed.
     let mut unlisted = 0;
     for (n, fault) in draft.faults.iter().enumerate() {
+        let path = format!("spec.faults[{n}]");
         let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
-            all.push(Occurrence { fault: n, id: ids[n].clone(), at: fault.at });
+            let turns = turns(&path, fault, &draft.experiment.name, context);
+            all.extend(chained(n, &ids[n], fault, turns, block_time));
             continue;
         };
-        let path = format!("spec.faults[{n}]");
         if repeat == 0 || repeat as usize > MAX_FAULTS {
             report.problem(&format!("{path}.repeat"), format!("must be between 1 and {MAX_FAULTS}"));
             continue;
@@ -53,10 +124,20 @@ pub(super) fn occurrences(report: &mut Report, draft: &Draft, ids: &[String]) ->
             let message = format!("the last repeat would start at {last}: at most {most} is allowed");
             report.problem(&format!("{path}.repeat"), message);
         }
-        let occurrence =
-            |time: u32| Occurrence { fault: n, id: format!("{}/{}", ids[n], time + 1), at: start(time) };
+        let occurrence = |time: u32| Occurrence {
+            fault: n,
+            id: format!("{}/{}", ids[n], time + 1),
+            at: start(time),
+            trigger: None,
+        };
         let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
-        all.extend((0..listed).map(occurrence));
+        if fault.height.is_some() {
+            let series =
+                Series { count: listed, pause: every.saturating_sub(fault.lasts.unwrap_or_default()) };
+            all.extend(chained(n, &ids[n], fault, Some(series), block_time));
+        } else {
+            all.extend((0..listed).map(occurrence));
+        }
         unlisted += (repeat - listed) as usize;
     }
     if all.len() > MAX_FAULTS {
@@ -102,15 +183,31 @@ impl<'a> Resolver<'a> {
         let Some(written) = &fault.kind else { return };
         let Some(mut resolved) = self.resolve(report, path, written, self.experiment, id) else { return };
         let Some(lasts) = fault.lasts else { return };
-        for (turn, Occurrence { id, at, .. }) in occurrences.enumerate() {
+        if fault.in_turn().is_some() && resolved.live.is_some() {
+            let message =
+                "needs nodes that are known before the run: name them without `stake:` and `leader:`";
+            report.problem(&format!("{path}.inTurn"), message);
+        }
+        for (turn, Occurrence { id, at, trigger, .. }) in occurrences.enumerate() {
             if turn > 0 && resolved.differs_next {
                 let scope = format!("{}/{turn}", self.experiment);
                 let Some(next) = self.resolve(report, path, written, &scope, id) else { return };
                 resolved = next;
             }
             if let Some(at) = at.filter(|_| !self.context.is_check_only) {
-                let Resolved { kind, live, .. } = resolved.clone();
-                self.faults.push(ValidFault { id: id.clone(), at, lasts, ramp: fault.ramp, kind, live });
+                let Resolved { mut kind, live, .. } = resolved.clone();
+                if let (FaultKind::Upgrade { upgrade, .. }, Some(_)) = (&mut kind, fault.in_turn()) {
+                    *upgrade = upgrade.get(turn).into_iter().copied().collect();
+                }
+                self.faults.push(ValidFault {
+                    id: id.clone(),
+                    at,
+                    trigger: *trigger,
+                    lasts,
+                    ramp: fault.ramp,
+                    kind,
+                    live,
+                });
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{MAX_NAME, NodeTable, consensus, label, peers, pods, regions, roles};
+use super::{MAX_NAME, NodeTable, consensus, label, peers, pods, regions, roles, software};
 use crate::capabilities::Feature;
 use crate::report::Report;
 use crate::table::Table;
@@ -66,6 +66,7 @@ pub(crate) fn check(
         storage(report, size);
     }
     pods::check(report, testnet);
+    software::groups(report, testnet);
     if let Some(retention) = &testnet.retention {
         between(report, "spec.retention.blocks", retention.blocks, MIN_RETAINED_BLOCKS, u64::MAX);
         if !testnet.capabilities().has(Feature::Retention) {

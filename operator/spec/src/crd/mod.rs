@@ -25,7 +25,7 @@ pub use status::{
     Condition, ConditionStatus, Progress, set_condition, set_progress, set_progress_of_verdict,
 };
 pub use testnet::{Testnet, TestnetSpec};
-pub use testnet_status::{AcceptedSpec, LinkStatus, LinksStatus, TestnetStatus};
+pub use testnet_status::{AcceptedSpec, LinkStatus, LinksStatus, SoftwareStatus, TestnetStatus};
 
 use crate::spec_of;
 

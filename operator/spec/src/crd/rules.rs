@@ -99,8 +99,20 @@ pub(crate) fn experiment() -> Value {
 pub(crate) fn fault() -> Value {
     json!({ "x-kubernetes-validations": [
         {
-            "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk)].filter(given, given).size() == 1",
-            "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock` and `disk`",
+            "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk), has(self.upgrade)].filter(given, given).size() == 1",
+            "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock`, `disk` and `upgrade`",
+        },
+        {
+            "rule": "(has(self.at) || has(self.height)) && (has(self.__for__) || has(self.upgrade))",
+            "message": "a fault needs `at` or `height`, and `for` unless it is an `upgrade`",
+        },
+        {
+            "rule": "has(self.upgrade) == has(self.to) && (!has(self.inTurn) || has(self.upgrade))",
+            "message": "an `upgrade` needs `to`, and no other fault has `to` or `inTurn`",
+        },
+        {
+            "rule": "!has(self.process) || has(self.kill) || has(self.pause)",
+            "message": "only a `kill` or a `pause` has a `process`: remove it",
         },
         {
             "rule": "has(self.clock) == has(self.offset)",

@@ -34,6 +34,9 @@ pub struct TestnetStatus {
     /// Links that are shaped or cut; absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub links: Option<LinksStatus>,
+    /// What the nodes run; one entry for all that run the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub software: Vec<SoftwareStatus>,
     /// Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
@@ -41,6 +44,21 @@ pub struct TestnetStatus {
     /// The spec that the testnet goes on with if a later one is refused; absent if it is very large.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedSpec>,
+}
+
+/// What some nodes run. A text is empty if it is not known.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SoftwareStatus {
+    /// Their names.
+    pub nodes: Vec<String>,
+    /// As the nodes tell it.
+    pub version: String,
+    /// The first word of their command.
+    pub program: String,
+    /// As their pods name it.
+    pub image: String,
+    /// Of the image, as the kubelet reports it.
+    pub digest: String,
 }
 
 /// The newest spec that the operator has accepted.

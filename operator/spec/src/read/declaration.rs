@@ -22,17 +22,27 @@ pub(crate) fn read(
     files: Option<&Tables<'_>>,
 ) -> Declaration {
     let mut declaration = Declaration { name, ..super::spec(report, spec) };
-    for (path, file) in &mut declaration.files {
+    fill(report, "spec.files", &mut declaration.files, files);
+    declaration
+}
+
+/// Replaces each `from` by the text of that file. `place` is the path of the map.
+pub(crate) fn fill(
+    report: &mut Report,
+    place: &str,
+    given: &mut BTreeMap<String, ChainFile>,
+    files: Option<&Tables<'_>>,
+) {
+    for (path, file) in given {
         let Some((files, from)) = files.zip(file.from.as_ref()) else { continue };
         match files.text(from) {
             Ok(text) => *file = ChainFile { text: Some(text.to_owned()), from: None, ..file.clone() },
             Err(why) => {
                 let message = format!("cannot read `{}`: {why}", clip(from));
-                report.problem(&format!("spec.files.{}.from", clip(path)), message);
+                report.problem(&format!("{place}.{}.from", clip(path)), message);
             }
         }
     }
-    declaration
 }
 
 /// A structural schema has no type for text or a map.

@@ -7,15 +7,16 @@ use serde_json::json;
 use super::{Fields, number, text};
 use crate::check::experiment::MAX_SIDES;
 use crate::experiment::{Cut, FaultKind, Rest};
-use crate::form::{Form, HasForm, Written, list, selectors};
+use crate::form::{Form, HasForm, Written, label, list, selectors};
 use crate::links::LinkChange;
 use crate::report::Report;
+use crate::software::Upgrade;
 use crate::tree::{Node, Value};
 use crate::units::Offset;
 
 /// A fault has one of these fields.
-pub(crate) const FAULT_KINDS: [&str; 10] =
-    ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk"];
+pub(crate) const FAULT_KINDS: [&str; 11] =
+    ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk", "upgrade"];
 
 #[derive(Written)]
 pub(crate) struct Action {
@@ -37,6 +38,9 @@ pub(crate) struct Action {
     /// Nodes or groups that are stopped (SIGSTOP), and continue after the fault.
     #[field(form = selectors())]
     pause: Option<Vec<String>>,
+    /// Only for a `kill` or a `pause`: it hits only this sidecar of each node, or with `node` only the node itself.
+    #[field(form = label())]
+    process: Option<String>,
     /// Nodes or groups that are terminated (SIGTERM), and started again after the fault.
     #[field(form = selectors())]
     restart: Option<Vec<String>>,
@@ -58,6 +62,23 @@ pub(crate) struct Action {
     delay: Option<Duration>,
     /// Only for a `disk`: each write fails, so the nodes exit. They are started again after the fault.
     full: Option<bool>,
+    /// Nodes or groups that are terminated (SIGTERM), and started with their data into `to`, which they keep.
+    #[field(form = selectors())]
+    upgrade: Option<Vec<String>>,
+    /// Only for an `upgrade`: what the nodes run afterwards. `{}` takes them back to what their groups have.
+    #[field(form = Upgrade::form().whole())]
+    to: Option<Upgrade>,
+    /// Only for an `upgrade`: one node after the other, each this long after the last one runs again; up to 1h.
+    in_turn: Option<Duration>,
+}
+
+/// `at` and `for` are needed, unless another field stands in for them.
+pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
+    for (field, example, unless) in [("at", "at: 5s", "height"), ("for", "for: 15s", "upgrade")] {
+        if fault.get(unless).is_none() && fault.need(report, field, example).is_none() {
+            report.not_read(&fault.path(field));
+        }
+    }
 }
 
 pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Option<FaultKind> {
@@ -68,6 +89,17 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
         ["partition"] => Some(FaultKind::Partition { partition: read.partition?, rest: read.rest }),
         ["cut"] => Some(FaultKind::Cut { cut: read.cut? }),
         ["link"] => Some(FaultKind::Link { link: read.link? }),
+        ["kill"] if fault.get("process").is_some() => {
+            Some(FaultKind::KillOne { kill: read.kill?, process: read.process? })
+        }
+        ["pause"] if fault.get("process").is_some() => {
+            Some(FaultKind::PauseOne { pause: read.pause?, process: read.process? })
+        }
+        ["upgrade"] if read.in_turn.is_none() && fault.get("inTurn").is_some() => None,
+        ["upgrade"] => {
+            fault.need(report, "to", "to: {program: ./my-node-v2}");
+            Some(FaultKind::Upgrade { upgrade: read.upgrade?, to: Box::new(read.to?), in_turn: read.in_turn })
+        }
         ["kill"] => Some(FaultKind::Kill { kill: read.kill? }),
         ["pause"] => Some(FaultKind::Pause { pause: read.pause? }),
         ["restart"] => Some(FaultKind::Restart { restart: read.restart? }),
@@ -87,7 +119,8 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
                 &fault.path,
                 "does nothing: write `partition: [[a, b], [c, d]]`, `cut: {from: [a], to: [b]}`, \
                  `link: {from: [a], to: [b], latency: 80ms}`, `kill: [a]`, `pause: [a]`, `restart: [a]`, \
-                 `leave: [a]`, `join: [a]`, `clock: [a]` with `offset: 2s` or `disk: [a]` with `delay: 200ms`",
+                 `leave: [a]`, `join: [a]`, `clock: [a]` with `offset: 2s`, `disk: [a]` with `delay: 200ms` or \
+                 `upgrade: [a]` with `to: {program: ./new}`",
             );
             None
         }
@@ -96,7 +129,7 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
 
 /// Fields that are of no use without another one.
 fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
-    let lacks = |given, wanted| fault.get(given).is_some() && fault.get(wanted).is_none();
+    let lacks = |given: &str, wanted: &str| fault.get(given).is_some() && fault.get(wanted).is_none();
     for (given, wanted, example) in [("every", "repeat", "repeat: 5"), ("repeat", "every", "every: 30s")] {
         if lacks(given, wanted) {
             let message = format!("needs `{wanted}`, too: write for example `{example}`");
@@ -109,6 +142,18 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         ("delay", "disk", ""),
         ("full", "disk", ""),
     ];
+    for given in ["to", "inTurn"].into_iter().filter(|given| has_kind && lacks(given, "upgrade")) {
+        report.problem(&fault.path(given), format!("only an `upgrade` has `{given}`: remove it"));
+    }
+    if has_kind && lacks("process", "kill") && lacks("process", "pause") {
+        report.problem(&fault.path("process"), "only a `kill` or a `pause` has a `process`: remove it");
+    }
+    if fault.get("upgrade").is_some() && fault.get("repeat").is_some() {
+        report.problem(
+            &fault.path("repeat"),
+            "a second upgrade to the same program would do nothing: remove it",
+        );
+    }
     for (given, kind, article) in options {
         if has_kind && lacks(given, kind) {
             report.problem(&fault.path(given), format!("only a `{kind}` has {article}`{given}`: remove it"));

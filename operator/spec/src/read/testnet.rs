@@ -36,6 +36,14 @@ pub(crate) fn read(
         let path = "spec.links.matrix";
         tables.read(report, report.line(path).unwrap_or_default(), path, name);
     }
+    for (n, group) in testnet.nodes.iter_mut().enumerate() {
+        super::declaration::fill(
+            report,
+            &format!("spec.nodes[{n}].files"),
+            &mut group.software.files,
+            tables,
+        );
+    }
     let is_known =
         |n| ["name", "count", "regions"].map(|field| report.was_read(&format!("spec.nodes[{n}].{field}")));
     let nodes_known =

@@ -283,10 +283,9 @@ impl Follower {
     /// Whether counters or the node's state are due to be reported again; the last report was at `reported`.
     fn is_report_due(&self, reported: Instant) -> bool {
         let Report { cuts, sent, received, .. } = &self.last;
-        let is_held = self.shim.status().is_some_and(|status| status.held.is_some());
         let is_counting = !(cuts.is_empty() && sent.is_empty() && received.is_empty());
         let is_due = self.pairs_since.elapsed() < PROVING || reported.elapsed() >= STEADY;
-        (is_counting && is_due) || is_held || self.is_shaped_due()
+        (is_counting && is_due) || self.shim.is_held() || self.is_shaped_due()
     }
 
     fn is_shaped_due(&self) -> bool {
@@ -297,6 +296,11 @@ impl Follower {
         let unread = |error: wire::WireError| End::Stream(error.to_string());
         let table = wire::read_table(message).map_err(unread)?;
         let hold = message.hold.as_ref().map(wire::node::read_hold).transpose().map_err(unread)?;
+        let of_process = |(name, hold): (&String, _)| Ok((name.clone(), wire::node::read_hold(hold)?));
+        let of_processes =
+            message.process_holds.iter().map(of_process).collect::<Result<_, _>>().map_err(unread)?;
+        let instructed = self.shim.instruct(table.version, &message.upgrade, of_processes);
+        instructed.map_err(|error| End::Stream(format!("cannot write to the shim's folder: {error}")))?;
         // Applied before the node may start, also when the links cannot be cut.
         self.shim.apply(table.version, hold);
         self.setting.apply(table.version, message.setting.as_ref().map(wire::setting::read_setting));
@@ -352,6 +356,7 @@ impl Follower {
         let mut message = wire::report(&self.last);
         message.hello = hello;
         message.node = self.shim.status().as_ref().map(wire::node::status);
+        message.processes = self.shim.processes();
         message.setting = self.setting.seen().map(wire::setting::seen);
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {

@@ -5,11 +5,11 @@ use std::{
     fs, io,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{MAX_LINE, Request, State, Status};
+use netsplit_node_shim::{MAX_LINE, Request, State, Status, processes, upgrade};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -78,6 +78,9 @@ pub(super) struct NodeShim {
     seen: watch::Receiver<Option<Status>>,
     /// The version of the table that was applied last.
     applied: Option<Version>,
+    /// The one that both containers mount.
+    folder: PathBuf,
+    holds_processes: bool,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -85,8 +88,51 @@ impl NodeShim {
     pub(super) fn follow(socket: PathBuf) -> Self {
         let (command, commands) = watch::channel(Command::Unknown);
         let (reported, seen) = watch::channel(None);
+        let folder = socket.parent().unwrap_or(&socket).to_owned();
         let task = tokio::spawn(follow(socket, commands, reported));
-        Self { command, seen, applied: None, _task: AbortOnDropHandle::new(task) }
+        Self {
+            command,
+            seen,
+            applied: None,
+            folder,
+            holds_processes: false,
+            _task: AbortOnDropHandle::new(task),
+        }
+    }
+
+    /// Leaves a table's upgrade and its holds of single processes where shim and launcher read them. To be called
+    /// before [`Self::apply`], which may start the node.
+    pub(super) fn instruct(
+        &mut self,
+        version: Version,
+        upgrade: &str,
+        holds: Vec<(String, (Hold, Duration))>,
+    ) -> io::Result<()> {
+        if self.applied.is_some_and(|applied| version <= applied) {
+            return Ok(());
+        }
+        let now = SystemTime::now();
+        let held = |(process, (hold, lease)): (String, (Hold, Duration))| processes::Held {
+            process,
+            hold: hold.into(),
+            until: now + lease,
+        };
+        let holds: Vec<_> = holds.into_iter().map(held).collect();
+        self.holds_processes = !holds.is_empty();
+        processes::replace(&self.folder, upgrade::FILE, upgrade)?;
+        processes::write_holds(&self.folder, &holds)
+    }
+
+    /// Whether a fault holds the node, or one of its processes.
+    pub(super) fn is_held(&self) -> bool {
+        self.holds_processes || self.status().is_some_and(|status| status.held.is_some())
+    }
+
+    /// What the launcher of a node with sidecars reports.
+    pub(super) fn processes(&self) -> String {
+        let read = processes::read_states(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's processes"))
+            .unwrap_or_default()
     }
 
     /// Applies the hold that a table has for the node, unless a newer table was applied.

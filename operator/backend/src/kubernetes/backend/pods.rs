@@ -30,6 +30,7 @@ use crate::{
         config::{KubernetesConfig, NODE_CONTAINER},
         tables::{Member, TestnetLinks},
     },
+    software::Runs,
 };
 
 /// Reasons of waiting containers that do not resolve by themselves.
@@ -102,6 +103,10 @@ impl Pods {
         self.listed = true;
     }
 
+    pub(super) fn get(&self, pod: &str) -> Option<&Pod> {
+        self.by_name.get(pod).map(Arc::as_ref)
+    }
+
     /// The address of a pod's ports, from which its node also sends.
     pub fn address(&self, pod: &str, family: Family) -> Option<IpAddr> {
         address(self.by_name.get(pod)?, Some(family))
@@ -123,6 +128,7 @@ impl Pods {
                     restarts: crashed + self.replaced.get(&name).copied().unwrap_or(0),
                     paused: false,
                     held: None,
+                    runs: pod.map(|pod| runs(pod)).unwrap_or_default(),
                     name: node,
                 }
             })
@@ -196,7 +202,16 @@ impl Pods {
     }
 }
 
-fn container(pod: &Pod) -> Option<&ContainerStatus> {
+/// The image of the node's container, and its digest as the kubelet reports it.
+fn runs(pod: &Pod) -> Runs {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let image = containers.filter(|one| one.name == NODE_CONTAINER).find_map(|one| one.image.clone());
+    let id = container(pod).map_or("", |status| &status.image_id);
+    let digest = id.rsplit(['@', '/']).next().unwrap_or_default().to_owned();
+    Runs { image: image.unwrap_or_default(), digest, ..Runs::default() }
+}
+
+pub(super) fn container(pod: &Pod) -> Option<&ContainerStatus> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     statuses.iter().find(|status| status.name == NODE_CONTAINER)
 }

@@ -98,6 +98,10 @@ pub(super) fn template(
         node = own_image::adapt(node, config, own, files);
         volumes.extend(own_image::volumes(config));
         first.extend((!config.faults).then(|| own_image::installer(config, group)));
+    } else if files.program.is_empty() {
+        node = own_image::with_sidecars(node, config);
+        volumes.extend(own_image::launcher_volume(config));
+        first.extend((!config.faults).then(|| own_image::installer(config, group)));
     }
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
@@ -227,10 +231,14 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
     let shim = config.faults.then(|| mount(SHIM_VOLUME, SHIM_FOLDER.to_owned()));
     Container {
         name: NODE_CONTAINER.to_owned(),
-        image: Some(config.images.node.clone()),
+        image: Some(config.image_of(group).to_owned()),
         image_pull_policy: Some(config.images.pull_policy.clone()),
         // Without a shim the program is the image's entry point.
-        command: config.faults.then(|| shim_command(files.program)),
+        command: if config.faults {
+            Some(shim_command(files.program))
+        } else {
+            group.program.clone().map(|program| vec![program])
+        },
         args: Some(files.args.to_vec()),
         working_dir: Some(NODE_FOLDER.to_owned()),
         env: Some([field("POD_NAME", "metadata.name")].into_iter().chain(environment).collect()),

@@ -11,6 +11,7 @@ mod evidence;
 mod holds;
 mod settings;
 mod shaped;
+mod software;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,13 +29,14 @@ use netsplit_proto::agent as wire;
 use tokio::sync::watch;
 
 pub(super) use self::awaited::Awaited;
-pub use self::holds::ObservedNode;
 use self::{
     compose::SentTable,
     holds::{Holds, Restarts, ShimReport},
     settings::AppliedSettings,
     shaped::Shaped,
+    software::Software,
 };
+pub use self::{holds::ObservedNode, software::NodeUpgrade};
 use super::{pairs::Pairs, wire as convert};
 use crate::{
     backend::{BackendError, CutRequest, SettingSeen},
@@ -118,6 +120,8 @@ struct Agent {
     shaped: ShapedReport,
     /// The last report of its node shim.
     shim: Option<ShimReport>,
+    /// The last report of its launcher, if its node has sidecars.
+    processes: String,
     /// The setting that its node reported last.
     setting: Option<SettingSeen>,
     /// When the agent reported last.
@@ -164,6 +168,7 @@ pub(super) struct TestnetState {
     holds: Option<Holds>,
     /// `None` while the settings are not known.
     settings: Option<AppliedSettings>,
+    software: Software,
     ends: Ends,
     /// How often faults have restarted each node.
     node_restarts: BTreeMap<String, Restarts>,
@@ -193,6 +198,7 @@ impl TestnetState {
             shaped: None,
             holds: None,
             settings: None,
+            software: Software::default(),
             ends: Ends::default(),
             node_restarts: BTreeMap::new(),
             agent_restarts: BTreeMap::new(),
@@ -306,6 +312,7 @@ impl TestnetState {
             report: known_report.map(|agent| agent.report.clone()).unwrap_or_default(),
             shaped: known_report.map(|agent| agent.shaped.clone()).unwrap_or_default(),
             shim,
+            processes: String::new(),
             setting: None,
             reported_at: now,
             deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
@@ -342,6 +349,7 @@ impl TestnetState {
         let Some(agent) = agent.filter(|agent| agent.stream == Some(stream)) else { return };
         agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
         let shim = message.node;
+        agent.processes.clone_from(&message.processes);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
         let mut report = convert::read_report(message);
         let shaped = report.shaped.take();
@@ -492,6 +500,7 @@ impl TestnetState {
         let links = self.renew_links(now);
         let nodes = self.renew_nodes(now);
         let settings = self.renew_settings(now);
+        self.software.renew(now);
         self.publish(now, true);
         ended.into_iter().chain(links).chain(nodes).chain(settings).collect()
     }

@@ -68,6 +68,8 @@ pub(crate) fn table(table: &Table, node: &str, peers: Vec<wire::Peer>) -> wire::
             .collect(),
         shaping: Some(shaped::shaping(&table.shaping)),
         hold: None,
+        upgrade: String::new(),
+        process_holds: std::collections::HashMap::new(),
         moment: table.moment.map(|moment| wire::Moment {
             unix_ms: moment.unix_ms,
             within_ms: moment.within.as_millis() as u64,
@@ -146,6 +148,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         shaped: report.shaped.as_ref().map(shaped::report),
         node: None,
         setting: None,
+        processes: String::new(),
     }
 }
 

@@ -22,6 +22,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         conduct: netsplit_spec::Conduct::default(),
         stake: None,
         hash_rate: None,
+        software: netsplit_spec::Software::default(),
     };
     Testnet {
         name: "golden".to_owned(),
@@ -50,6 +51,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         snapshot_lag: None,
         rules: None,
         files: None,
+        folder: None,
     }
 }
 

@@ -2,7 +2,7 @@
 //! is never split, and no quote in it counts.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     io,
     sync::LazyLock,
     time::{Duration, Instant},
@@ -56,11 +56,21 @@ pub(crate) struct Templates<'a> {
     chain: &'a Declaration,
     began: Instant,
     bytes_left: Cell<usize>,
+    /// How the place of a mistake begins, while templates of a group are rendered.
+    group: RefCell<Option<String>>,
 }
 
 impl<'a> Templates<'a> {
     pub fn new(chain: &'a Declaration) -> Self {
-        Self { chain, began: Instant::now(), bytes_left: Cell::new(MAX_BYTES) }
+        Self { chain, began: Instant::now(), bytes_left: Cell::new(MAX_BYTES), group: RefCell::default() }
+    }
+
+    /// The mistakes that `render` finds are in this group of a testnet, not in the chain.
+    pub fn of_group<T>(&self, testnet: &str, group: &str, render: impl FnOnce() -> T) -> T {
+        self.group.replace(Some(format!("Testnet/{testnet}: group `{group}`")));
+        let rendered = render();
+        self.group.take();
+        rendered
     }
 
     /// Whether a template gives the same for every node.
@@ -97,7 +107,9 @@ impl<'a> Templates<'a> {
     }
 
     pub fn mistake(&self, field: &str, problem: impl Into<String>) -> ArtifactsError {
-        ArtifactsError::Declared { place: self.chain.place_of(field), problem: problem.into() }
+        let of_group = self.group.borrow().as_ref().map(|group| format!("{group}: {field}"));
+        let place = of_group.unwrap_or_else(|| self.chain.place_of(field));
+        ArtifactsError::Declared { place, problem: problem.into() }
     }
 
     fn render(

@@ -29,6 +29,9 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
             "`leader:` and `stake:` pick their nodes when a fault begins: those below are an example"
         )?;
     }
+    if valid.faults.iter().any(|fault| fault.trigger.is_some()) {
+        writeln!(out, "a fault with `height` or `inTurn` waits for the chain: its times below are a guess")?;
+    }
     for stretch in &preview.stretches {
         let time = |ms| format_duration(Duration::from_millis(ms));
         let faults =

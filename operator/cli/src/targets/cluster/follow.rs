@@ -138,6 +138,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         graph: None,
         cost: None,
         mining: None,
+        software: Vec::new(),
     }
 }
 

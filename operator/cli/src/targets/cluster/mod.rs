@@ -120,8 +120,10 @@ impl Target for Kubernetes {
     async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
         let since = Instant::now();
         let name = testnet.name.clone();
+        netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
+            .map_err(|problems| Usage(problems.to_string()))?;
+        crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
         if testnet.declaration.is_some() {
-            crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
             let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
             pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
         }

@@ -37,6 +37,8 @@ pub async fn begin(
     let experiment = &requested.experiment;
     // Checked here, since the operator does not know the file's lines.
     netsplit_spec::validate(experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
+    netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, Some(experiment))
+        .map_err(|problems| Usage(problems.to_string()))?;
     operator::ensure(cluster).await?;
     delete_finished(cluster, &experiment.name).await?;
     let object = object(experiment, "run")?;

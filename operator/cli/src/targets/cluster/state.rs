@@ -94,11 +94,13 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         Some(NodeState::Running) if faults.contains_key(name) => faults[name].state().to_owned(),
         Some(state) => state.to_string(),
     };
+    let unknown = crd::SoftwareStatus::default();
     let node = |(node, metrics): (&PlannedNode, Option<Metrics>)| {
         let pod = pods.get(&pod_name(&name, &node.name));
         let is_unknown = metrics.is_none();
         let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, peers: 0 });
         let host = format!("{}.{name}.{}.svc", pod_name(&name, &node.name), cluster.namespace);
+        let runs = status.software.iter().find(|runs| runs.nodes.contains(&node.name)).unwrap_or(&unknown);
         Node {
             name: node.name.clone(),
             role: node.role.as_str().to_owned(),
@@ -116,6 +118,10 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             api: format!("{host}:{}", ports.api),
             http: format!("{host}:{}", ports.http),
             is_unknown,
+            version: runs.version.clone(),
+            program: runs.program.clone(),
+            image: runs.image.clone(),
+            digest: runs.digest.clone(),
         }
     };
     state.nodes = plan.nodes.iter().zip(reported).map(node).collect();

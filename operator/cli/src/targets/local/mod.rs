@@ -287,6 +287,7 @@ impl Handle for Supervised {
             file: requested.file.clone(),
             name: requested.experiment.name.clone(),
             run: RUN.clone(),
+            folder: requested.experiment.folder.clone().unwrap_or_default().display().to_string(),
         };
         updates(self.client.clone().run_experiment(request).await)
     }

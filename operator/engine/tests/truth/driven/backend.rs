@@ -171,6 +171,7 @@ impl Backend for ModelBackend {
                 restarts: node.restarts,
                 paused: node.is_paused && node.is_up(),
                 held: model.faults.holds.get(&index).copied(),
+                runs: netsplit_backend::Runs::default(),
             }
         };
         Ok((0..NODES).map(status).collect())

@@ -9,7 +9,15 @@ fn version(sequence: u64) -> Version {
 }
 
 fn status(held: Option<netsplit_node_shim::Hold>) -> Status {
-    Status { state: State::Running, pid: Some(7), paused: false, held, left: Duration::ZERO, restarts: 0 }
+    Status {
+        state: State::Running,
+        pid: Some(7),
+        paused: false,
+        held,
+        left: Duration::ZERO,
+        restarts: 0,
+        upgrade: 0,
+    }
 }
 
 /// The shim's end of the socket.

@@ -11,6 +11,7 @@ use k8s_openapi::{
 use super::{
     DATA_VOLUME, GroupFiles, OWN_VOLUME, SHIM_VOLUME, confined, helper_resources, restricted, shim_command,
 };
+use crate::backend::LAUNCH_FILE;
 use crate::kubernetes::config::{
     GroupSpec, INSTALL_COMMAND, KubernetesConfig, NODE_FOLDER, OwnImage, SHIM_FOLDER, SHIM_PROGRAM,
 };
@@ -30,7 +31,6 @@ pub(super) fn adapt(
     own: &OwnImage,
     files: &GroupFiles<'_>,
 ) -> Container {
-    let launcher = format!("{SHIM_FOLDER}/{SHIM_PROGRAM}");
     let launch_file = files.own.iter().map(|(_, key)| VolumeMount {
         sub_path_expr: Some(format!("$(POD_NAME).{key}")),
         read_only: Some(true),
@@ -40,7 +40,7 @@ pub(super) fn adapt(
         [mount(DATA_VOLUME, NODE_FOLDER), mount(TMP_VOLUME, "/tmp"), mount(SHIM_VOLUME, SHIM_FOLDER)];
     let listens = TCPSocketAction { port: IntOrString::Int(config.ports.api.into()), host: None };
     Container {
-        command: Some(if config.faults { shim_command(&launcher) } else { vec![launcher] }),
+        command: Some(launcher_command(config)),
         args: Some(vec!["--launch".to_owned(), LAUNCH_PATH.to_owned()]),
         volume_mounts: Some(launch_file.chain(folders).collect()),
         readiness_probe: node.readiness_probe.map(|probe| Probe {
@@ -59,14 +59,32 @@ pub(super) fn adapt(
     }
 }
 
+/// Lets the launcher start a built-in node and its sidecars. The node keeps its files and its folders.
+pub(super) fn with_sidecars(mut node: Container, config: &KubernetesConfig) -> Container {
+    node.volume_mounts
+        .get_or_insert_default()
+        .extend((!config.faults).then(|| mount(SHIM_VOLUME, SHIM_FOLDER)));
+    let args = vec!["--run".to_owned(), format!("{NODE_FOLDER}/{LAUNCH_FILE}")];
+    Container { command: Some(launcher_command(config)), args: Some(args), ..node }
+}
+
+fn launcher_command(config: &KubernetesConfig) -> Vec<String> {
+    let launcher = format!("{SHIM_FOLDER}/{SHIM_PROGRAM}");
+    if config.faults { shim_command(&launcher) } else { vec![launcher] }
+}
+
+fn empty(name: &str) -> Volume {
+    Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Volume::default() }
+}
+
+/// A pod with an agent has it already.
+pub(super) fn launcher_volume(config: &KubernetesConfig) -> Option<Volume> {
+    (!config.faults).then(|| empty(SHIM_VOLUME))
+}
+
 /// Beside those of a built-in node.
 pub(super) fn volumes(config: &KubernetesConfig) -> impl Iterator<Item = Volume> {
-    let empty = |name: &str| Volume {
-        name: name.to_owned(),
-        empty_dir: Some(EmptyDirVolumeSource::default()),
-        ..Volume::default()
-    };
-    [TMP_VOLUME].into_iter().chain((!config.faults).then_some(SHIM_VOLUME)).map(empty)
+    [empty(TMP_VOLUME)].into_iter().chain(launcher_volume(config))
 }
 
 /// Copies the launcher into a pod that has no agent to do so.

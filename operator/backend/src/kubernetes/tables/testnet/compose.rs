@@ -1,12 +1,18 @@
 //! Composes each agent's table from the desired state and the current addresses of the nodes.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+    time::Instant,
+};
 
 use netsplit_links::{
     Cut, LinkSet,
     pod::{Inbound, Table, Version},
     probe::{PAIRS, sample},
 };
+use netsplit_node_shim::MAX_LEASE;
 use netsplit_proto::agent as wire;
 
 use super::{
@@ -28,6 +34,9 @@ pub(super) struct SentTable {
     shaping: (Option<u64>, Arc<Part>),
     hold: Option<Hold>,
     setting: Option<Setting>,
+    upgrade: String,
+    processes: BTreeMap<String, Hold>,
+    awaits_image: bool,
 }
 
 impl TestnetState {
@@ -84,8 +93,12 @@ impl TestnetState {
                 shaping: (part.is_leased().then(|| shaped.epoch()), Arc::clone(&part)),
                 hold: holds.of(&name),
                 setting: settings.of(&name),
+                upgrade: self.software.upgrade_message(&name),
+                processes: self.software.holds_of(&name),
+                awaits_image: self.software.awaits_image(&name),
             };
-            let is_held = sent_table.hold.is_some() || sent_table.setting.is_some();
+            let is_held =
+                sent_table.hold.is_some() || sent_table.setting.is_some() || !sent_table.processes.is_empty();
             let is_leased = !cuts.is_empty() || !probes.is_empty() || part.is_leased() || is_held;
             if agent.sent_table.as_ref() == Some(&sent_table) && !(renew && is_leased) {
                 continue;
@@ -102,8 +115,12 @@ impl TestnetState {
                 addresses: vec![address.to_string()],
             });
             let end = self.ends.nodes.get(&name);
+            let until_image =
+                || convert::node::hold(sent_table.hold.unwrap_or(Hold::Ended).max(Hold::Ended), MAX_LEASE);
             let message = wire::LinkTable {
-                hold: holds.message(&name, end, now),
+                hold: sent_table.awaits_image.then(until_image).or_else(|| holds.message(&name, end, now)),
+                upgrade: sent_table.upgrade.clone(),
+                process_holds: self.software.holds_message(&name, end, now),
                 setting: settings.message(&name, end, now),
                 ..convert::table(&table, &name, peers.collect())
             };

@@ -15,6 +15,7 @@ use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::{
     backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus},
     kubernetes::tables::wire::node as convert,
+    software::{ProcessStatus, Runs},
 };
 
 /// All desired holds, and their lease.
@@ -99,9 +100,15 @@ pub struct ObservedNode {
     status: Option<Status>,
     held: Option<Hold>,
     restarts: u32,
+    processes: Vec<ProcessStatus>,
 }
 
 impl ObservedNode {
+    /// See [`Runs::upgrade`].
+    pub fn upgrade(&self) -> u64 {
+        self.status.map_or(0, |status| status.upgrade)
+    }
+
     /// Merges this into the status of the node's pod.
     pub fn merge(&self, pod: NodeStatus) -> NodeStatus {
         let status = self.status.filter(|_| pod.state == NodeState::Running);
@@ -115,7 +122,13 @@ impl ObservedNode {
             None if self.held.is_some() && pod.state == NodeState::Running => NodeState::Starting,
             None => pod.state.clone(),
         };
+        let runs = Runs {
+            upgrade: self.upgrade(),
+            processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
+            ..pod.runs
+        };
         NodeStatus {
+            runs,
             state,
             pid: status.and_then(|status| status.pid),
             paused: status.is_some_and(|status| status.paused),
@@ -229,8 +242,16 @@ impl TestnetState {
             let has_released =
                 |report: &ShimReport| report.status.state != State::Starting && report.holds(now).is_none();
             let held = wanted.filter(|_| !report.is_some_and(has_released));
+            let status = report.map(|report| report.status);
+            // Its container may end and start meanwhile, which is no exit of the node.
+            let is_upgrading = self.software.upgrades.get(name).is_some_and(|upgrade| {
+                upgrade.awaits_image || status.is_none_or(|status| status.upgrade != upgrade.to.id)
+            });
+            let held = held.or(is_upgrading.then_some(Hold::Ended));
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
-            (name.clone(), ObservedNode { status: report.map(|report| report.status), held, restarts })
+            let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
+            let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
+            (name.clone(), ObservedNode { status, held, restarts, processes })
         };
         self.nodes.iter().map(observed).collect()
     }

@@ -52,7 +52,7 @@ pub(crate) fn read_hold(message: &wire::NodeHold) -> Result<(Hold, Duration), Wi
 }
 
 pub(crate) fn status(status: &Status) -> wire::NodeReport {
-    let Status { state, pid, paused, held, left, restarts } = *status;
+    let Status { state, pid, paused, held, left, restarts, upgrade } = *status;
     let state = match state {
         State::Starting => None,
         State::Running => Some(node_report::State::Running(true)),
@@ -60,7 +60,7 @@ pub(crate) fn status(status: &Status) -> wire::NodeReport {
         State::Killed(signal) => Some(node_report::State::Killed(signal)),
     };
     let held = held.map(|held| hold(held.into(), left));
-    wire::NodeReport { state, pid, paused, held, restarts }
+    wire::NodeReport { state, pid, paused, held, restarts, upgrade }
 }
 
 pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireError> {
@@ -77,6 +77,7 @@ pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireErro
         held: held.map(|(hold, _)| hold.into()),
         left: held.map(|(_, left)| left).unwrap_or_default(),
         restarts: message.restarts,
+        upgrade: message.upgrade,
     })
 }
 
@@ -91,8 +92,15 @@ mod tests {
         for (one, state) in [Hold::Paused, Hold::Failed, Hold::Ended, Hold::Killed].into_iter().zip(states) {
             assert_eq!(read_hold(&hold(one, lease)), Ok((one, lease)));
             let paused = one == Hold::Paused;
-            let reported =
-                Status { state, pid: Some(7), paused, held: Some(one.into()), left: lease, restarts: 2 };
+            let reported = Status {
+                state,
+                pid: Some(7),
+                paused,
+                held: Some(one.into()),
+                left: lease,
+                restarts: 2,
+                upgrade: 7,
+            };
             assert_eq!(read_status(&status(&reported)), Ok(reported));
         }
         let first = Status {
@@ -102,6 +110,7 @@ mod tests {
             held: None,
             left: Duration::ZERO,
             restarts: 0,
+            upgrade: 0,
         };
         assert_eq!(read_status(&status(&first)), Ok(first));
         let newer = wire::NodeHold { what: 9, lease_ms: 1 };

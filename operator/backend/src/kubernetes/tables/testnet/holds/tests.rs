@@ -29,6 +29,7 @@ fn runs() -> Status {
         held: None,
         left: Duration::ZERO,
         restarts: 0,
+        upgrade: 0,
     }
 }
 
@@ -74,6 +75,7 @@ fn pod(state: NodeState) -> NodeStatus {
         restarts: 1,
         paused: false,
         held: None,
+        runs: Runs::default(),
     }
 }
 

@@ -1,0 +1,104 @@
+//! What a node runs: its program and image, their upgrade, and its single processes.
+
+use netsplit_node_shim::{processes, upgrade};
+use serde::{Deserialize, Serialize};
+
+use crate::backend::Hold;
+
+/// What nodes run from their next start on. What it leaves out is as they were first given it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// Comes back as [`Runs::upgrade`]; never 0 of a real one.
+    pub id: u64,
+    pub program: Option<String>,
+    pub image: Option<String>,
+    pub args: Vec<String>,
+    pub environment: Vec<(String, String)>,
+}
+
+impl Upgrade {
+    /// The part that whoever starts the process applies.
+    pub(crate) fn of_command(&self) -> upgrade::Upgrade {
+        let Self { id, program, args, environment, .. } = self.clone();
+        upgrade::Upgrade { id, program, args, environment }
+    }
+
+    /// See [`Runs::options`].
+    pub(crate) fn options(&self) -> String {
+        let variables = self.environment.iter().map(|(name, value)| format!("{name}={value}"));
+        variables.chain(self.args.iter().cloned()).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// What a node's last process was started with. A text is empty if it is not known.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Runs {
+    pub program: String,
+    pub image: String,
+    /// Of the image, or else of the program's file: `sha256:...`.
+    pub digest: String,
+    /// The variables and arguments that an upgrade has added.
+    pub options: String,
+    /// The id of that upgrade; 0 without one.
+    pub upgrade: u64,
+    /// Why the newest upgrade cannot start, as a sentence.
+    pub refusal: Option<String>,
+    /// Of a running node with sidecars.
+    pub processes: Vec<ProcessStatus>,
+}
+
+impl Runs {
+    /// A copy of a program is the same program. In an image its path tells which one it is.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.digest == other.digest
+            && self.options == other.options
+            && (self.image.is_empty() || self.program == other.program)
+    }
+}
+
+/// One process of a node with sidecars, as their launcher reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessStatus {
+    pub name: String,
+    pub runs: bool,
+    /// Whether the kernel reports it as stopped.
+    pub paused: bool,
+    pub held: Option<Hold>,
+    /// Its hold has ended with its lease.
+    pub has_lapsed: bool,
+    pub restarts: u32,
+}
+
+impl ProcessStatus {
+    /// Those in the text, if the process with this id has written it.
+    pub(crate) fn all(text: &str, launcher: Option<u32>) -> Vec<Self> {
+        let status = |process: processes::Process| Self {
+            name: process.name,
+            runs: process.runs,
+            paused: process.is_stopped,
+            held: process.held.map(Hold::from),
+            has_lapsed: process.has_lapsed,
+            restarts: process.restarts,
+        };
+        processes::decode_states(text, launcher).into_iter().map(status).collect()
+    }
+}
+
+/// A request to hold one process of a node with sidecars: [`Hold::Paused`] or [`Hold::Killed`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProcessHold {
+    pub node: String,
+    pub process: String,
+    pub hold: Hold,
+}
+
+impl ProcessHold {
+    /// By process, the strongest hold on this node.
+    pub(crate) fn of_node(holds: &[Self], node: &str) -> std::collections::BTreeMap<String, Hold> {
+        let mut own: Vec<&Self> = holds.iter().filter(|held| held.node == node).collect();
+        own.sort_by_key(|held| held.hold);
+        own.into_iter().map(|held| (held.process.clone(), held.hold)).collect()
+    }
+}

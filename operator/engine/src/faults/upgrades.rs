@@ -1,0 +1,133 @@
+//! Upgrades: the request to the backend, and their proof by what the nodes run afterwards.
+
+use netsplit_backend::{CutState, NodeState, NodeStatus, Proof, Runs, Upgrade};
+
+use super::{Fault, evidence::evidence};
+use crate::{software::describe, unix_ms};
+
+/// `None` for another fault. The id is the same in each process, and differs between the faults of a run.
+pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
+    let to = fault.effect.upgrade()?.clone();
+    let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
+    Some(Upgrade {
+        id,
+        program: to.program,
+        image: to.image,
+        args: to.args,
+        environment: to.env.into_iter().collect(),
+    })
+}
+
+/// Judges an upgrade that is not over. It ends when its nodes run again, which may be long after their release.
+pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus]) {
+    let Some(Upgrade { id, .. }) = request(fault) else { return };
+    let judged: Vec<Result<String, Proof>> =
+        fault.nodes().iter().map(|node| judge(fault, id, node, nodes)).collect();
+    let violated = judged.iter().find(|one| matches!(one, Err(Proof::Violated(_))));
+    let proof = violated
+        .or(judged.iter().find(|one| one.is_err()))
+        .cloned()
+        .and_then(Result::err)
+        .unwrap_or(Proof::Proven);
+    let is_over = fault.healed_at_ms.is_some()
+        && (proof.is_proven() || violated.is_some() || !fault.violations.is_empty());
+    if proof.is_proven() {
+        fault.measured = changes(fault.nodes(), judged.into_iter().flatten());
+    }
+    let state = match fault.healed_at_ms {
+        None => CutState::Active,
+        Some(_) if is_over => CutState::Open,
+        Some(_) => CutState::Healing,
+    };
+    if is_over {
+        fault.healed_at_ms = Some(unix_ms());
+    }
+    fault.take(evidence(fault, state, proof));
+}
+
+/// What has changed for one node, in words.
+fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus]) -> Result<String, Proof> {
+    let status = nodes.iter().find(|status| status.name == node);
+    let NodeStatus { state, runs, .. } =
+        status.ok_or_else(|| Proof::Unproven(format!("{node} is not observed")))?;
+    let failure = match state {
+        NodeState::Failed { reason } => Some(reason),
+        _ => None,
+    };
+    if let Some(why) = runs.refusal.as_ref().or(failure) {
+        return Err(Proof::Violated(format!("{node} cannot start with it: {why}")));
+    }
+    if fault.healed_at_ms.is_none() || runs.upgrade != id || runs.digest.is_empty() {
+        return Err(Proof::Unproven(format!("{node} has not started with it yet ({state})")));
+    }
+    let before = fault.ran.get(node).filter(|before| !before.digest.is_empty());
+    let before: &Runs =
+        before.ok_or_else(|| Proof::Violated(format!("it is not known what {node} ran before")))?;
+    if before.is_same(runs) {
+        return Err(Proof::Violated(format!("it had no effect: {node} ran {} before, too", describe(runs))));
+    }
+    Ok(format!("from {} to {}", describe(before), describe(runs)))
+}
+
+/// `a-0, a-1: from ... to ...`, with each change once.
+fn changes(nodes: &[String], each: impl Iterator<Item = String>) -> String {
+    let all: Vec<(&String, String)> = nodes.iter().zip(each).collect();
+    let alike = |group: &[(&String, String)]| {
+        let names: Vec<&str> = group.iter().map(|(node, _)| node.as_str()).collect();
+        format!("{}: {}", names.join(", "), group[0].1)
+    };
+    all.chunk_by(|one, next| one.1 == next.1).map(alike).collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_plan::Effect;
+    use netsplit_spec::FaultKind;
+
+    use super::*;
+
+    #[test]
+    fn only_a_new_process_that_runs_something_else_proves_an_upgrade() {
+        let runs = |digest: &str, upgrade| Runs {
+            program: "/bin/node".to_owned(),
+            digest: digest.to_owned(),
+            upgrade,
+            ..Runs::default()
+        };
+        let kind = FaultKind::Upgrade { upgrade: vec!["a-0".to_owned()], to: Box::default(), in_turn: None };
+        let mut released = Fault::new("e", "up", Effect::of(&kind, None), None);
+        released.healed_at_ms = Some(1);
+        released.ran.insert("a-0".to_owned(), runs("old", 0));
+        let id = request(&released).unwrap().id;
+        let seen = |runs| {
+            let mut fault = released.clone();
+            let address = std::net::Ipv4Addr::LOCALHOST.into();
+            let name = "a-0".to_owned();
+            let status = NodeStatus {
+                name,
+                state: NodeState::Running,
+                pid: None,
+                address,
+                restarts: 1,
+                paused: false,
+                held: None,
+                runs,
+            };
+            take(&mut fault, &[status]);
+            let seen = fault.observed();
+            (seen.healed_at_ms.is_some(), seen.proven, seen.violations.concat())
+        };
+        assert_eq!(seen(runs("new", id)), (true, true, String::new()));
+        assert_eq!(
+            seen(runs("new", id + 1)),
+            (false, false, String::new()),
+            "another upgrade has started it"
+        );
+        assert_eq!(seen(runs("", id)), (false, false, String::new()));
+        assert_eq!(
+            seen(runs("old", id)),
+            (true, false, "it had no effect: a-0 ran node (old) before, too".to_owned())
+        );
+        assert!(seen(Runs { options: "--fast".to_owned(), ..runs("old", id) }).1);
+    }
+}

@@ -1,0 +1,122 @@
+//! What a backend and the launcher of a node with sidecars tell each other, by two files in one folder: the
+//! holds of single processes, and the state of all. Each has a line a process, and is replaced as a whole.
+
+use std::{
+    fs,
+    io::{self, ErrorKind, Read as _, Write as _},
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    path::Path,
+    time::{Duration, SystemTime},
+};
+
+use nix::fcntl::OFlag;
+
+use crate::Hold;
+
+/// Names the folder for a launcher.
+pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
+const HOLDS: &str = "holds";
+const STATES: &str = "processes";
+const MAX_BYTES: u64 = 4_096;
+
+/// A fault's hold of one process. The launcher ends it when its lease has expired.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Held {
+    pub process: String,
+    /// `Paused` or `Killed`.
+    pub hold: Hold,
+    pub until: SystemTime,
+}
+
+/// One process as its launcher has last seen it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Process {
+    pub name: String,
+    pub runs: bool,
+    /// As the kernel reports it.
+    pub is_stopped: bool,
+    pub held: Option<Hold>,
+    /// Its lease has expired while the hold was still asked for.
+    pub has_lapsed: bool,
+    pub restarts: u32,
+}
+
+pub fn write_holds(folder: &Path, holds: &[Held]) -> io::Result<()> {
+    let line = |held: &Held| {
+        let until_ms = held.until.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
+        format!("{} {} {until_ms}\n", held.process, held.hold.word())
+    };
+    replace(folder, HOLDS, &holds.iter().map(line).collect::<String>())
+}
+
+pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
+    let held = |line: &str| {
+        let [process, hold, until_ms] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let until = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(until_ms.parse().ok()?))?;
+        Some(Held { process: process.to_owned(), hold: Hold::of(hold)?, until })
+    };
+    Ok(read(folder, HOLDS)?.lines().filter_map(held).collect())
+}
+
+/// The first line is the launcher's process id, since the file outlasts it.
+pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
+    let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts }: &Process| {
+        format!("{name} {runs} {is_stopped} {} {has_lapsed} {restarts}\n", held.map_or("none", Hold::word))
+    };
+    let lines: String = processes.iter().map(line).collect();
+    replace(folder, STATES, &format!("{}\n{lines}", std::process::id()))
+}
+
+/// The text for [`decode_states`]; empty for a node without sidecars.
+pub fn read_states(folder: &Path) -> io::Result<String> {
+    read(folder, STATES)
+}
+
+/// Empty unless the launcher with this process id has written them.
+pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
+    let mut lines = text.lines();
+    if launcher.is_none() || lines.next().and_then(|pid| pid.parse().ok()) != launcher {
+        return Vec::new();
+    }
+    let process = |line: &str| {
+        let [name, runs, is_stopped, held, has_lapsed, restarts] = line.split(' ').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        Some(Process {
+            name: name.to_owned(),
+            runs: runs.parse().ok()?,
+            is_stopped: is_stopped.parse().ok()?,
+            held: Hold::of(held),
+            has_lapsed: has_lapsed.parse().ok()?,
+            restarts: restarts.parse().ok()?,
+        })
+    };
+    lines.filter_map(process).collect()
+}
+
+/// Replaces a file that every user may read. The node can write to the folder, so no link is followed.
+pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
+    if read(folder, name).is_ok_and(|there| there == text) {
+        return Ok(());
+    }
+    let new = folder.join(format!("{name}.new"));
+    match fs::remove_file(&new) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    let mut file = fs::File::create_new(&new)?;
+    file.set_permissions(fs::Permissions::from_mode(0o644))?;
+    file.write_all(text.as_bytes())?;
+    fs::rename(new, folder.join(name))
+}
+
+/// A missing file is an empty one.
+fn read(folder: &Path, name: &str) -> io::Result<String> {
+    let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
+    let mut text = String::new();
+    match fs::File::options().read(true).custom_flags(flags.bits()).open(folder.join(name)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(text),
+        opened => opened?.take(MAX_BYTES).read_to_string(&mut text).map(|_| text),
+    }
+}

@@ -1,0 +1,19 @@
+//! The encoding of launch files and upgrades: records of a word, a space, a length, a line feed, and so many bytes.
+
+pub(crate) fn push(all: &mut Vec<u8>, word: &str, bytes: &[u8]) {
+    all.extend_from_slice(format!("{word} {}\n", bytes.len()).as_bytes());
+    all.extend_from_slice(bytes);
+}
+
+/// `None` if they are malformed.
+pub(crate) fn split(mut rest: &[u8]) -> Option<Vec<(&str, &[u8])>> {
+    let mut all = Vec::new();
+    while !rest.is_empty() {
+        let (head, after) = rest.split_at(rest.iter().position(|byte| *byte == b'\n')? + 1);
+        let (word, length) = str::from_utf8(head).ok()?.trim_end().split_once(' ')?;
+        let (bytes, after) = after.split_at_checked(length.parse().ok()?)?;
+        rest = after;
+        all.push((word, bytes));
+    }
+    Some(all)
+}

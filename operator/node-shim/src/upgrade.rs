@@ -1,0 +1,73 @@
+//! What an upgrade changes of a node's command. It touches none of the node's files.
+
+use crate::records;
+
+/// The file in a shim's folder with the upgrade of its node's next start.
+pub const FILE: &str = "upgrade";
+/// Hands the same to a launcher.
+pub const VARIABLE: &str = "NETSPLIT_UPGRADE";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Upgrade {
+    /// Tells the process that was started with it from all earlier ones; 0 only without an upgrade.
+    pub id: u64,
+    pub program: Option<String>,
+    pub args: Vec<String>,
+    pub environment: Vec<(String, String)>,
+}
+
+impl Upgrade {
+    pub fn encode(&self) -> String {
+        let mut all = Vec::new();
+        records::push(&mut all, "id", self.id.to_string().as_bytes());
+        self.program.iter().for_each(|program| records::push(&mut all, "program", program.as_bytes()));
+        self.args.iter().for_each(|word| records::push(&mut all, "word", word.as_bytes()));
+        for (name, value) in &self.environment {
+            records::push(&mut all, "variable", format!("{name}={value}").as_bytes());
+        }
+        String::from_utf8_lossy(&all).into_owned()
+    }
+
+    /// No text is no upgrade. `None` if it is malformed.
+    pub fn decode(text: &str) -> Option<Self> {
+        let mut upgrade = Self::default();
+        for (word, bytes) in records::split(text.as_bytes())? {
+            let text = str::from_utf8(bytes).ok()?;
+            match word {
+                "id" => upgrade.id = text.parse().ok()?,
+                "program" => upgrade.program = Some(text.to_owned()),
+                "word" => upgrade.args.push(text.to_owned()),
+                "variable" => {
+                    let (name, value) = text.split_once('=')?;
+                    upgrade.environment.push((name.to_owned(), value.to_owned()));
+                }
+                _ => return None,
+            }
+        }
+        Some(upgrade)
+    }
+
+    /// The node's own command after the upgrade.
+    pub fn command(&self, usual: &[String]) -> Vec<String> {
+        let program = self.program.as_ref().or(usual.first());
+        program.into_iter().chain(usual.iter().skip(1)).chain(&self.args).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upgrade_is_read_as_it_was_written_and_adds_to_a_command() {
+        let upgrade = Upgrade {
+            id: u64::MAX,
+            program: Some("/new one".to_owned()),
+            args: vec![String::new(), "word 3\né".to_owned()],
+            environment: vec![("A".to_owned(), "b=c".to_owned())],
+        };
+        assert_eq!(Upgrade::decode(&upgrade.encode()).as_ref(), Some(&upgrade));
+        assert_eq!(Upgrade::decode(""), Some(Upgrade::default()));
+        assert_eq!(upgrade.command(&["old".to_owned(), "start".to_owned()])[..3], ["/new one", "start", ""]);
+    }
+}

@@ -1,0 +1,85 @@
+//! When a fault begins: at its time, at a height, or after the one before it.
+
+use netsplit_spec::Trigger;
+
+use super::{
+    Outcome, State, TimelineKind,
+    ending::End,
+    faults::FaultState,
+    limits::BASELINE_WAIT_MS,
+    log::{Log, seconds},
+    reason::{Problem, Reason},
+};
+
+impl State {
+    pub(super) fn is_due(&self, fault: usize, now_ms: u64, zero_ms: u64) -> bool {
+        let plan = &self.faults[fault].plan;
+        let has_come = |at_ms: u64| now_ms >= zero_ms.saturating_add(at_ms);
+        match plan.trigger {
+            None => has_come(plan.at_ms),
+            Some(Trigger::Height { height, earliest_ms }) => {
+                self.nodes.height >= height && has_come(earliest_ms)
+            }
+            Some(Trigger::AfterPrevious { pause_ms }) => {
+                let previous = fault.checked_sub(1).map(|previous| &self.faults[previous]);
+                let healed_ms =
+                    previous.filter(|previous| previous.is_over()).and_then(|previous| previous.healed_at_ms);
+                healed_ms.is_some_and(|healed_ms| now_ms >= healed_ms.saturating_add(pause_ms))
+            }
+        }
+    }
+
+    /// Ends a run in which a fault cannot begin at its height. To be called before faults are requested;
+    /// `height_before` is the chain's height at the last step at which they could have been, if there was one.
+    pub(super) fn see_heights_of_faults(&mut self, log: &mut Log, zero_ms: u64, height_before: Option<u64>) {
+        let now_ms = log.now_ms;
+        let reached = self.nodes.height;
+        for n in (0..self.faults.len()).filter(|n| self.faults[*n].requested_at_ms.is_none()) {
+            let plan = &self.faults[n].plan;
+            let Some(Trigger::Height { height, .. }) = plan.trigger else { continue };
+            let id = &plan.id;
+            // Blocks come in batches, so a height that the chain has jumped over since the last step counts.
+            if height_before.unwrap_or(reached) > height {
+                let text = format!(
+                    "fault `{id}` was to begin at height {height}, but the chain was at {reached} by then"
+                );
+                self.end(End::Invalid(vec![Problem::new(Reason::FaultNotApplied, text)]));
+                return;
+            }
+            if self.is_due(n, now_ms, zero_ms) {
+                log.note(TimelineKind::Note, format!("{id} begins: block {reached} is final"));
+            } else if let Some(silent_ms) = self.stands_still_for_good(now_ms, zero_ms) {
+                let silent = seconds(silent_ms);
+                let text = format!(
+                    "fault `{id}` waits for height {height}, but the chain has stood at {reached} for {silent}"
+                );
+                self.give_up(log, Problem::new(Reason::FaultNotApplied, text));
+                return;
+            }
+        }
+    }
+
+    /// For how long, if no fault explains it and none is to come that could change it.
+    fn stands_still_for_good(&self, now_ms: u64, zero_ms: u64) -> Option<u64> {
+        let is_to_come = |fault: &FaultState| fault.requested_at_ms.is_none() && fault.plan.trigger.is_none();
+        if self.faults.iter().any(|fault| fault.has_effect() || is_to_come(fault)) {
+            return None;
+        }
+        let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
+        let since_ms = self.nodes.advanced_at_ms.max(healed_ms).unwrap_or_default().max(zero_ms);
+        let limit_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms * (u64::from(self.finality.depth) + 1));
+        Some(now_ms.saturating_sub(since_ms)).filter(|silent_ms| *silent_ms > limit_ms)
+    }
+
+    /// An expectation that the chain has missed until then outweighs the problem.
+    fn give_up(&mut self, log: &mut Log, problem: Problem) {
+        self.judge(log, true);
+        let mut failed = self.problems_of(Outcome::Failed);
+        if failed.is_empty() {
+            self.end(End::Invalid(vec![problem]));
+        } else {
+            failed.push(problem);
+            self.end(End::Failed(failed));
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Upgrades, faults of single processes, and faults that begin at a height or after another one.
+
+use netsplit_plan::experiment::{Observed, Phase, Reason};
+
+use crate::world::{Run, World, after, experiment};
+
+const UPGRADE: &str = "faults: [{name: up, at: 5s, for: 2s, upgrade: [validator-1], to: {program: new}}]";
+
+fn run(world: &mut World, fields: &str) -> Run {
+    world.run(&experiment(fields), &|_| false)
+}
+
+#[track_caller]
+fn ends(run: &Run, phase: Phase, reason: &Reason, part: &str) {
+    let verdict = &run.verdict;
+    let says = |(code, text): (&Reason, &String)| code == reason && text.contains(part);
+    assert!(
+        verdict.phase == phase && verdict.reason_codes.iter().zip(&verdict.reasons).any(says),
+        "{verdict:#?}"
+    );
+}
+
+#[test]
+fn only_the_proof_at_its_end_counts_for_an_upgrade() {
+    let fields = format!("{UPGRADE}\n  expect: [{{recover: {{within: 5s}}}}]");
+    assert_eq!(run(&mut World::default(), &fields).verdict.phase, Phase::Passed);
+    let disprove = |_, observed: &mut Observed| {
+        observed.faults.iter_mut().for_each(|fault| fault.proven = fault.healed_at_ms.is_none());
+    };
+    let run = run(&mut World { edit: Box::new(disprove), ..World::default() }, &fields);
+    ends(&run, Phase::Invalid, &Reason::FaultNotProven, "ended before it was proven");
+}
+
+#[test]
+fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
+    let faults = [UPGRADE, "faults: [{at: 5s, for: 2s, kill: [validator-1]}]"];
+    for (faults, runs_for) in faults.into_iter().flat_map(|faults| [(faults, 0), (faults, 200)]) {
+        let crashes = move |now: u64, observed: &mut Observed| {
+            let node = &mut observed.nodes[1];
+            if now >= 5_400 {
+                node.is_held_down = now < 7_400;
+                node.restarts = u32::from(!node.is_held_down);
+                node.up = (7_400..7_400 + runs_for).contains(&now);
+                node.ending = (!node.up).then(|| "exited (1)".to_owned());
+            }
+        };
+        let mut world = World { edit: Box::new(crashes), confirms_after: 1_000, ..World::default() };
+        let run = run(&mut world, &format!("{faults}\n  expect: [agreement]"));
+        ends(&run, Phase::Failed, &Reason::NodeExited, "exited (1) at its start");
+    }
+}
+
+#[test]
+fn each_turn_of_an_upgrade_waits_until_the_one_before_is_over() {
+    let fields = "faults: [{name: up, at: 5s, upgrade: [validator], inTurn: 1s, to: {program: new}}]\n  \
+                  expect: [{recover: {within: 5s, after: up}}]";
+    let mut world = World { confirms_after: 3_000, ..World::default() };
+    let run = run(&mut world, fields);
+    assert_eq!((run.verdict.phase, run.verdict.expectations.len()), (Phase::Passed, 4), "{:#?}", run.verdict);
+    let ids: Vec<&str> = world.applied.iter().map(|(_, id, _)| id.as_str()).collect();
+    assert_eq!(ids, ["up/1", "up/2", "up/3", "up/4"]);
+    let mut turns = world.healed.iter().zip(&world.applied[1..]);
+    assert!(turns.all(|((healed, _), (next, ..))| *next >= healed + 3_000), "{:?}", world.healed);
+}
+
+#[test]
+fn a_fault_begins_at_its_height_or_not_at_all() {
+    let at = |height: u64, more: &str| {
+        format!("faults: [{{height: {height}, for: 2s, kill: [full-0]}}]\n  {more}")
+    };
+    let mut world = World::default();
+    let passed = run(&mut world, &at(40, "expect: [agreement]"));
+    assert_eq!(passed.verdict.phase, Phase::Passed, "{:#?}", passed.verdict);
+    assert!(passed.state.timeline().iter().any(|event| event.text == "fault-0 begins: block 40 is final"));
+
+    let late = run(&mut World::default(), &at(12, "baseline: 10s\n  expect: [agreement]"));
+    ends(&late, Phase::Invalid, &Reason::FaultNotApplied, "was to begin at height 12");
+    let stands = || World { dead: after(4_000), ..World::default() };
+    ends(
+        &run(&mut stands(), &at(90, "expect: [agreement]")),
+        Phase::Invalid,
+        &Reason::FaultNotApplied,
+        "waits for height 90",
+    );
+    ends(
+        &run(&mut stands(), &at(90, "expect: [progress]")),
+        Phase::Failed,
+        &Reason::NoBlockFinalized,
+        "progress",
+    );
+}

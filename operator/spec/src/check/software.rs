@@ -1,0 +1,179 @@
+//! Rules of what nodes run: the variables, files and sidecars of a chain or a group, and an upgrade.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::label;
+use crate::declaration::ChainFile;
+use crate::experiment::Experiment;
+use crate::problem::Problems;
+use crate::report::Report;
+use crate::software::{MAIN_PROCESS, Sidecar, Upgrade, is_relative};
+use crate::testnet::{Chain, NodeGroup, Testnet};
+use crate::units::clip;
+
+/// The folder in which a node's launcher keeps its records.
+const RESERVED_FOLDER: &str = ".netsplit";
+
+pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
+    let chain = testnet.declared();
+    let of_chain = chain.as_ref().map_or(&[][..], |chain| &chain.sidecars);
+    for (n, group) in testnet.nodes.iter().enumerate() {
+        let path = format!("spec.nodes[{n}]");
+        let own = &group.software;
+        runs(report, &path, own.program.as_deref(), own.image.as_deref());
+        identifiers(report, &format!("{path}.env"), own.env.keys());
+        files(report, &format!("{path}.files"), &own.files);
+        sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
+        if testnet.chain != Chain::Netsplit {
+            continue;
+        }
+        let why = "the built-in chain has no templates";
+        plain(report, &format!("{path}.args"), &own.args, why);
+        plain(report, &format!("{path}.env"), own.env.values(), why);
+        plain(
+            report,
+            &format!("{path}.files"),
+            own.files.values().filter_map(|file| file.template.as_ref()),
+            why,
+        );
+        plain(report, &format!("{path}.sidecars"), own.sidecars.iter().map(|sidecar| &sidecar.command), why);
+    }
+}
+
+/// `path` is that of its `to`.
+pub(super) fn upgrade(report: &mut Report, path: &str, to: &Upgrade) {
+    runs(report, path, to.program.as_deref(), to.image.as_deref());
+    identifiers(report, &format!("{path}.env"), to.env.keys());
+    let why = "an upgrade has no templates";
+    plain(report, &format!("{path}.args"), &to.args, why);
+    plain(report, &format!("{path}.env"), to.env.values(), why);
+}
+
+fn runs(report: &mut Report, path: &str, program: Option<&str>, image: Option<&str>) {
+    if program.is_some_and(|program| program.trim().is_empty() || program.contains('\0')) {
+        report.problem(
+            &format!("{path}.program"),
+            "names no program: write a name, or a path such as `./my-node`",
+        );
+    }
+    let is_allowed = |one: char| one.is_ascii_alphanumeric() || "._-/:@+[]".contains(one);
+    let is_image = |image: &str| {
+        let name = image.rsplit('/').next().unwrap_or_default().split([':', '@']).next().unwrap_or_default();
+        let has_name = !name.is_empty() && !name.contains(|one: char| one.is_ascii_uppercase());
+        has_name && image.chars().all(is_allowed) && !image.ends_with([':', '@']) && !image.contains("//")
+    };
+    if let Some(image) = image.filter(|image| !is_image(image)) {
+        let message =
+            format!("`{}` is no image: write for example `registry.example/my-node:1.2`", clip(image));
+        report.problem(&format!("{path}.image"), message);
+    }
+}
+
+fn plain<'a>(report: &mut Report, path: &str, texts: impl IntoIterator<Item = &'a String>, why: &str) {
+    if texts.into_iter().any(|text| text.contains("{{") || text.contains("{%")) {
+        report.problem(path, format!("{why}: write the value itself"));
+    }
+}
+
+/// The names of variables or keys.
+pub(super) fn identifiers<'a>(report: &mut Report, path: &str, names: impl Iterator<Item = &'a String>) {
+    let is_identifier = |name: &str| {
+        name.starts_with(|first: char| !first.is_ascii_digit())
+            && name.chars().all(|one| one.is_ascii_alphanumeric() || one == '_')
+    };
+    for name in names.filter(|name| !is_identifier(name)) {
+        let message = "a name has letters, digits and `_`, and begins with no digit";
+        report.problem(&format!("{path}.{}", clip(name)), message);
+    }
+}
+
+pub(super) fn files(report: &mut Report, place: &str, files: &BTreeMap<String, ChainFile>) {
+    for path in files.keys() {
+        let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
+        let below = format!("{path}/");
+        let why = if path.split('/').any(is_odd) {
+            "is no path below the node's folder: write for example `config/genesis.json`"
+        } else if path == "data" || files.keys().any(|other| other.starts_with(&below)) {
+            "is a folder: give the file another name"
+        } else {
+            continue;
+        };
+        report.problem(&format!("{place}.{}", clip(path)), why);
+    }
+}
+
+/// `earlier` are the node's sidecars from elsewhere.
+pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], earlier: &[Sidecar]) {
+    for (n, sidecar) in sidecars.iter().enumerate() {
+        let path = format!("{place}[{n}].name");
+        let name = &sidecar.name;
+        if !report.was_read(&path) || !label(report, &path, name) {
+            continue;
+        }
+        if name == MAIN_PROCESS || earlier.iter().chain(&sidecars[..n]).any(|other| other.name == *name) {
+            report.problem(&path, format!("the node has a process `{name}` already: choose another name"));
+        }
+    }
+}
+
+/// Where a testnet runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    OneMachine,
+    Pods,
+}
+
+/// Refuses programs and images that cannot run in this place: nodes would run something else than is written.
+pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
+    let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
+    let groups = || testnet.nodes.iter().enumerate().filter(|(_, group)| group.count > 0);
+    let usual = groups().map(|(_, group)| &group.software).filter(|own| own.program.is_none());
+    let are_mixed = usual.map(|own| &own.image).collect::<BTreeSet<_>>().len() > 1;
+    for (n, group) in groups() {
+        let own = &group.software;
+        let path = format!("spec.nodes[{n}]");
+        match (place, &own.program, &own.image) {
+            (Place::OneMachine, None, Some(_)) if are_mixed => {
+                report.problem(&format!("{path}.image"), NEEDS_PROGRAM);
+            }
+            (Place::Pods, Some(program), None) if is_of_this_machine(program, testnet, [group]) => {
+                report.problem(&format!("{path}.program"), NEEDS_IMAGE);
+            }
+            _ => {}
+        }
+    }
+    let mut problems = report.take_problems();
+    if let Some(experiment) = experiment {
+        let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
+        for (n, to) in experiment.upgrades() {
+            let path = format!("spec.faults[{n}].to");
+            match (place, &to.program, &to.image) {
+                (Place::OneMachine, None, Some(_)) => report.problem(&format!("{path}.image"), NEEDS_PROGRAM),
+                (Place::Pods, Some(program), None) if is_of_this_machine(program, testnet, &testnet.nodes) => {
+                    report.problem(&format!("{path}.program"), NEEDS_IMAGE);
+                }
+                (Place::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
+                    &format!("{path}.image"),
+                    "an upgrade to another image needs volumes for the nodes' data: add `storage: 1Gi` to the testnet",
+                ),
+                _ => {}
+            }
+        }
+        problems.append(&mut report.take_problems());
+    }
+    if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
+}
+
+const NEEDS_PROGRAM: &str = "one machine runs no image: add `program` with the same version";
+const NEEDS_IMAGE: &str = "is a file of this machine, which no pod has: add `image` with the same version";
+
+fn is_of_this_machine<'a>(
+    program: &str,
+    testnet: &Testnet,
+    groups: impl IntoIterator<Item = &'a NodeGroup>,
+) -> bool {
+    let path = program.trim_start_matches("./");
+    is_relative(program)
+        && !testnet.declared().is_some_and(|chain| chain.files.contains_key(path))
+        && !groups.into_iter().any(|group| group.software.files.contains_key(path))
+}

@@ -1,0 +1,37 @@
+//! The programs that an experiment upgrades nodes to, found on this machine.
+
+use anyhow::{Context as _, Result};
+use netsplit_backend::local::LocalConfig;
+use netsplit_chains::{Program, launch::is_own_file};
+use netsplit_plan::plan_testnet;
+use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};
+
+use crate::programs;
+
+/// Checks an experiment against its testnet and this machine. Each upgrade of the result names its program by
+/// the path of the file.
+pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment> {
+    let mut valid = netsplit_spec::validate(experiment, testnet)?;
+    netsplit_spec::fits(Place::OneMachine, testnet, Some(experiment))?;
+    if experiment.upgrades().next().is_none() {
+        return Ok(valid);
+    }
+    let plan = plan_testnet(testnet);
+    let config = LocalConfig::new(".".into()).context("cannot tell where netsplit itself is")?;
+    for fault in &mut valid.faults {
+        let FaultKind::Upgrade { upgrade, to, .. } = &mut fault.kind else { continue };
+        to.image = None;
+        let is_given =
+            |name: &String| upgrade.iter().all(|node| is_own_file(&plan, &plan.nodes[*node], name));
+        if let Some(name) = to.program.as_mut().filter(|name| !is_given(name)) {
+            let program = Program::named(name, experiment.folder.as_deref(), "Experiment");
+            let found = programs::find(&program, &config)
+                .with_context(|| format!("fault `{}` cannot upgrade", fault.id))?;
+            found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?.clone_into(name);
+        }
+        if let Some(live) = &mut fault.live {
+            live.upgrade_to(to);
+        }
+    }
+    Ok(valid)
+}
