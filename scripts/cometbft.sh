@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds CometBFT and its load tools from their Go module, once for each content of cometbft/go.mod, which
-# sets the version. Prints their folder: cometbft, load, report.
+# Builds CometBFT and its tools from their Go module, once for each content of cometbft/go.mod, which
+# sets the version. Prints their folder: cometbft, abci-cli, load, report.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)/cometbft
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit

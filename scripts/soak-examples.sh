@@ -20,7 +20,8 @@ if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
     export NETSPLIT_GETH=$geth/geth
 fi
 NETSPLIT_STATE_DIR=$(mktemp -d)
-export NETSPLIT_COMETBFT NETSPLIT_STATE_DIR
+NETSPLIT_ABCI_CLI=$(dirname "$NETSPLIT_COMETBFT")/abci-cli
+export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR
 trap 'rm -rf "$NETSPLIT_STATE_DIR"' EXIT
 
 experiments() { awk '/^kind:/ {is = $2 == "Experiment"} is && sub(/^(metadata: *\{| +)name: */, "") {sub(/[},].*/, ""); print; is = 0}' "$1"; }

@@ -279,15 +279,23 @@ impl Cluster {
 
     /// Makes an image of one program with its libraries, and loads it into our own cluster. Returns its name.
     pub fn image_of(&self, program: &Path, user: &str) -> String {
-        let name = program.file_name().expect("a program has a name").to_string_lossy();
-        let image = format!("localhost/{name}:test");
+        self.image_with(&[program], user)
+    }
+
+    /// The same with several programs.
+    pub fn image_with(&self, programs: &[&Path], user: &str) -> String {
+        let name = |program: &&Path| {
+            program.file_name().expect("a program has a name").to_string_lossy().into_owned()
+        };
+        let image = format!("localhost/{}:test", programs.iter().map(name).collect::<Vec<_>>().join("-"));
         let folder = tempfile::tempdir().expect("a temporary directory");
         let archive = folder.path().join("image.tar").display().to_string();
         let mut make = Command::new("python3");
         make.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/image.py"));
-        make.args([&archive, &image, &format!("{}=/{name}", program.display())]);
+        make.args([&archive, &image]);
+        make.args(programs.iter().map(|program| format!("{}=/{}", program.display(), name(program))));
         make.args(["--entry", "/unused", "--user", user]);
-        let is_dynamic = Command::new("ldd").arg(program).output().is_ok_and(|ldd| ldd.status.success());
+        let is_dynamic = Command::new("ldd").args(programs).output().is_ok_and(|ldd| ldd.status.success());
         make.args(is_dynamic.then_some("--libraries"));
         self.ok(make);
         self.ok(self.script(&["import", &archive]));

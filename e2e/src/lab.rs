@@ -79,6 +79,7 @@ impl Lab {
         let program = crate::cometbft();
         let mut lab = Self::new();
         lab.set("NETSPLIT_COMETBFT", &program);
+        lab.set("NETSPLIT_ABCI_CLI", &program.with_file_name("abci-cli"));
         lab
     }
 

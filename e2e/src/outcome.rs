@@ -94,6 +94,10 @@ pub struct NodeStatus {
     pub api: String,
     /// Its metrics and health, as [`Self::api`].
     pub http: String,
+    pub version: String,
+    pub program: String,
+    pub image: String,
+    pub digest: String,
 }
 
 /// On a cluster, the figures of a node that does not answer are `null`.

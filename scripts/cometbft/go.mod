@@ -3,6 +3,7 @@ module netsplit.dev/scripts/cometbft
 go 1.26.8
 
 tool (
+	github.com/cometbft/cometbft/abci/cmd/abci-cli
 	github.com/cometbft/cometbft/cmd/cometbft
 	github.com/cometbft/cometbft/test/loadtime/cmd/load
 	github.com/cometbft/cometbft/test/loadtime/cmd/report

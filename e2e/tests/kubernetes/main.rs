@@ -30,6 +30,7 @@ mod restored;
 mod scope;
 mod succession;
 mod test_cluster;
+mod upgrades;
 mod waiting;
 mod wallet;
 

@@ -24,6 +24,7 @@ mod observe;
 mod peers;
 mod ping;
 mod topologies;
+mod upgrades;
 mod validity;
 mod verdicts;
 mod wallet;

@@ -1,0 +1,93 @@
+//! Groups with their own programs, upgrades, and sidecars.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
+
+use netsplit_e2e::{Lab, exit, programs};
+
+const TESTNET: &str = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: mixed}
+spec:
+  consensus: {bft: {blockTime: 100ms, timeouts: {propose: 300ms}}}
+  nodes:
+    - {name: v, role: validator, count: 4, program: ./old, env: {WORD: group}, files: {note: from the group}}
+    - {name: f, role: full, sidecars: [{name: helper, command: sleep 600}]}
+";
+
+/// A program that says what it is, and then does this.
+fn script(lab: &Lab, name: &str, then: &str) {
+    lab.write(name, &format!("#!/bin/sh\necho \"{name} $WORD $(cat note)\"\n{then}\n"));
+    fs::set_permissions(lab.work().join(name), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+fn experiment(lab: &Lab, faults: &str, expect: &str) -> String {
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: e}}\n\
+         spec: {{testnet: mixed, settle: 0, faults: [{faults}], expect: [{expect}]}}\n"
+    );
+    lab.write("e.yaml", &text)
+}
+
+#[test]
+fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_start() {
+    let lab = Lab::new();
+    let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
+    script(&lab, "old", &node);
+    script(&lab, "new", &node);
+    script(&lab, "newer", "echo 'error: this store has an older format'; exit 1");
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", TESTNET), "--detach"]);
+    let runs = |node: &str| lab.status("mixed").node(node).program.rsplit('/').next().unwrap().to_owned();
+    let sum = Command::new("sha256sum").arg(lab.work().join("old")).output().unwrap().stdout;
+    assert_eq!(
+        lab.status("mixed").node("v-0").digest,
+        format!("sha256:{}", String::from_utf8_lossy(&sum[..64]))
+    );
+
+    let missing =
+        lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v], to: {program: ./nwe}}", "agreement")]);
+    assert!(
+        missing.code == Some(exit::USAGE) && missing.stderr.contains("there is no program"),
+        "{missing:#?}"
+    );
+
+    let faults = "{name: up, at: 0, upgrade: [v-0, v-1, f], to: {program: ./new, env: {WORD: upgrade}}}";
+    let (code, outcome) = lab.experiment(&experiment(&lab, faults, "{recover: {within: 20s}}, agreement"));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    assert!(outcome.faults[0].evidence.starts_with("v-0, v-1: from old (sha256:"), "{:?}", outcome.faults);
+    assert!(lab.report("report.html").contains("What the nodes ran"));
+    assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
+
+    lab.ok(&["stop", "mixed"]);
+    lab.ok(&["start", "mixed", "--detach"]);
+    assert_eq!(["v-0", "v-2", "f-0"].map(runs), ["new", "old", "new"]);
+
+    // The second one finds `v-2` as it asks for.
+    let faults = "{at: 0, upgrade: [v-1, v-2], inTurn: 0, to: {}}";
+    let (code, outcome) = lab.experiment(&experiment(&lab, faults, "agreement"));
+    assert!(
+        code == exit::INVALID && outcome.words().contains("no effect: v-2 ran old"),
+        "{}",
+        outcome.words()
+    );
+    assert_eq!(runs("v-1"), "old");
+
+    let (code, outcome) =
+        lab.experiment(&experiment(&lab, "{at: 0, upgrade: [v-3], to: {program: ./newer}}", "agreement"));
+    assert!(code == exit::FAILED && outcome.words().contains("v-3 exited"), "{}", outcome.words());
+    assert!(lab.report("report.html").contains("this store has an older format"));
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
+    let lab = Lab::with_cometbft();
+    let (code, outcome) =
+        lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    assert_eq!(outcome.faults[0].evidence, "`app` of validator-0: no process");
+    lab.assert_nothing_left();
+}
