@@ -51,7 +51,7 @@ setup-dist: ## install what packing needs (Debian packages)
 	@scripts/setup.sh dist
 
 cometbft: ## build CometBFT from its Go module, once, and print where: for testnets with `chain: {cometbft: {}}`
-	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft"
+	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft" && echo "NETSPLIT_ABCI_CLI=$$folder/abci-cli"
 
 build: setup ## build netsplit and netsplit-node
 	@echo "building (the first time: 11 to 18 minutes on two cores)"
@@ -165,11 +165,14 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|dist|install|machines|kubernetes, SEED=2)
+soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; upgrades of real releases; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|upgrades|dist|install|machines|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
 	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
 ifeq ($(filter-out examples,$(SOAK_ONLY)),)
 	scripts/soak-examples.sh $(BIN)
+endif
+ifeq ($(filter-out upgrades,$(SOAK_ONLY)),)
+	scripts/soak-upgrades.sh $(BIN)
 endif
 ifeq ($(filter-out dist,$(SOAK_ONLY)),)
 	$(MAKE) --no-print-directory dist
@@ -178,7 +181,7 @@ endif
 ifeq ($(filter-out install,$(SOAK_ONLY)),)
 	scripts/soak-install.sh
 endif
-ifeq ($(filter examples dist install machines kubernetes,$(SOAK_ONLY)),)
+ifeq ($(filter examples upgrades dist install machines kubernetes,$(SOAK_ONLY)),)
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif
