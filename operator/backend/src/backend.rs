@@ -402,6 +402,11 @@ pub trait Backend: Send + Sync + fmt::Debug {
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError>;
 
+    /// The resident bytes of those nodes that run, by name; `None` if this backend does not see their processes.
+    async fn memory(&self, _nodes: &[NodeStatus]) -> Option<BTreeMap<String, u64>> {
+        None
+    }
+
     /// Opens a TCP connection to a node's port. Cuts do not affect it.
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError>;
 

@@ -89,7 +89,12 @@ mod tests {
         outcome.links[0].links = [vec![link; 2_000], vec![wrong]].concat();
         outcome.nodes = nodes
             .iter()
-            .map(|name| NodeOutcome { name: name.clone(), final_height: 80, final_id: "c0ffee".repeat(10) })
+            .map(|name| NodeOutcome {
+                name: name.clone(),
+                final_height: 80,
+                final_id: "c0ffee".repeat(10),
+                peak_memory_bytes: Some(1 << 30),
+            })
             .collect();
         let fault = FaultOutcome {
             description: nodes.join(",").repeat(40),

@@ -18,6 +18,7 @@ use crate::{
     forks::{FINALS, Tree},
     graph::Graph,
     honest_peer,
+    memory::PeakMemory,
     outcome::RunOutcome,
     standing::Aim,
 };
@@ -67,6 +68,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(Aim::new(session, valid)),
         Box::new(Tree::default()),
         Box::new(Meter::default()),
+        Box::new(PeakMemory::default()),
         Box::new(Download::default()),
         Box::new(Audit::default()),
         Box::new(BeforeFaults::default()),

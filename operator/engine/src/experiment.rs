@@ -250,6 +250,7 @@ fn outcome(
         final_height: view.held_height(),
         final_id: view.final_id.filter(|_| !view.has_lost_blocks).unwrap_or_default(),
         name: view.name,
+        peak_memory_bytes: None,
     };
     let load = load.map(serde_json::to_value).transpose().context("cannot write the load as JSON")?;
     Ok(RunOutcome {

@@ -71,6 +71,9 @@ pub struct NodeOutcome {
     pub name: String,
     pub final_height: u64,
     pub final_id: String,
+    /// The most resident memory that it was seen to hold during the run; absent where that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peak_memory_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -394,6 +397,7 @@ pub mod sample {
                     name: name.to_owned(),
                     final_height: 80,
                     final_id: "c0ffee".to_owned(),
+                    peak_memory_bytes: Some(40 << 20),
                 })
                 .to_vec(),
             load: None,

@@ -5,7 +5,6 @@
 
 mod branches;
 mod events;
-pub mod http;
 pub mod metrics;
 mod monitor;
 mod read;

@@ -4,11 +4,11 @@
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
-use netsplit_engine::Session;
+use netsplit_engine::{Session, http};
 use netsplit_metrics::value_in;
 use tokio::time::timeout;
 
-use crate::{http, snapshot::Usage};
+use crate::snapshot::Usage;
 
 const ASKED_AT_ONCE: usize = 16;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -23,6 +23,7 @@ mod doctor;
 mod holds;
 mod limits;
 mod logs;
+mod memory;
 mod namespaces;
 mod network;
 mod parts;

@@ -436,6 +436,11 @@ impl Backend for LocalBackend {
         }
     }
 
+    async fn memory(&self, nodes: &[NodeStatus]) -> Option<std::collections::BTreeMap<String, u64>> {
+        let nodes = nodes.to_vec();
+        tokio::task::spawn_blocking(move || super::memory::of(&nodes)).await.ok()
+    }
+
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {
         let connect = |source| BackendError::Connect { node: node.to_owned(), port, source };
         // Faults use the same address, so an exchanged node is found by the key that answers here.

@@ -64,6 +64,7 @@ impl Story {
             name: node.name.clone(),
             final_height: node.final_height,
             final_id: String::new(),
+            peak_memory_bytes: None,
         };
         let faults = testnet.iter().flat_map(|state| &state.faults);
         RunOutcome {

@@ -83,7 +83,7 @@ impl Prometheus {
 
 async fn until_ready(port: u16) {
     let ask = async || {
-        netsplit_monitor::http::get(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?, "/-/ready").await
+        netsplit_engine::http::get(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?, "/-/ready").await
     };
     while ask().await.is_err() {
         sleep(POLL).await;

@@ -55,7 +55,7 @@ pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
 
 async fn fetch(page: &Page) -> Result<Snapshot> {
     let path = format!("/api/testnets/{}", page.testnet);
-    let text = async { netsplit_monitor::http::get((page.connect)().await?, &path).await };
+    let text = async { netsplit_engine::http::get((page.connect)().await?, &path).await };
     let text = timeout(ANSWER_TIMEOUT, text).await.context("the testnet does not answer")?;
     serde_json::from_str(&text.context("cannot read the testnet")?)
         .context("the testnet is run by another version of netsplit")

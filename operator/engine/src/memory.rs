@@ -1,0 +1,125 @@
+//! The most memory that each node was seen to hold during a run. No verdict depends on it.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures::{StreamExt as _, stream};
+use netsplit_plan::experiment::{Observed, State};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    Session,
+    collectors::{Collector, Look},
+    http,
+    outcome::RunOutcome,
+};
+
+/// Between two looks. A shorter peak may be missed, but a scrape costs the node time.
+const PAUSE: Duration = Duration::from_secs(2);
+const ASKED_AT_ONCE: usize = 16;
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// The standard series of Prometheus's client libraries.
+const SERIES: &str = "process_resident_memory_bytes";
+
+/// Bytes by node; a node that was never measured is absent.
+type Bytes = BTreeMap<String, u64>;
+
+/// Measures beside the run, from its first step until this is dropped.
+#[derive(Default)]
+pub(crate) struct PeakMemory(Option<watch::Receiver<Bytes>>);
+
+impl Collector for PeakMemory {
+    fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
+        // Any number of plain faults may be in force, and nobody compares their figures.
+        if !look.valid.expect.is_empty() {
+            self.0.get_or_insert_with(|| start(Arc::clone(look.session)));
+        }
+    }
+
+    fn report(&self, _: &Session, outcome: &mut RunOutcome) {
+        let Some(peaks) = &self.0 else { return };
+        let peaks = peaks.borrow();
+        for node in &mut outcome.nodes {
+            node.peak_memory_bytes = peaks.get(&node.name).copied();
+        }
+    }
+}
+
+fn start(session: Arc<Session>) -> watch::Receiver<Bytes> {
+    let (tell, told) = watch::channel(Bytes::new());
+    tokio::spawn(async move {
+        let measure_on = async {
+            loop {
+                let now = measure(&session).await;
+                tell.send_modify(|peaks| raise(peaks, now));
+                sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = measure_on => {}
+            () = tell.closed() => {}
+        }
+    });
+    told
+}
+
+fn raise(peaks: &mut Bytes, now: Bytes) {
+    for (node, bytes) in now {
+        let peak = peaks.entry(node).or_default();
+        *peak = bytes.max(*peak);
+    }
+}
+
+/// By the backend if it sees the nodes' processes, else by their own metrics.
+async fn measure(session: &Session) -> Bytes {
+    if let Some(bytes) = session.backend.memory(&session.state().await.nodes).await {
+        return bytes;
+    }
+    let ask = |index: usize| async move {
+        let node = &session.plan.nodes[index].name;
+        let bytes = timeout(ANSWER_WITHIN, scrape(session, node)).await.ok()??;
+        Some((node.clone(), bytes))
+    };
+    let answers = stream::iter(0..session.plan.nodes.len()).map(ask).buffer_unordered(ASKED_AT_ONCE);
+    answers.filter_map(std::future::ready).collect().await
+}
+
+/// `None` for a node that does not answer, as under a fault.
+async fn scrape(session: &Session, node: &str) -> Option<u64> {
+    let ports = session.chain.ports();
+    let path = ports.metrics_path?;
+    let stream = session.backend.connect(node, ports.http).await.ok()?;
+    resident_bytes(&http::get(stream, &path).await.ok()?)
+}
+
+fn resident_bytes(scrape: &str) -> Option<u64> {
+    let value = scrape.lines().find_map(|line| line.strip_prefix(SERIES)?.strip_prefix(' '))?;
+    let bytes: f64 = value.split_whitespace().next()?.parse().ok()?;
+    // A process that cannot read its own figure reports 0.
+    (bytes.is_finite() && bytes >= 1.0).then_some(bytes as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_figure_that_is_missing_or_makes_no_sense_is_unknown() {
+        assert_eq!(resident_bytes(&format!("{SERIES}_max 7\n{SERIES} 4.5e+07\n")), Some(45_000_000));
+        for value in ["0", "NaN", "+Inf", "-1", ""] {
+            assert_eq!(resident_bytes(&format!("{SERIES} {value}\n")), None, "{value}");
+        }
+    }
+
+    #[test]
+    fn a_peak_outlasts_a_restart_and_a_node_that_is_down() {
+        let of = |bytes: u64| Bytes::from([("a".to_owned(), bytes)]);
+        let mut peaks = Bytes::new();
+        for now in [of(5), of(9), Bytes::new(), of(2)] {
+            raise(&mut peaks, now);
+        }
+        assert_eq!(peaks, of(9));
+    }
+}
