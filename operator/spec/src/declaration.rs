@@ -171,7 +171,11 @@ impl Declaration {
     pub fn place_of(&self, field: &str) -> String {
         let path = format!("spec.{field}");
         let line = self.origin.line(&path).filter(|line| *line > 0);
-        let file = line.map(|line| format!("{}:{line}: ", self.origin.file())).unwrap_or_default();
+        let file = match line {
+            Some(crate::overrides::LINE) => format!("{}: ", crate::overrides::SOURCE),
+            Some(line) => format!("{}:{line}: ", self.origin.file()),
+            None => String::new(),
+        };
         format!("{file}Chain/{}: {path}", self.name)
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::characters;
-use crate::read::document::{field, nodes};
+use crate::read::document::{Item, field, found_items};
 use crate::tree::{self, Node, Value};
+use crate::{Overrides, characters};
 
 /// The most bytes that the caller should read of all files that one text names.
 pub const MAX_NAMED_BYTES: usize = 4 << 20;
@@ -23,7 +23,11 @@ pub type Files = BTreeMap<String, NamedFile>;
 
 /// The files that the documents of `text` name, relative to the folder of that text.
 pub fn named_files(text: &str) -> BTreeSet<String> {
-    documents(text).iter().flat_map(nodes).flat_map(files_of).collect()
+    files_named(text, &Overrides::default())
+}
+
+pub(crate) fn files_named(text: &str, overrides: &Overrides) -> BTreeSet<String> {
+    documents(text, overrides).iter().flat_map(files_of).collect()
 }
 
 /// The names of the chains that `text` declares, with or without mistakes.
@@ -31,23 +35,31 @@ pub fn declared_chains(text: &str) -> BTreeSet<String> {
     let is_chain =
         |document: &&Node| field(document, "kind").and_then(scalar).is_some_and(|kind| kind == "Chain");
     let name = |document: &Node| scalar(field(field(document, "metadata")?, "name")?);
-    documents(text).iter().flat_map(nodes).filter(is_chain).filter_map(name).collect()
+    documents(text, &Overrides::default()).iter().filter(is_chain).filter_map(name).collect()
 }
 
 /// The chains that the testnets of `text` name, and that it does not declare itself.
 pub fn named_chains(text: &str) -> BTreeSet<String> {
+    chains_named(text, &Overrides::default())
+}
+
+pub(crate) fn chains_named(text: &str, overrides: &Overrides) -> BTreeSet<String> {
     let named = |document: &Node| {
         let chain = field(field(document, "spec")?, "chain")?;
         field(chain, "name").and_then(scalar).or(field(chain, "cometbft").map(|_| "cometbft".to_owned()))
     };
-    let named: BTreeSet<String> = documents(text).iter().flat_map(nodes).filter_map(named).collect();
+    let named: BTreeSet<String> = documents(text, overrides).iter().filter_map(named).collect();
     if named.is_empty() { named } else { &named - &declared_chains(text) }
 }
 
-fn documents(text: &str) -> Vec<Node> {
+fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
     // The parser may read the text again without its invisible characters, which changes names.
     let cleaned = characters::clean(text).map(|(cleaned, _)| cleaned);
-    std::iter::once(text).chain(cleaned.as_deref()).flat_map(|text| tree::read(text).0).collect()
+    let roots: Vec<Node> =
+        std::iter::once(text).chain(cleaned.as_deref()).flat_map(|text| tree::read(text).0).collect();
+    let document =
+        |item: Item<'_>| item.overridden(overrides).map_or_else(|| item.node.clone(), |it| it.node);
+    roots.iter().flat_map(found_items).map(document).collect()
 }
 
 /// A testnet's matrix, and the files that a chain or a group takes `from` elsewhere.

@@ -19,6 +19,7 @@ mod experiment;
 mod files;
 mod form;
 mod links;
+mod overrides;
 mod parse;
 mod pods;
 mod problem;
@@ -46,6 +47,7 @@ pub use expectation::{Expectation, ForkLimits, LatencyLimits};
 pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, Rest};
 pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, named_chains, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
+pub use overrides::{Override, OverrideError, Overrides};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
 pub use sharing::{Download, FileLimits};
@@ -94,7 +96,7 @@ pub fn parse_with(
     files: &Files,
     chains: &[Arc<Declaration>],
 ) -> Result<Vec<Document>, Problems> {
-    parse::parse(text, file, Some(parse::Beside { files, chains }))
+    Overrides::default().parse(text, file, files, chains)
 }
 
 /// The `spec` of a document as a user would write it.

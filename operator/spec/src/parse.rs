@@ -16,16 +16,17 @@ use crate::read::tables::Tables;
 use crate::report::Report;
 use crate::testnet::Testnet;
 use crate::tree::{self, Node, Value};
-use crate::{API_VERSION, Chain, Declaration, Document, bundled, characters, suggest};
+use crate::{API_VERSION, Chain, Declaration, Document, Overrides, bundled, characters, suggest};
 
 /// Most documents in one file.
 const MAX_DOCUMENTS: usize = 200;
 
-/// What a text names, as its reader has found it.
+/// What a text names, as its reader has found it, and what is set in it from outside.
 #[derive(Clone, Copy)]
 pub(crate) struct Beside<'a> {
     pub files: &'a Files,
     pub chains: &'a [Arc<Declaration>],
+    pub overrides: &'a Overrides,
 }
 
 pub(crate) fn parse(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Document>, Problems> {
@@ -123,7 +124,7 @@ fn documents_of(
     problems.append(&mut report.take_problems());
     let mut drafts: Vec<(Report, Draft)> = Vec::new();
     for item in items.iter().take(MAX_DOCUMENTS) {
-        match document::read(&report, item, tables.as_ref()) {
+        match document::read(&report, item, tables.as_ref(), beside.map(|beside| beside.overrides)) {
             (report, Some(draft)) => drafts.push((report, draft)),
             (mut report, None) => problems.append(&mut report.take_problems()),
         }

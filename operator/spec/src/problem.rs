@@ -10,7 +10,7 @@ use crate::allowance::EXCEEDED;
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Problem {
     /// The file given to [`crate::parse`], or one that a document names; empty for specs that were not read
-    /// from a file.
+    /// from a file. `--set` for the value of an [override](crate::Override).
     pub file: String,
     /// From 1; absent for specs that were not read from a file.
     pub line: Option<u32>,
@@ -114,15 +114,25 @@ pub struct Origin {
     /// Prefix of each path, for a document in a list.
     within: Arc<str>,
     lines: Arc<BTreeMap<String, u32>>,
+    /// The texts of the overrides that have reached the document.
+    overrides: Arc<[Arc<str>]>,
 }
 
 impl Origin {
     pub(crate) fn new(file: &str, within: &str) -> Self {
-        Self { file: file.into(), within: within.into(), lines: Arc::default() }
+        Self { file: file.into(), within: within.into(), ..Self::default() }
     }
 
     pub(crate) fn with(&self, lines: BTreeMap<String, u32>) -> Self {
         Self { lines: Arc::new(lines), ..self.clone() }
+    }
+
+    pub(crate) fn with_overrides(&self, overrides: &[Arc<str>]) -> Self {
+        Self { overrides: overrides.into(), ..self.clone() }
+    }
+
+    pub(crate) fn overrides(&self) -> &[Arc<str>] {
+        &self.overrides
     }
 
     /// The path in the file, for a path in the document.

@@ -1,8 +1,10 @@
 //! Collects the problems of one document, with their lines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::allowance::Allowance;
+use crate::overrides;
 use crate::problem::{Origin, Problem, line_of};
 use crate::tree::TextProblem;
 use crate::units::clip;
@@ -57,6 +59,10 @@ impl Report {
 
     pub fn record_line(&mut self, path: &str, line: u32) {
         self.lines.entry(path.to_owned()).or_insert(line);
+    }
+
+    pub fn record_overrides(&mut self, texts: &[Arc<str>]) {
+        self.origin = self.origin.with_overrides(texts);
     }
 
     pub fn not_read(&mut self, path: &str) {
@@ -121,10 +127,11 @@ impl Report {
     }
 
     pub fn at(&mut self, line: Option<u32>, path: &str, message: impl Into<String>) {
+        let is_overridden = line == Some(overrides::LINE);
         self.problems.push(Problem {
-            file: self.origin.file().to_owned(),
+            file: if is_overridden { overrides::SOURCE } else { self.origin.file() }.to_owned(),
             // Documents that were not read from text have line 0.
-            line: line.filter(|line| *line > 0),
+            line: line.filter(|line| *line > 0 && !is_overridden),
             column: None,
             document: self.document.clone(),
             path: path.to_owned(),

@@ -3,15 +3,28 @@
 
 use super::tables::Tables;
 use super::{choice, declaration, experiment, fields, fields_beside, list, testnet, text};
+use crate::overrides::{Overridden, Overrides};
 use crate::report::Report;
 use crate::tree::{Node, Value};
 use crate::{API_VERSION, Declaration};
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Testnet,
     Experiment,
     Chain,
+}
+
+impl Kind {
+    pub const ALL: [Self; 3] = [Self::Testnet, Self::Experiment, Self::Chain];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Testnet => "Testnet",
+            Self::Experiment => "Experiment",
+            Self::Chain => "Chain",
+        }
+    }
 }
 
 pub(crate) enum Draft {
@@ -27,6 +40,21 @@ pub(crate) struct Item<'n> {
     pub within: String,
     /// The kind of all items of its list; then the item may omit its own.
     kind: Option<Kind>,
+}
+
+impl Item<'_> {
+    /// The kind that it has or that its list gives it, if that is a known one.
+    pub fn kind(&self) -> Option<Kind> {
+        match field(self.node, "kind").map(|kind| &kind.value) {
+            Some(Value::Scalar { text, .. }) => Kind::ALL.into_iter().find(|kind| kind.as_str() == text),
+            _ => self.kind,
+        }
+    }
+
+    /// `None` if no override is for it.
+    pub fn overridden(&self, overrides: &Overrides) -> Option<Overridden> {
+        overrides.apply(self.node, self.kind()?)
+    }
 }
 
 /// What the API server adds to an object's metadata. It is ignored.
@@ -78,14 +106,8 @@ pub(crate) fn items<'n>(report: &mut Report, node: &'n Node, most: usize) -> Vec
 }
 
 /// Like [`items`], but reports no problems.
-pub(crate) fn nodes(node: &Node) -> Vec<&Node> {
-    if as_list(node).is_none() {
-        return vec![node];
-    }
-    match field(node, "items").map(|items| &items.value) {
-        Some(Value::List(items)) => items.iter().collect(),
-        _ => Vec::new(),
-    }
+pub(crate) fn found_items(node: &Node) -> Vec<Item<'_>> {
+    items(&mut Report::reading(""), node, usize::MAX)
 }
 
 fn as_list(node: &Node) -> Option<&'static List> {
@@ -99,18 +121,27 @@ pub(crate) fn field<'n>(node: &'n Node, name: &str) -> Option<&'n Node> {
 }
 
 /// Reads the shared fields, then the spec.
-pub(crate) fn read(file: &Report, item: &Item<'_>, tables: Option<&Tables<'_>>) -> (Report, Option<Draft>) {
+pub(crate) fn read(
+    file: &Report,
+    item: &Item<'_>,
+    tables: Option<&Tables<'_>>,
+    overrides: Option<&Overrides>,
+) -> (Report, Option<Draft>) {
     let mut report = file.of_document(&item.within);
+    let overridden = overrides.and_then(|overrides| item.overridden(overrides));
+    let node = overridden.as_ref().map_or(item.node, |overridden| &overridden.node);
+    if let Some(overridden) = &overridden {
+        report.record_overrides(&overridden.by);
+    }
     report.record_line("", item.node.line);
     let known = ["apiVersion", "kind", "metadata", "spec"];
-    let Some(root) = fields_beside(&mut report, item.node, "", &known, &["status"]) else {
+    let Some(root) = fields_beside(&mut report, node, "", &known, &["status"]) else {
         return (report, None);
     };
     let kind = match item.kind {
         Some(kind) if root.get("kind").is_none() => Some(kind),
         _ => root.need(&mut report, "kind", "kind: Testnet").and_then(|node| {
-            let kinds =
-                [("Testnet", Kind::Testnet), ("Experiment", Kind::Experiment), ("Chain", Kind::Chain)];
+            let kinds = Kind::ALL.map(|kind| (kind.as_str(), kind));
             choice(&mut report, node, "kind", "kind", &kinds)
         }),
     };
