@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 use netsplit_engine::outcome::RunOutcome;
 use netsplit_plan::experiment::{Outcome, Phase, Reason};
 
@@ -22,38 +22,86 @@ struct Case<'a> {
     detail: String,
 }
 
+/// What a run is called, and where its report is if that is not beside the file.
+pub struct Names<'a> {
+    pub suite: &'a str,
+    pub class: &'a str,
+    pub folder: Option<&'a str>,
+}
+
+/// The `testsuite` of one run.
+#[derive(Debug)]
+pub struct Part {
+    xml: String,
+    tests: usize,
+    failures: usize,
+    errors: usize,
+    lasted_ms: u64,
+}
+
 pub fn render(outcome: &RunOutcome, about: &About) -> String {
+    let names = Names { suite: &outcome.experiment, class: &outcome.testnet, folder: None };
+    document(&[&part(outcome, about, &names)])
+}
+
+/// An error, since a pipeline shows a file with skipped cases as green.
+pub fn not_run(name: &str, why: &str) -> Part {
+    let detail = format!("not run: {why}");
+    let xml = html! {
+        testsuite name=(name) tests="1" failures="0" errors="1" skipped="0" time=(seconds(0)) {
+            testcase classname=(name) name="verdict" { error message=(detail) type="NotRun" { (detail) } }
+        }
+    };
+    Part { xml: xml.into_string(), tests: 1, failures: 0, errors: 1, lasted_ms: 0 }
+}
+
+pub fn part(outcome: &RunOutcome, about: &About, names: &Names<'_>) -> Part {
     let cases = cases(outcome);
-    let seconds = format!("{:.3}", outcome.verdict.lasted_ms as f64 / 1_000.0);
+    let lasted_ms = outcome.verdict.lasted_ms;
     let count = |wanted| cases.iter().filter(|case| case.outcome == wanted).count();
     let failures = count(Outcome::Failed);
     let errors = count(Outcome::Invalid);
     let logs = Some(log_lines(outcome)).filter(|lines| !lines.is_empty());
     let mut logs_of_cases = std::iter::repeat_n(logs.as_deref(), CASES_WITH_LOGS).flatten();
-    let context = context(outcome, about);
+    let context = context(outcome, about, names.folder);
     // The format has neither fractions of a second nor a zone.
     let timestamp = about.started_at.as_deref().and_then(|time| time.split('.').next());
     let properties =
         [("version", Some(&about.version)), ("seed", about.seed.as_ref()), ("command", Some(&about.command))];
-    let body = html! {
-        testsuites tests=(cases.len()) failures=(failures) errors=(errors) time=(seconds) {
-            testsuite name=(outcome.experiment) tests=(cases.len()) failures=(failures) errors=(errors)
-                skipped=(count(Outcome::NotJudged)) time=(seconds) timestamp=[timestamp] {
-                properties {
-                    @for (name, value) in properties {
-                        @if let Some(value) = value { property name=(name) value=(value) {} }
-                    }
+    let xml = html! {
+        testsuite name=(names.suite) tests=(cases.len()) failures=(failures) errors=(errors)
+            skipped=(count(Outcome::NotJudged)) time=(seconds(lasted_ms)) timestamp=[timestamp] {
+            properties {
+                @for (name, value) in properties {
+                    @if let Some(value) = value { property name=(name) value=(value) {} }
                 }
-                @for case in &cases {
-                    testcase classname=(outcome.testnet) name=(case.name) {
-                        (result(case, &context))
-                        @if matches!(case.outcome, Outcome::Failed | Outcome::Invalid) {
-                            @if let Some(lines) = logs_of_cases.next() { system-err { (lines) } }
-                        }
-                    }
-                }
-                @if let Some(lines) = &logs { system-err { (lines) } }
             }
+            @for case in &cases {
+                testcase classname=(names.class) name=(case.name) {
+                    (result(case, &context))
+                    @if matches!(case.outcome, Outcome::Failed | Outcome::Invalid) {
+                        @if let Some(lines) = logs_of_cases.next() { system-err { (lines) } }
+                    }
+                }
+            }
+            @if let Some(lines) = &logs { system-err { (lines) } }
+        }
+    };
+    Part { xml: xml.into_string(), tests: cases.len(), failures, errors, lasted_ms }
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{:.3}", ms as f64 / 1_000.0)
+}
+
+/// The whole file.
+pub fn document(parts: &[&Part]) -> String {
+    let sum = |count: fn(&Part) -> usize| parts.iter().map(|part| count(part)).sum::<usize>();
+    let time = seconds(parts.iter().map(|part| part.lasted_ms).sum());
+    let body = html! {
+        testsuites tests=(sum(|part| part.tests)) failures=(sum(|part| part.failures))
+            errors=(sum(|part| part.errors)) time=(time) {
+            @for part in parts { (PreEscaped(&part.xml)) }
         }
     };
     let text = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}\n", body.into_string());
@@ -112,13 +160,14 @@ fn result(case: &Case<'_>, context: &str) -> Markup {
 }
 
 /// What a reader of one case has to know about the run.
-fn context(outcome: &RunOutcome, about: &About) -> String {
+fn context(outcome: &RunOutcome, about: &About, folder: Option<&str>) -> String {
     let first_reason = outcome.verdict.reasons.first().map(|reason| format!(": {reason}"));
     let lines = [
         Some(format!("verdict: {}{}", outcome.verdict.phase, first_reason.unwrap_or_default())),
         about.started_at.as_ref().map(|time| format!("started: {time}")),
         about.seed.as_ref().map(|seed| format!("seed: {seed}")),
         Some(format!("version: {}", about.version)),
+        folder.map(|folder| format!("report: {folder}")),
         Some(format!("to repeat it, in the report's folder: {}", about.repeat)),
     ];
     lines.into_iter().flatten().collect::<Vec<_>>().join("\n")

@@ -1,14 +1,18 @@
 //! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
-//! the nodes' logs of a run that did not pass.
+//! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs.
 
 mod about;
 mod chart;
+mod figures;
 mod forks;
 mod graph;
 mod html;
 mod junit;
 mod links;
 pub mod logs;
+mod markdown;
+pub mod suite;
+mod tally;
 
 use std::{
     fs, io,
@@ -27,7 +31,8 @@ use self::logs::Log;
 const HTML: &str = "report.html";
 /// The page's styles once more: Jenkins allows none within a page.
 const STYLES: &str = "report.css";
-const JSON: &str = "report.json";
+/// The data of one run.
+pub const JSON: &str = "report.json";
 const JUNIT: &str = "junit.xml";
 
 /// `report.json`.
@@ -39,9 +44,9 @@ struct Data<'a> {
 }
 
 /// Prepares the folder before the run, so that an error costs no run, and removes the report of an earlier
-/// one.
+/// run or suite.
 pub fn prepare(dir: &Path) -> Result<(), Usage> {
-    let ready = disk::writable(dir).and_then(|()| clear(dir));
+    let ready = disk::writable(dir).and_then(|()| clear(dir)).and_then(|()| suite::clear(dir));
     ready.map_err(|error| Usage(format!("no report could be written to {}: {error:#}", dir.display())))
 }
 
@@ -59,7 +64,12 @@ fn clear(dir: &Path) -> Result<()> {
             }
         }
     }
-    for file in old {
+    remove(old)
+}
+
+/// Those that are not there are no error.
+fn remove(files: impl IntoIterator<Item = PathBuf>) -> Result<()> {
+    for file in files {
         match fs::remove_file(&file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(error).with_context(|| format!("cannot replace {}", file.display()));
@@ -83,13 +93,20 @@ pub fn write_elsewhere(outcome: &RunOutcome, about: &About, logs: &[Log]) -> Res
 
 /// Writes the report into a folder that was [prepared](prepare).
 pub fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
+    let junit = dir.join(JUNIT);
+    fs::write(&junit, junit::render(outcome, about))
+        .map_err(|error| anyhow!(disk::cannot_write(&junit, &error)))?;
+    write_in_suite(dir, outcome, about, logs)
+}
+
+/// The same without JUnit: a pipeline that collects all such files would count the run twice.
+pub fn write_in_suite(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
     let json = serde_json::to_string(&Data { about, outcome }).context("cannot write the outcome as JSON")?;
     let repeat = dir.join(about::FOLDER);
     let files = [
         (dir.join(HTML), html::render(outcome, about)),
         (dir.join(STYLES), html::STYLE.to_owned()),
         (dir.join(JSON), json),
-        (dir.join(JUNIT), junit::render(outcome, about)),
         (repeat.join(about::SPEC), about.spec.clone()),
     ];
     let table = about.table.clone().map(|table| (repeat.join(about::TABLE), table));

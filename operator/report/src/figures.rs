@@ -1,0 +1,183 @@
+//! The figures of a run that can be set beside those of another. They are taken from its JSON, of which only
+//! what is needed is read: it may be that of an earlier release, or of a later one.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// What a figure is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Kind {
+    /// Milliseconds.
+    Recovery,
+    /// Milliseconds.
+    Latency,
+    /// Transfers a second.
+    Throughput,
+    /// Bytes.
+    Memory,
+}
+
+impl Kind {
+    pub const ALL: [Self; 4] = [Self::Recovery, Self::Latency, Self::Throughput, Self::Memory];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Recovery => "recovery",
+            Self::Latency => "latency",
+            Self::Throughput => "throughput",
+            Self::Memory => "memory",
+        }
+    }
+
+    pub fn is_more_better(self) -> bool {
+        self == Self::Throughput
+    }
+
+    /// Without the unit.
+    fn number(self, value: f64) -> String {
+        match self {
+            Self::Recovery | Self::Latency => format!("{value:.0}"),
+            Self::Throughput => format!("{value:.1}"),
+            Self::Memory => format!("{:.1}", value / f64::from(1 << 20)),
+        }
+    }
+
+    fn unit(self) -> &'static str {
+        match self {
+            Self::Recovery | Self::Latency => " ms",
+            Self::Throughput => "/s",
+            Self::Memory => " MiB",
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// One thing that a run measures.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Figure {
+    pub kind: Kind,
+    /// `latency p99`.
+    pub name: String,
+}
+
+/// A figure that was not measured is absent, never 0.
+pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
+    let mut figures = BTreeMap::new();
+    let mut add = |kind, name: &str, value: Option<f64>| {
+        if let Some(value) = value.filter(|value| *value >= 0.0) {
+            let known = figures.entry(Figure { kind, name: name.to_owned() }).or_insert(value);
+            *known = value.max(*known);
+        }
+    };
+    for expected in outcome["verdict"]["expectations"].as_array().into_iter().flatten() {
+        if let Some(name) = expected["text"].as_str().and_then(recovery) {
+            add(Kind::Recovery, &name, expected["measuredMs"].as_f64());
+        }
+    }
+    let load = &outcome["load"];
+    // Without a final transfer the latencies are written as 0.
+    if load["committed"].as_u64().is_some_and(|committed| committed > 0) {
+        add(Kind::Latency, "latency p50", load["latency"]["p50Ms"].as_f64());
+        add(Kind::Latency, "latency p99", load["latency"]["p99Ms"].as_f64());
+    }
+    add(Kind::Throughput, "throughput", load["committedPerSecond"].as_f64());
+    add(Kind::Memory, "memory of a node", largest_node(outcome));
+    figures
+}
+
+/// The name of what an expectation has measured. It leaves out the limit, which may change between releases.
+fn recovery(text: &str) -> Option<String> {
+    let name = match text.split(' ').next()? {
+        "recover" => "recovery",
+        "converge" => "convergence",
+        _ => return None,
+    };
+    Some(text.split('`').nth(1).map_or_else(|| name.to_owned(), |fault| format!("{name} after {fault}")))
+}
+
+/// Unknown if that of any node is: it may be the largest.
+fn largest_node(outcome: &Value) -> Option<f64> {
+    let peaks = outcome["nodes"].as_array()?.iter().map(|node| node["peakMemoryBytes"].as_f64());
+    peaks.collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
+}
+
+/// The values of one figure over several runs. The keys are stable: add, never rename.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Spread {
+    pub median: f64,
+    pub min: f64,
+    pub max: f64,
+    /// Ascending.
+    pub values: Vec<f64>,
+}
+
+impl Spread {
+    /// `None` without a value.
+    pub fn of(mut values: Vec<f64>) -> Option<Self> {
+        values.sort_by(f64::total_cmp);
+        Some(Self { min: *values.first()?, max: *values.last()?, median: median(&values), values })
+    }
+
+    /// `412 ms (380 to 455)`.
+    pub fn text(&self, kind: Kind) -> String {
+        let median = format!("{}{}", kind.number(self.median), kind.unit());
+        if self.values.len() == 1 {
+            return median;
+        }
+        format!("{median} ({} to {})", kind.number(self.min), kind.number(self.max))
+    }
+}
+
+/// Of values that are sorted, and at least one.
+pub fn median(sorted: &[f64]) -> f64 {
+    f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn named(outcome: &Value) -> Vec<String> {
+        of(outcome).iter().map(|(figure, value)| format!("{}: {value}", figure.name)).collect()
+    }
+
+    #[test]
+    fn what_was_measured_is_found_under_a_name_without_its_limit() {
+        let outcome = json!({
+            "verdict": {"expectations": [
+                {"text": "stall within 5s of `split`", "measuredMs": 9},
+                {"text": "recover within 5s of the heal of `split`", "measuredMs": 412},
+            ]},
+            "load": {"committed": 9, "committedPerSecond": 3.5, "latency": {"p50Ms": 80.0, "p99Ms": 95.0}},
+            "nodes": [{"peakMemoryBytes": 7}, {"peakMemoryBytes": 5}],
+        });
+        let expected = [
+            "recovery after split: 412",
+            "latency p50: 80",
+            "latency p99: 95",
+            "throughput: 3.5",
+            "memory of a node: 7",
+        ];
+        assert_eq!(named(&outcome), expected);
+    }
+
+    #[test]
+    fn what_was_not_measured_is_absent() {
+        let outcome = json!({
+            "verdict": {"expectations": [{"text": "recover within 5s", "measuredMs": null}]},
+            "load": {"committed": 0, "committedPerSecond": 0.0, "latency": {"p50Ms": 0.0, "p99Ms": 0.0}},
+            "nodes": [{"peakMemoryBytes": 7}, {}],
+        });
+        assert_eq!(named(&outcome), ["throughput: 0"]);
+    }
+}

@@ -1,0 +1,270 @@
+//! The report of several runs: one summary, one JUnit file and an index page, above a report for each run.
+//!
+//! A suite lists all its runs from the start, each as not run. So it can be written at any time, and what an
+//! interrupted one has left never looks complete.
+
+mod folder;
+mod index;
+mod names;
+mod summary;
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use anyhow::{Context as _, Result};
+use netsplit_engine::outcome::RunOutcome;
+use serde_json::{Value, json};
+
+pub use self::folder::{INDEX, JSON, prepare};
+pub(crate) use self::folder::{clear, is_ours};
+pub use crate::tally::Tally;
+use crate::{
+    About, about,
+    figures::{Figure, Spread},
+    junit,
+    tally::{self, Ending, Measured},
+};
+
+/// An experiment of a suite.
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub experiment: String,
+    pub testnet: String,
+    /// As it is called in messages.
+    pub file: String,
+}
+
+/// One run of a suite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Turn {
+    /// The experiment's place among the members.
+    pub member: usize,
+    /// From 0.
+    pub repeat: usize,
+}
+
+/// The runs of several experiments, or several runs of one, and how they have ended so far.
+#[derive(Debug)]
+pub struct Suite {
+    started_ms: u64,
+    repeats: usize,
+    entries: Vec<Entry>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    member: Member,
+    /// Unique in the suite.
+    name: String,
+    /// Within [`folder::RUNS`].
+    folder: String,
+    runs: Vec<Run>,
+}
+
+#[derive(Debug)]
+struct Run {
+    measured: Measured,
+    /// Why it has not passed.
+    reason: Option<String>,
+    lasted_ms: Option<u64>,
+    /// The folder of its report, relative to that of the suite.
+    report: Option<String>,
+    /// What `netsplit run --json` prints of one run; null if it was not run.
+    outcome: Value,
+    junit: junit::Part,
+}
+
+impl Run {
+    fn missing(name: &str, why: &str) -> Self {
+        Self {
+            measured: Measured::of(Ending::NotRun, &Value::Null),
+            reason: Some(why.to_owned()),
+            lasted_ms: None,
+            report: None,
+            outcome: Value::Null,
+            junit: junit::not_run(name, why),
+        }
+    }
+}
+
+impl Entry {
+    fn tally(&self) -> Tally {
+        self.runs.iter().map(|run| run.measured.ending).collect()
+    }
+
+    fn spreads(&self) -> BTreeMap<Figure, Spread> {
+        tally::spreads(self.runs.iter().map(|run| &run.measured))
+    }
+
+    /// Of its first run that has failed, else of the first that has not passed.
+    fn reason(&self) -> Option<&str> {
+        let failed = self.runs.iter().filter(|run| run.measured.ending == Ending::Failed);
+        failed.chain(&self.runs).find_map(|run| run.reason.as_deref())
+    }
+
+    fn lasted_ms(&self) -> Option<u64> {
+        self.runs.iter().filter_map(|run| run.lasted_ms).reduce(u64::saturating_add)
+    }
+}
+
+impl Suite {
+    /// Each member is to run `repeats` times.
+    pub fn new(members: Vec<Member>, repeats: usize, started_ms: u64) -> Self {
+        let names = names::unique(&members);
+        let folders = names::folders(&names);
+        let entry = |((member, name), folder): ((Member, String), String)| {
+            let run =
+                |repeat| Run::missing(&names::of_run(&name, repeat, repeats), "the suite did not get to it");
+            Entry { runs: (0..repeats).map(run).collect(), member, name, folder }
+        };
+        Self {
+            started_ms,
+            repeats,
+            entries: members.into_iter().zip(names).zip(folders).map(entry).collect(),
+        }
+    }
+
+    /// All members once, then all again: a machine that changes its pace is then shared out among them.
+    pub fn turns(&self) -> Vec<Turn> {
+        let round = |repeat| (0..self.entries.len()).map(move |member| Turn { member, repeat });
+        (0..self.repeats).flat_map(round).collect()
+    }
+
+    /// What a run is called; no other one of the suite is.
+    pub fn name(&self, turn: Turn) -> String {
+        names::of_run(&self.entries[turn.member].name, turn.repeat, self.repeats)
+    }
+
+    /// Where the report of a run belongs, relative to the folder of the suite.
+    pub fn folder(&self, turn: Turn) -> PathBuf {
+        format!("{}/{}/{}", folder::RUNS, self.entries[turn.member].folder, turn.repeat + 1).into()
+    }
+
+    /// Takes the verdict of a run. `has_report`: its report is in its [folder](Self::folder).
+    pub fn record(
+        &mut self,
+        turn: Turn,
+        outcome: &RunOutcome,
+        about: &About,
+        has_report: bool,
+    ) -> Result<()> {
+        let json = serde_json::to_value(outcome.brief()).context("cannot write the outcome as JSON")?;
+        let ending = Ending::from(outcome.verdict.phase);
+        let name = self.name(turn);
+        let report = has_report.then(|| self.folder(turn).display().to_string());
+        let names = junit::Names { suite: &name, class: &name, folder: report.as_deref() };
+        self.entries[turn.member].runs[turn.repeat] = Run {
+            measured: Measured::of(ending, &json),
+            reason: outcome.verdict.reasons.first().filter(|_| ending != Ending::Passed).cloned(),
+            lasted_ms: Some(outcome.verdict.lasted_ms),
+            junit: junit::part(outcome, about, &names),
+            report,
+            outcome: json,
+        };
+        Ok(())
+    }
+
+    /// Says why a run has no verdict.
+    pub fn skip(&mut self, turn: Turn, why: &str) {
+        self.entries[turn.member].runs[turn.repeat] = Run::missing(&self.name(turn), why);
+    }
+
+    /// The verdict on all runs.
+    pub fn tally(&self) -> Tally {
+        self.entries.iter().flat_map(|entry| &entry.runs).map(|run| run.measured.ending).collect()
+    }
+
+    /// What `--json` prints, and `suite.json` holds. Keys are stable: add, never rename.
+    pub fn json(&self) -> Value {
+        let run = |run: &Run| {
+            json!({
+                "phase": run.measured.ending, "reason": run.reason, "report": run.report, "outcome": run.outcome,
+            })
+        };
+        let entry = |entry: &Entry| {
+            json!({
+                "name": entry.name,
+                "experiment": entry.member.experiment,
+                "testnet": entry.member.testnet,
+                "file": entry.member.file,
+                "verdict": entry.tally(),
+                "runs": entry.runs.iter().map(run).collect::<Vec<_>>(),
+            })
+        };
+        json!({
+            "version": version(),
+            "startedAt": about::instant(self.started_ms),
+            "repeats": self.repeats,
+            "verdict": self.tally(),
+            "experiments": self.entries.iter().map(entry).collect::<Vec<_>>(),
+        })
+    }
+
+    fn junit(&self) -> String {
+        let runs = self.entries.iter().flat_map(|entry| &entry.runs);
+        junit::document(&runs.map(|run| &run.junit).collect::<Vec<_>>())
+    }
+}
+
+fn version() -> String {
+    format!("netsplit {}", netsplit_version::TEXT)
+}
+
+fn seconds(ms: Option<u64>) -> String {
+    ms.map_or_else(|| "-".to_owned(), |ms| format!("{:.1} s", ms as f64 / 1_000.0))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use netsplit_engine::outcome::sample;
+    use netsplit_plan::experiment::ExitCode;
+
+    use super::*;
+    use crate::about::tests::about;
+
+    pub fn member(experiment: &str, file: &str) -> Member {
+        Member { experiment: experiment.to_owned(), testnet: "net".to_owned(), file: file.to_owned() }
+    }
+
+    /// Two experiments of one name, twice each; the last run is missing.
+    pub fn interrupted(second: &RunOutcome) -> Suite {
+        let mut suite = Suite::new(vec![member("split", "ci/a.yaml"), member("split", "ci/b.yaml")], 2, 1);
+        let outcomes = [&sample::passed(), second, &sample::passed()];
+        for (turn, outcome) in suite.turns().into_iter().zip(outcomes) {
+            suite.record(turn, outcome, &about(), true).unwrap();
+        }
+        suite
+    }
+
+    #[test]
+    fn a_run_that_is_missing_is_an_error_in_every_form() {
+        let suite = interrupted(&sample::passed());
+        assert_eq!(suite.tally().exit_code(), ExitCode::Invalid);
+        let json = suite.json();
+        assert_eq!(json["verdict"]["phase"], "Invalid");
+        assert_eq!(json["experiments"][1]["runs"][1]["phase"], "NotRun");
+        let junit = suite.junit();
+        assert!(
+            junit.contains("<testsuites tests=\"10\" failures=\"0\" errors=\"1\" time=\"90.000\">"),
+            "{junit}"
+        );
+        assert!(junit.contains("classname=\"split@b.yaml, run 2\" name=\"verdict\"><error "), "{junit}");
+        for text in [suite.summary(), suite.markdown(), index::render(&suite)] {
+            assert!(text.contains("INVALID") && text.contains("3 of 4 passed, 1 not run"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_summary_says_how_often_each_has_passed_and_why_not() {
+        let suite = interrupted(&sample::failed());
+        let expected = "\
+EXPERIMENT    VERDICT  PASSED    TIME  WHY
+split@a.yaml  PASSED   2 of 2  60.0 s
+split@b.yaml  FAILED   0 of 2  30.0 s  recover within 10s: no new final block within 10 s
+
+FAILED  2 of 4 passed, 1 failed, 1 not run
+";
+        assert_eq!(suite.summary(), expected);
+        assert!(suite.markdown().contains("| split@a.yaml | recovery | 412 ms (412 to 412) |"));
+        assert!(index::render(&suite).contains("href=\"runs/split@b.yaml/1/report.html\""));
+    }
+}

@@ -1,0 +1,70 @@
+//! A name and a folder of its own for each experiment of a suite.
+
+use std::collections::BTreeSet;
+
+use super::Member;
+
+/// Of a folder's name; file systems take 255 bytes.
+const MAX_CHARACTERS: usize = 120;
+
+/// The experiment's name. Where several have one name, `NAME@FILE`, with as little of the file's path as tells
+/// them apart: it is then the same in another checkout, and two suites can be compared.
+pub(super) fn unique(members: &[Member]) -> Vec<String> {
+    let name = |(place, member): (usize, &Member)| {
+        let is_namesake =
+            |(other, it): &(usize, &Member)| *other != place && it.experiment == member.experiment;
+        let others: Vec<&str> =
+            members.iter().enumerate().filter(is_namesake).map(|(_, it)| it.file.as_str()).collect();
+        if others.is_empty() {
+            return member.experiment.clone();
+        }
+        let is_its_own = |end: &&str| others.iter().all(|other| ends(other).all(|theirs| theirs != *end));
+        format!("{}@{}", member.experiment, ends(&member.file).find(is_its_own).unwrap_or(&member.file))
+    };
+    members.iter().enumerate().map(name).collect()
+}
+
+/// `c`, `b/c` and `a/b/c` of `a/b/c`.
+fn ends(path: &str) -> impl Iterator<Item = &str> {
+    path.rmatch_indices('/').map(|(slash, _)| &path[slash + 1..]).chain([path])
+}
+
+/// Only characters that a link and the artifacts of pipelines take as they are.
+pub(super) fn folders(names: &[String]) -> Vec<String> {
+    let mut taken = BTreeSet::new();
+    let folder = |name: &String| {
+        let plain = |c: char| {
+            if c.is_ascii_alphanumeric() || "-.@".contains(c) { c.to_ascii_lowercase() } else { '_' }
+        };
+        let stem: String = name.chars().take(MAX_CHARACTERS).map(plain).collect();
+        let mut folder = stem.clone();
+        let mut number = 1;
+        while !taken.insert(folder.clone()) {
+            number += 1;
+            folder = format!("{stem}_{number}");
+        }
+        folder
+    };
+    names.iter().map(folder).collect()
+}
+
+/// `repeat` counts from 0.
+pub(super) fn of_run(name: &str, repeat: usize, repeats: usize) -> String {
+    if repeats == 1 { name.to_owned() } else { format!("{name}, run {}", repeat + 1) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::member, *};
+
+    #[test]
+    fn namesakes_get_the_end_of_their_file_and_never_one_folder() {
+        let files = ["/ci/a/x.yaml", "/ci/b/x.yaml", "x.yaml", "ci/y z.yaml", "ci/y#z.yaml"];
+        let mut members = files.map(|file| member("e", file)).to_vec();
+        members.push(member("alone", "x.yaml"));
+        let names = unique(&members);
+        assert_eq!(names, ["e@a/x.yaml", "e@b/x.yaml", "e@x.yaml", "e@y z.yaml", "e@y#z.yaml", "alone"]);
+        let expected = ["e@a_x.yaml", "e@b_x.yaml", "e@x.yaml", "e@y_z.yaml", "e@y_z.yaml_2", "alone"];
+        assert_eq!(folders(&names), expected);
+    }
+}

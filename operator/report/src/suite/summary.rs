@@ -1,0 +1,69 @@
+//! A suite in a few lines: for the terminal, and as Markdown for a pull request.
+
+use netsplit_engine::table;
+
+use super::{Entry, Suite, seconds, version};
+use crate::{about, markdown};
+
+const COLUMNS: [&str; 5] = ["EXPERIMENT", "VERDICT", ">PASSED", ">TIME", "WHY"];
+pub(super) const FIGURE_COLUMNS: [&str; 3] = ["EXPERIMENT", "FIGURE", "MEDIAN (RANGE)"];
+/// Of a reason in a table; the run's own report has all of it.
+const MAX_REASON: usize = 160;
+
+impl Suite {
+    /// For the terminal.
+    pub fn summary(&self) -> String {
+        let tally = self.tally();
+        format!(
+            "{}\n{}  {tally}\n",
+            table::render(&COLUMNS, &self.rows()),
+            tally.phase.as_str().to_uppercase()
+        )
+    }
+
+    /// It has no links: where it is shown, the reports are not beside it.
+    pub(super) fn markdown(&self) -> String {
+        let tally = self.tally();
+        let mut parts = vec![
+            format!("### {}: {tally}\n", tally.phase.as_str().to_uppercase()),
+            markdown::table(&COLUMNS, &self.rows()),
+        ];
+        let figures = self.figure_rows();
+        if !figures.is_empty() {
+            let table = markdown::table(&FIGURE_COLUMNS, &figures);
+            parts.push(format!("<details><summary>Figures</summary>\n\n{table}\n</details>\n"));
+        }
+        parts.push(format!("{}, started {}\n", version(), about::instant(self.started_ms)));
+        parts.join("\n")
+    }
+
+    fn rows(&self) -> Vec<Vec<String>> {
+        let row = |entry: &Entry| {
+            let tally = entry.tally();
+            vec![
+                entry.name.clone(),
+                tally.ending().as_str().to_uppercase(),
+                format!("{} of {}", tally.passed, tally.runs),
+                seconds(entry.lasted_ms()),
+                entry.reason().map(shortened).unwrap_or_default(),
+            ]
+        };
+        self.entries.iter().map(row).collect()
+    }
+
+    pub(super) fn figure_rows(&self) -> Vec<Vec<String>> {
+        let mut rows = Vec::new();
+        for entry in &self.entries {
+            for (figure, spread) in entry.spreads() {
+                rows.push(vec![entry.name.clone(), figure.name, spread.text(figure.kind)]);
+            }
+        }
+        rows
+    }
+}
+
+/// The beginning of its first line.
+fn shortened(reason: &str) -> String {
+    let start: String = reason.chars().take_while(|c| *c != '\n').take(MAX_REASON).collect();
+    if start.len() < reason.len() { start + " ..." } else { start }
+}
