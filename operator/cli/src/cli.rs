@@ -101,13 +101,18 @@ pub enum Command {
     /// Print the addresses of a testnet's live page, Prometheus and Grafana
     #[command(after_help = "Example:\n  netsplit page quickstart")]
     Page(StatusArgs),
-    /// Run an experiment and return its verdict
+    /// Run an experiment, or a suite of them, and return the verdict
+    ///
+    /// A folder, several files, a file with several experiments, or --repeat make a suite. All its files are
+    /// checked first. It fails if any run does, and passes only if all do.
     #[command(
         after_help = "Exit codes: 0 passed, 1 the chain failed, 2 a mistake or something missing, found before \
                             anything was started, 3 invalid (the run proves nothing) or aborted.\n\n\
                             Ctrl-C or SIGTERM heals, reports and takes down; a second Ctrl-C ends at once.\n\n\
                             Examples:\n  netsplit run split-brain.yaml --json > verdict.json\n  \
-                            netsplit run split-brain.yaml --report out\n  netsplit run split-brain.yaml --dry-run"
+                            netsplit run split-brain.yaml --report out\n  netsplit run split-brain.yaml --dry-run\n  \
+                            netsplit run experiments --repeat 5 --report out\n  \
+                            netsplit run split-brain.yaml --set spec.links.latency=83ms --set 'spec.faults[0].for=30s'"
     )]
     Run(RunArgs),
     /// Split the network into groups that cannot reach each other

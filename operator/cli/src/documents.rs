@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_spec::{
-    Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Testnet, text::decode,
+    Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Overrides, Testnet, text::decode,
 };
 
 use crate::problem::Usage;
@@ -23,9 +23,14 @@ pub fn name(path: &Path) -> String {
     if path.as_os_str() == STANDARD_INPUT { "standard input".to_owned() } else { path.display().to_string() }
 }
 
+/// `-` is standard input, also beside a folder of that name.
+pub fn is_folder(path: &Path) -> bool {
+    path.as_os_str() != STANDARD_INPUT && path.is_dir()
+}
+
 /// All documents of a file.
-pub fn read(path: &Path) -> Result<Vec<Document>> {
-    parse_at(&text(path)?, path)
+pub fn read(path: &Path, set: &Overrides) -> Result<Vec<Document>> {
+    parse_at(&text(path)?, path, set)
 }
 
 /// The text of a file, in any known encoding; `-` is standard input.
@@ -60,14 +65,14 @@ fn standard_input() -> Result<String> {
 }
 
 /// All documents in the text of a file, with the contents of the files that they name; every problem at once.
-pub fn parse_at(text: &str, path: &Path) -> Result<Vec<Document>> {
-    check_at(text, path).map_err(|problems| Usage(problems.to_string()).into())
+pub fn parse_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>> {
+    check_at(text, path, set).map_err(|problems| Usage(problems.to_string()).into())
 }
 
 /// The same, with the problems one by one.
-pub fn check_at(text: &str, path: &Path) -> Result<Vec<Document>, netsplit_spec::Problems> {
+pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, netsplit_spec::Problems> {
     let mut documents =
-        netsplit_spec::parse_with(text, &name(path), &named_files(text, path), &chains_beside(text, path)?)?;
+        set.parse(text, &name(path), &named_files(text, path, set), &chains_beside(text, path, set)?)?;
     let declarations = documents.iter_mut().filter_map(|document| match document {
         Document::Chain(declaration) => Some(declaration),
         Document::Testnet(testnet) => testnet.declaration.as_mut(),
@@ -90,16 +95,20 @@ pub fn check_at(text: &str, path: &Path) -> Result<Vec<Document>, netsplit_spec:
 
 /// The chains that the text names and does not declare, from the files beside it. They come before the bundled
 /// ones. A file with mistakes that declares one is not passed over: another chain would run in its place.
-fn chains_beside(text: &str, file: &Path) -> Result<Vec<Arc<Declaration>>, netsplit_spec::Problems> {
+fn chains_beside(
+    text: &str,
+    file: &Path,
+    set: &Overrides,
+) -> Result<Vec<Arc<Declaration>>, netsplit_spec::Problems> {
     let mut found = Vec::new();
-    for wanted in netsplit_spec::named_chains(text) {
+    for wanted in set.named_chains(text) {
         // A folder that cannot be listed holds no chain, and the reader says that the chain is unknown.
         for path in neighbours(file, &wanted).unwrap_or_default() {
             let Ok(text) = self::text(&path) else { continue };
             if !netsplit_spec::declared_chains(&text).contains(&wanted) {
                 continue;
             }
-            let read = netsplit_spec::parse_with(&text, &name(&path), &named_files(&text, &path), &[])?;
+            let read = set.parse(&text, &name(&path), &named_files(&text, &path, set), &[])?;
             found.extend(chains(read).filter(|chain| chain.name == wanted));
             break;
         }
@@ -120,7 +129,7 @@ pub fn chain(documents: Vec<Document>, file: &str) -> Result<Arc<Declaration>> {
 }
 
 /// The files that documents name, from beside the file that they stand in.
-fn named_files(text: &str, path: &Path) -> Files {
+fn named_files(text: &str, path: &Path, set: &Overrides) -> Files {
     let mut bytes = 0;
     let file = |name: String| {
         let path = folder(path).join(&name);
@@ -136,7 +145,7 @@ fn named_files(text: &str, path: &Path) -> Files {
         let text = if bytes > MAX_NAMED_BYTES { Err(too_many_bytes()) } else { text };
         (name, NamedFile { path: path.display().to_string(), text })
     };
-    netsplit_spec::named_files(text).into_iter().map(file).collect()
+    set.named_files(text).into_iter().map(file).collect()
 }
 
 fn too_many_bytes() -> String {
@@ -151,7 +160,8 @@ fn read_bounded(from: impl Read) -> Result<String, String> {
     decode(&bytes).map(String::from).map_err(|error| error.to_string())
 }
 
-fn folder(file: &Path) -> &Path {
+/// The folder that holds a file.
+pub fn folder(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
@@ -190,36 +200,50 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     Ok(all.swap_remove(place).1)
 }
 
+/// All that a folder holds, by name.
+pub fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+    let paths = std::fs::read_dir(dir).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = paths.with_context(|| format!("cannot list {}", dir.display()))?;
+    paths.sort();
+    Ok(paths)
+}
+
+/// That of YAML or of JSON.
+pub fn has_known_extension(path: &Path) -> bool {
+    let is_known =
+        |extension: &OsStr| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known));
+    path.extension().is_some_and(is_known)
+}
+
+/// By its extension.
+pub fn is_json(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+}
+
 /// The YAML and JSON files in the folder of `file`, first those that are called `name`.
 fn neighbours(file: &Path, name: &str) -> Result<Vec<PathBuf>> {
-    let dir = folder(file);
-    let entries = std::fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))?;
-    let mut paths: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    let is_document =
-        |extension: &OsStr| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known));
-    paths.retain(|path| path.extension().is_some_and(is_document) && path.is_file());
+    let mut paths = entries(folder(file))?;
+    paths.retain(|path| has_known_extension(path) && path.is_file());
     let has_its_name = |path: &Path| path.file_stem().is_some_and(|stem| stem == name);
-    paths.sort();
-    let is_json =
-        |path: &Path| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
     paths.sort_by_key(|path| (!has_its_name(path), is_json(path)));
     Ok(paths)
 }
 
 /// Looks for a testnet in the YAML and JSON files beside `file`, first in one that has its name. Files that do
 /// not parse are passed over, since they may be anything; but not one that seems to be meant.
-pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
+pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBuf, Testnet)>> {
     let mut broken = None;
     for path in neighbours(file, name)? {
         let Ok(text) = text(&path) else { continue };
-        match parse_at(&text, &path) {
+        match parse_at(&text, &path, set) {
             Ok(documents) => {
                 if let Ok(testnet) = testnet(documents, "", Some(name)) {
                     return Ok(Some((path, testnet)));
                 }
             }
             Err(error) if text.contains("Testnet") && text.contains(name) => {
-                let error = error.context(format!("{} has mistakes", path.display()));
+                let changed = if set.is_empty() { "" } else { " with --set" };
+                let error = error.context(format!("{}{changed} has mistakes", path.display()));
                 if path.file_stem().is_some_and(|stem| stem == name) {
                     return Err(error);
                 }
@@ -232,8 +256,8 @@ pub fn beside(file: &Path, name: &str) -> Result<Option<(PathBuf, Testnet)>> {
 }
 
 /// The file beside `file` that has the testnet's name, if it describes that testnet otherwise.
-pub fn namesake(file: &Path, used: &Testnet) -> Option<PathBuf> {
+pub fn namesake(file: &Path, used: &Testnet, set: &Overrides) -> Option<PathBuf> {
     let path = folder(file).join(format!("{}.yaml", used.name));
-    let other = testnet(read(&path).ok()?, "", Some(&used.name)).ok()?;
+    let other = testnet(read(&path, set).ok()?, "", Some(&used.name)).ok()?;
     (other != *used).then_some(path)
 }

@@ -12,6 +12,8 @@ mod cli;
 mod commands;
 mod documents;
 mod examples;
+mod folders;
+mod overrides;
 mod pod_agent;
 mod preflight;
 mod problem;

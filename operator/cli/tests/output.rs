@@ -251,6 +251,98 @@ fn validate() {
     session.compare("validate");
 }
 
+impl Session {
+    /// Writes a file, and the folders around it.
+    fn write(&self, path: &str, text: &str) {
+        let path = self.folder.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+}
+
+fn testnet(name: &str, further: &str) -> String {
+    format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\n\
+         spec: {{consensus: {{bft: {{blockTime: 1s}}}}, nodes: [{{name: v, role: validator, count: 4}}], {further}}}\n"
+    )
+}
+
+fn experiment(testnet: &str, killed: &str) -> String {
+    format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: crash}}\n\
+         spec: {{testnet: {testnet}, faults: [{{at: 5s, for: 5s, kill: [{killed}]}}]}}\n"
+    )
+}
+
+#[test]
+fn suites_are_checked_whole_before_they_start() {
+    let mut session = Session::new();
+    fs::create_dir(session.folder.path().join("empty")).unwrap();
+    session.write("nets/net.yaml", &testnet("net", ""));
+    session.write("others/net.yaml", &testnet("net", "seed: 2"));
+    session.write("alone/a.yaml", &experiment("net", "v-0"));
+    session.write("fine/net.yaml", &testnet("net", ""));
+    session.write("fine/a.yaml", &experiment("net", "v-0"));
+    session.write("fine/b.yml", &experiment("net", "v-1"));
+    session.write("fine/compose.yaml", "services: {}\n");
+    session.write("fine/verdict.json", "{\"experiment\": ");
+    session.write("fine/.#a.yaml", "[");
+    session.write("fine/later/c.yaml", &experiment("net", "v-9"));
+    session.write("wrong/a.yaml", &experiment("comet", "v-9"));
+    session.write("wrong/b.yaml", &experiment("broken", "v-0"));
+    session.write("wrong/broken.yaml", &testnet("broken", "seeed: 1"));
+    session.write("wrong/c.yaml", "kind: [Experiment\n");
+    session.write("wrong/comet.yaml", &testnet("comet", "chain: {name: cometbft}"));
+    session.write("wrong/d.yaml", &experiment("comet", "v-0").replace("Experiment", "experiment"));
+    for line in [
+        "netsplit run empty",
+        "netsplit run nets",
+        "netsplit run fine --name crush",
+        "netsplit run fine --repeat 0",
+        "netsplit run fine fine/a.yaml --dry-run",
+        "netsplit run alone nets --dry-run",
+        "netsplit run alone nets others --dry-run",
+        "netsplit validate fine",
+        "NETSPLIT_COMETBFT=missing netsplit run wrong missing.yaml --report out",
+        "NETSPLIT_COMETBFT=missing netsplit run cometbft.yaml --repeat 2 --keep",
+    ] {
+        session.run(line);
+    }
+    session.compare("suites");
+    assert!(!session.folder.path().join("out").exists());
+    let planned = session.folder.ok(["run", "fine", "--dry-run", "--json"]);
+    let planned: serde_json::Value = serde_json::from_str(&planned).unwrap();
+    assert_eq!(planned["experiments"].as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn fields_are_set_from_the_command_line() {
+    let mut session = Session::new();
+    session.write("two/a.yaml", &format!("{}---\n{}", testnet("a", ""), experiment("a", "v-0")));
+    session.write(
+        "two/b.yaml",
+        &format!("{}---\n{}", testnet("b", ""), experiment("b", "v-0"))
+            .replace("v,", "w,")
+            .replace("v-0", "w-0"),
+    );
+    for line in [
+        "netsplit run split-brain.yaml --dry-run --set spec.links.latency=83ms --set spec.faults[split].for=30s",
+        "netsplit run two --dry-run --set spec.nodes[w].count=7",
+        "netsplit validate split-brain.yaml --set spec.links.latency=83ms",
+        "netsplit run split-brain.yaml --set spec.links.latenzy=83ms",
+        "netsplit run split-brain.yaml --set spec.links.latency=83",
+        "netsplit run split-brain.yaml --set spec.links.latency=83ms,spec.seed=1",
+        "netsplit run two --set spec.nodes[new].count=2 --dry-run",
+        "netsplit run split-brain.yaml --set spec.faults[1].for=30s",
+        "netsplit validate crashes.yaml --json --set spec.baseline=soon",
+        "netsplit validate etcd.yaml --set spec.metricsPath=/other",
+        "netsplit up crashes.yaml --set spec.baseline=5s",
+    ] {
+        session.run(line);
+    }
+    session.compare("set");
+}
+
 #[test]
 fn validate_takes_the_testnet_that_run_would_take() {
     let folder = Folder::new();

@@ -52,6 +52,20 @@ pub(crate) fn chains_named(text: &str, overrides: &Overrides) -> BTreeSet<String
     if named.is_empty() { named } else { &named - &declared_chains(text) }
 }
 
+/// Whether a text is meant for netsplit, with or without mistakes: one of its documents has a kind or an
+/// `apiVersion` of netsplit's. `None` if none has, and the text cannot be read to its end.
+pub fn is_spec(text: &str) -> Option<bool> {
+    let (roots, problems) = tree::read(text);
+    let has_version = |node: &Node| {
+        field(node, "apiVersion").and_then(scalar).is_some_and(|version| version.starts_with("netsplit"))
+    };
+    let is_ours = |item: Item<'_>| item.kind().is_some() || has_version(item.node);
+    if roots.iter().any(has_version) || roots.iter().flat_map(found_items).any(is_ours) {
+        return Some(true);
+    }
+    problems.is_empty().then_some(false)
+}
+
 fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
     // The parser may read the text again without its invisible characters, which changes names.
     let cleaned = characters::clean(text).map(|(cleaned, _)| cleaned);

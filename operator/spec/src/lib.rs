@@ -45,7 +45,7 @@ pub use declaration::Declaration;
 pub use discovery::{Discovery, DiscoveryMethod};
 pub use expectation::{Expectation, ForkLimits, LatencyLimits};
 pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, Rest};
-pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, named_chains, named_files};
+pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, is_spec, named_chains, named_files};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use overrides::{Override, OverrideError, Overrides};
 pub use pods::PodFields;

@@ -4,6 +4,21 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use clap_complete::Shell;
+use netsplit_spec::{Override, Overrides};
+
+/// Fields that are set from the command line.
+#[derive(Debug, Args)]
+pub struct SetArgs {
+    /// Set a field in each document whose kind has it: `spec.links.latency=83ms`, `spec.nodes[full].count=9`
+    #[arg(long, value_name = "PATH=VALUE")]
+    set: Vec<Override>,
+}
+
+impl SetArgs {
+    pub fn overrides(&self) -> Overrides {
+        self.set.iter().cloned().collect()
+    }
+}
 
 #[derive(Debug, Args)]
 pub struct InitArgs {
@@ -69,9 +84,11 @@ pub struct ChainCheckArgs {
 
 #[derive(Debug, Args)]
 pub struct ValidateArgs {
-    /// Files of testnets, experiments and chains; `-` reads standard input
+    /// Files of testnets, experiments and chains, or folders of them; `-` reads standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub set: SetArgs,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use netsplit_supervisor::options::Observe;
 
-use super::NameArg;
+use super::{NameArg, SetArgs};
 use crate::units::Duration;
 
 #[derive(Debug, Args)]
@@ -19,6 +19,8 @@ pub struct UpArgs {
     /// Which testnet of the file, when it holds several
     #[arg(short = 't', long = "testnet", value_name = "NAME")]
     pub testnet: Option<String>,
+    #[command(flatten)]
+    pub set: SetArgs,
     /// Return when the first block is final, leave the testnet running
     #[arg(short, long)]
     pub detach: bool,
@@ -55,19 +57,25 @@ pub struct StartArgs {
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// The file that holds the experiment; `-` reads standard input
-    pub experiment: PathBuf,
+    /// Files that hold experiments, or folders of such files; `-` reads standard input
+    #[arg(required = true, value_name = "EXPERIMENT")]
+    pub paths: Vec<PathBuf>,
     /// The file that holds its testnet, if it is neither in the same file nor beside it nor running
     #[arg(short, long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// Which experiment of the file, when it holds several
+    /// Only the experiment of this name
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
+    #[command(flatten)]
+    pub set: SetArgs,
+    /// Run each experiment so many times, each time on a new testnet, and tell how often it passed
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub repeat: Option<u16>,
     /// Print the verdict as JSON on standard output, the timeline on standard error
     #[arg(long)]
     pub json: bool,
     /// Write report.html, report.json and junit.xml into this directory, and the nodes' logs if the run does
-    /// not pass
+    /// not pass; of a suite index.html, suite.json, summary.md, one junit.xml, and a folder for each run
     #[arg(long, value_name = "DIR")]
     pub report: Option<PathBuf>,
     /// Give up when the testnet has no final block within this time (1m; on Kubernetes, which may have to
@@ -80,6 +88,13 @@ pub struct RunArgs {
     /// Print what each phase does to which link and node, and start nothing; with --json for programs
     #[arg(long, conflicts_with_all = ["report", "keep"])]
     pub dry_run: bool,
+}
+
+impl RunArgs {
+    /// How often each experiment runs.
+    pub fn repeats(&self) -> usize {
+        self.repeat.map_or(1, usize::from)
+    }
 }
 
 #[derive(Debug, Args)]

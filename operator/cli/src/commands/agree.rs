@@ -1,14 +1,14 @@
 //! Applies a file to a running testnet.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use netsplit_engine::changes;
 use netsplit_spec::Testnet;
 
+use super::request::{Described, Request};
 use crate::{
-    cli::RunArgs,
     documents,
     shutdown::Interrupt,
-    targets::{Found, RequestedExperiment, Target},
+    targets::{Found, Target},
 };
 
 /// Applies a file to a running testnet and prints the differences; returns whether there were any. Fails with
@@ -25,64 +25,68 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
 
 /// The running testnet of an experiment, if a user has started it. The given files are applied to it first,
 /// since the verdict is about them. A signal waits for such a change, which may restart the testnet.
-pub async fn for_run(
+pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
+    let found = interrupt.unless_asked(started_by_user(target, request.testnet())).await??;
+    let Some(found) = found else { return Ok(None) };
+    let given = request.given()?;
+    request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
+    if !request.overrides.is_empty() {
+        // A supervisor gets the experiment as it was changed, and could name no line of its file.
+        let current = found.handle.current_spec().await?;
+        request.validate(given.as_ref().map_or(&current, |given| &given.testnet))?;
+    }
+    settled(target, found, request, given.as_ref()).await
+}
+
+/// As [`for_run`], for a testnet that ran when a suite was checked.
+pub async fn again(
     target: &dyn Target,
-    args: &RunArgs,
-    requested: &RequestedExperiment,
+    request: &Request,
+    given: Option<&Described>,
     interrupt: &Interrupt,
+) -> Result<Found> {
+    let gone = || format!("testnet `{}` ran when the suite began, and runs no more", request.testnet());
+    let found =
+        interrupt.unless_asked(started_by_user(target, request.testnet())).await??.with_context(gone)?;
+    settled(target, found, request, given).await?.with_context(gone)
+}
+
+async fn settled(
+    target: &dyn Target,
+    found: Found,
+    request: &Request,
+    given: Option<&Described>,
 ) -> Result<Option<Found>> {
-    let name = requested.experiment.testnet.as_str();
-    let Some(found) = interrupt.unless_asked(started_by_user(target, name)).await?? else { return Ok(None) };
-    if let Some(given) = given(args, requested)? {
+    if let Some(given) = given {
         return changed(target, found, &given.file, &given.testnet).await;
     }
-    note_file_beside(args, &found).await?;
+    note_file_beside(request, &found).await?;
     Ok(Some(found))
 }
 
 /// The running testnet that [`for_run`] would take as it is; nothing is changed.
-pub async fn for_dry_run(
-    target: &dyn Target,
-    args: &RunArgs,
-    requested: &RequestedExperiment,
-) -> Result<Option<Testnet>> {
+pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Option<Testnet>> {
     // Without a directory for testnets none runs, and a dry run needs none.
-    let Ok(Some(found)) = started_by_user(target, &requested.experiment.testnet).await else {
+    let Ok(Some(found)) = started_by_user(target, request.testnet()).await else {
         return Ok(None);
     };
-    if given(args, requested)?.is_some() {
+    if request.given()?.is_some() {
         return Ok(None);
     }
+    request.ensure_overrides_used(None)?;
     eprintln!("testnet {} as it runs", found.name());
-    note_file_beside(args, &found).await?;
+    note_file_beside(request, &found).await?;
     found.handle.current_spec().await.map(Some)
 }
 
-async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
+/// The testnet of that name, if it runs and does not end with another run.
+pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
 }
 
-struct Given {
-    file: String,
-    testnet: Testnet,
-}
-
-/// The testnet in the file of `-f`, or else in the experiment's own.
-fn given(args: &RunArgs, requested: &RequestedExperiment) -> Result<Option<Given>> {
-    let name = Some(requested.experiment.testnet.as_str());
-    if let Some(path) = &args.file {
-        let file = path.display().to_string();
-        let testnet = documents::testnet(documents::read(path)?, &file, name)?;
-        return Ok(Some(Given { file, testnet }));
-    }
-    let documents = documents::parse_at(&requested.document, &args.experiment)?;
-    let testnet = documents::testnet(documents, &requested.file, name).ok();
-    Ok(testnet.map(|testnet| Given { file: requested.file.clone(), testnet }))
-}
-
 /// That file was not given, and there may be several: its differences are only printed.
-async fn note_file_beside(args: &RunArgs, found: &Found) -> Result<()> {
-    match documents::beside(&args.experiment, found.name()) {
+async fn note_file_beside(request: &Request, found: &Found) -> Result<()> {
+    match documents::beside(&request.path, found.name(), &request.overrides) {
         Ok(None) => {}
         Ok(Some((path, other))) => {
             let differences = changes::between(&found.handle.current_spec().await?, &other);

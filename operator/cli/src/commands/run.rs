@@ -1,5 +1,5 @@
 //! `netsplit run`: an experiment, its timeline, its verdict. From the launch of its testnet on, every run
-//! ends with a verdict and a report.
+//! ends with a verdict and a report. A command that runs many experiments makes a [`Run`] for each.
 
 use std::{
     path::{Path, PathBuf},
@@ -17,13 +17,20 @@ use netsplit_report::{
 };
 use netsplit_spec::Testnet;
 
-use super::{agree, page, start, story::Story};
+use super::{
+    agree, page,
+    request::{self, Request, Selection},
+    start,
+    story::Story,
+    suite,
+};
 use crate::{
     cli::RunArgs,
-    documents, output,
+    output,
     problem::{self, Usage},
     shutdown::{Interrupt, Interrupted, Signal},
-    targets::{Handle, Launched, RequestedExperiment, Target, Updates},
+    targets::{Found, Handle, Launched, RequestedExperiment, Target, Updates},
+    units,
 };
 
 /// Longest wait for the verdict of an interrupted run, which heals first. Together with the end of the nodes
@@ -32,83 +39,75 @@ const END_DEADLINE: Duration = Duration::from_secs(4);
 /// Longest wait for the testnet's last state.
 const LOOK_DEADLINE: Duration = Duration::from_secs(2);
 
-/// The experiment of the command line.
-pub(super) fn read(args: &RunArgs) -> Result<RequestedExperiment> {
-    let file = documents::name(&args.experiment);
-    let text = documents::text(&args.experiment)?;
-    let experiment =
-        documents::experiment(documents::parse_at(&text, &args.experiment)?, &file, args.name.as_deref())?;
-    Ok(RequestedExperiment { experiment, document: text, file })
+pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
+    match request::select(args)? {
+        Selection::One(request) => Ok(alone(target, args, &request).await?.outcome.verdict.exit_code()),
+        Selection::Suite(files) => suite::run(target, args, files).await,
+    }
 }
 
-pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
-    let asked = read(args)?;
+async fn alone(target: &dyn Target, args: &RunArgs, request: &Request) -> Result<Finished> {
     output::outlive_reader();
-    let mut run = Run {
-        target,
-        args,
-        asked: &asked,
-        name: asked.experiment.testnet.clone(),
-        interrupt: Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?,
-        story: Story::of(&asked.experiment),
-        is_up: false,
-        testnet: None,
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    let options = Options {
+        report: args.report.as_deref(),
+        is_in_suite: false,
+        timeout: args.timeout,
+        keep: args.keep,
+        output: if args.json { Output::Json } else { Output::Text },
     };
-    let running = match agree::for_run(target, args, &asked, &run.interrupt).await {
+    let run = Run::new(target, &request.asked, options, &interrupt);
+    match agree::for_run(target, request, &interrupt).await {
+        Ok(Some(found)) => run.on_running(&found).await,
+        Ok(None) => run.on_new(&request.find_testnet()?).await,
         Err(error) if error.is::<Interrupted>() => {
             run.prepare()?;
-            return run.conclude(Ended::before_launch(error), &[]).await;
+            run.conclude(Ended::before_launch(error), &[]).await
         }
-        running => running?,
-    };
-    if let Some(found) = running {
-        run.prepare()?;
-        say(&format!("running {} on {}, which is already up", asked.experiment.name, found.name()));
-        if args.report.is_some() {
-            match found.handle.current_spec().await {
-                Ok(testnet) => run.testnet = Some(testnet),
-                Err(error) => say(&format!("error: the report will lack the testnet's spec: {error:#}")),
-            }
-        }
-        let ended = run.follow(&*found.handle).await;
-        let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
-        return run.conclude(ended, &nodes).await;
+        Err(error) => Err(error),
     }
-    let testnet = find_testnet(args, &asked)?;
-    // Reports a mistake in the file before anything starts.
-    netsplit_spec::validate(&asked.experiment, &testnet).map_err(|problems| Usage(problems.to_string()))?;
-    run.prepare()?;
-    run.testnet = Some(testnet.clone());
-    let nodes = netsplit_spec::node_names(&testnet);
-    say(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
-    let mut launched = match target.launch(&testnet, !args.keep, &run.interrupt).await {
-        Ok(launched) => launched,
-        // A testnet of that name may belong to another user: its logs are not read.
-        Err(error) => return run.conclude(Ended::before_launch(error), &[]).await,
-    };
-    run.name.clone_from(&launched.name);
-    let ended = run.start_and_follow(&mut launched, &testnet).await;
-    let verdict = run.conclude(ended, &nodes).await;
-    if args.keep {
-        say(&format!(
-            "{} stays up: `{} down -t {0}` deletes it with its data",
-            launched.name,
-            target.command()
-        ));
-    } else if let Err(error) = launched.handle.end().await {
-        // The verdict stands.
-        say(&format!("error: cannot take down {}: {error:#}", launched.name));
-    }
-    verdict
 }
 
-struct Run<'a> {
+/// How one run is made and shown.
+#[derive(Clone, Copy)]
+pub(super) struct Options<'a> {
+    /// The folder of its report, which is cleared of an earlier one.
+    pub report: Option<&'a Path>,
+    /// Its report then has no JUnit file of its own.
+    pub is_in_suite: bool,
+    /// For the testnet's first final block.
+    pub timeout: Option<units::Duration>,
+    /// A testnet that it starts stays up.
+    pub keep: bool,
+    pub output: Output,
+}
+
+/// Where timeline and verdict go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Output {
+    /// Both to standard output.
+    Text,
+    /// The verdict to standard output as JSON, the timeline to standard error.
+    Json,
+    /// Both to standard error.
+    Aside,
+}
+
+/// A run that has its verdict.
+pub(super) struct Finished {
+    pub outcome: RunOutcome,
+    /// Its report is in the folder that was asked for.
+    pub has_report: bool,
+}
+
+/// One experiment, once. It fails only for what is refused before its start; all else is a verdict.
+pub(super) struct Run<'a> {
     target: &'a dyn Target,
-    args: &'a RunArgs,
+    options: Options<'a>,
     asked: &'a RequestedExperiment,
     /// The name of the testnet that it runs on: another one if its own is in use.
     name: String,
-    interrupt: Interrupt,
+    interrupt: &'a Interrupt,
     story: Story,
     /// The testnet is up: a later error breaks off the run.
     is_up: bool,
@@ -135,13 +134,77 @@ impl Ended {
     }
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    pub fn new(
+        target: &'a dyn Target,
+        asked: &'a RequestedExperiment,
+        options: Options<'a>,
+        interrupt: &'a Interrupt,
+    ) -> Self {
+        let name = asked.experiment.testnet.clone();
+        Self {
+            target,
+            options,
+            asked,
+            name,
+            interrupt,
+            story: Story::of(&asked.experiment),
+            is_up: false,
+            testnet: None,
+        }
+    }
+
+    /// Starts the testnet, runs the experiment, writes the report, and takes the testnet down.
+    pub async fn on_new(mut self, testnet: &Testnet) -> Result<Finished> {
+        // Reports a mistake in the file before anything starts.
+        netsplit_spec::validate(&self.asked.experiment, testnet)
+            .map_err(|problems| Usage(problems.to_string()))?;
+        self.prepare()?;
+        self.testnet = Some(testnet.clone());
+        let nodes = netsplit_spec::node_names(testnet);
+        say(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
+        let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
+            Ok(launched) => launched,
+            // A testnet of that name may belong to another user: its logs are not read.
+            Err(error) => return self.conclude(Ended::before_launch(error), &[]).await,
+        };
+        self.name.clone_from(&launched.name);
+        let ended = self.start_and_follow(&mut launched, testnet).await;
+        let finished = self.conclude(ended, &nodes).await;
+        if self.options.keep {
+            say(&format!(
+                "{} stays up: `{} down -t {0}` deletes it with its data",
+                launched.name,
+                self.target.command()
+            ));
+        } else if let Err(error) = launched.handle.end().await {
+            // The verdict stands.
+            say(&format!("error: cannot take down {}: {error:#}", launched.name));
+        }
+        finished
+    }
+
+    /// Runs the experiment on a user's testnet, and writes the report.
+    pub async fn on_running(mut self, found: &Found) -> Result<Finished> {
+        self.prepare()?;
+        say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
+        if self.options.report.is_some() {
+            match found.handle.current_spec().await {
+                Ok(testnet) => self.testnet = Some(testnet),
+                Err(error) => say(&format!("error: the report will lack the testnet's spec: {error:#}")),
+            }
+        }
+        let ended = self.follow(&*found.handle).await;
+        let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
+        self.conclude(ended, &nodes).await
+    }
+
     fn prepare(&self) -> Result<(), Usage> {
-        self.args.report.as_deref().map_or(Ok(()), report::prepare)
+        self.options.report.map_or(Ok(()), report::prepare)
     }
 
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
-        let patience = self.args.timeout.unwrap_or_else(|| start::patience(self.target, testnet)).0;
+        let patience = self.options.timeout.unwrap_or_else(|| start::patience(self.target, testnet)).0;
         tokio::select! {
             state = start::first_final(launched, patience) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
@@ -161,9 +224,9 @@ impl Run<'_> {
         }
         // A signal waits for this: an experiment that was made without our knowing could not be aborted.
         let mut events = handle.run(self.asked).await?;
-        let Self { story, args, interrupt, .. } = self;
+        let Self { story, options, interrupt, .. } = self;
         let judged = tokio::select! {
-            judged = print_events(&mut events, story, args.json) => Ok(judged),
+            judged = print_events(&mut events, story, options.output) => Ok(judged),
             signal = interrupt.asked() => Err(signal),
         };
         let ended = match judged {
@@ -194,7 +257,7 @@ impl Run<'_> {
         let reason = format!("ended by {signal}");
         let judged = async {
             anyhow::ensure!(handle.end_run(&reason).await?, "an interrupted run has no verdict here");
-            print_events(events, &mut self.story, self.args.json).await
+            print_events(events, &mut self.story, self.options.output).await
         };
         let judged = tokio::time::timeout(END_DEADLINE, judged).await;
         match judged {
@@ -205,7 +268,7 @@ impl Run<'_> {
 
     /// Prints the verdict and writes the report, with the logs of these nodes if the run did not pass. A
     /// usage error is returned to the caller.
-    async fn conclude(&self, ended: Result<Ended>, nodes: &[String]) -> Result<ExitCode> {
+    async fn conclude(&self, ended: Result<Ended>, nodes: &[String]) -> Result<Finished> {
         self.interrupt.ends_anyway();
         let state = self.look().await;
         let mut outcome = match ended {
@@ -225,8 +288,9 @@ impl Run<'_> {
         outcome.timeline.sort_by_key(|event| event.at_ms);
         let has_passed = outcome.verdict.phase == Phase::Passed;
         let written = if has_passed { Vec::new() } else { self.read_logs(nodes, state.as_ref()).await };
-        outcome.logs = logs::summarize(&written, self.args.report.is_some());
-        if let Some(dir) = &self.args.report {
+        outcome.logs = logs::summarize(&written, self.options.report.is_some());
+        let mut has_report = false;
+        if let Some(wanted) = self.options.report {
             let program = self.target.command();
             let about = report::About::of(
                 &program,
@@ -234,8 +298,9 @@ impl Run<'_> {
                 &self.asked.experiment,
                 self.testnet.as_ref(),
             );
-            match about.and_then(|about| keep_report(dir, &outcome, &about, &written)) {
+            match about.and_then(|about| self.keep_report(wanted, &outcome, &about, &written)) {
                 Ok(dir) => {
+                    has_report = dir == wanted;
                     say(&format!("report: {}", dir.join("report.html").display()));
                     if !written.is_empty() {
                         say(&format!(
@@ -249,17 +314,29 @@ impl Run<'_> {
         } else if !written.is_empty() {
             say("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
         }
-        let text = if self.args.json {
-            serde_json::to_string_pretty(&outcome.brief()).context("cannot write the verdict as JSON")?
-        } else {
-            format!("\n{}", outcome.summary())
-        };
-        match print(&text) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => say(&text),
-            Err(error) => say(&format!("error: cannot write to standard output: {error}\n{text}")),
+        match self.options.output {
+            Output::Text => print_verdict(&format!("\n{}", outcome.summary())),
+            Output::Json => print_verdict(
+                &serde_json::to_string_pretty(&outcome.brief())
+                    .context("cannot write the verdict as JSON")?,
+            ),
+            Output::Aside => say(&format!("\n{}", outcome.summary())),
         }
-        Ok(outcome.verdict.exit_code())
+        Ok(Finished { outcome, has_report })
+    }
+
+    /// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
+    fn keep_report(
+        &self,
+        dir: &Path,
+        outcome: &RunOutcome,
+        about: &report::About,
+        logs: &[Log],
+    ) -> Result<PathBuf> {
+        let write = if self.options.is_in_suite { report::write_in_suite } else { report::write };
+        let Err(error) = write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
+        say(&format!("error: the report is not in {}: {error:#}", dir.display()));
+        report::write_elsewhere(outcome, about, logs)
     }
 
     /// The outcome of a run whose testnet gave no verdict.
@@ -292,47 +369,11 @@ impl Run<'_> {
     }
 }
 
-/// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
-fn keep_report(dir: &Path, outcome: &RunOutcome, about: &report::About, logs: &[Log]) -> Result<PathBuf> {
-    let Err(error) = report::write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
-    say(&format!("error: the report is not in {}: {error:#}", dir.display()));
-    report::write_elsewhere(outcome, about, logs)
-}
-
-/// The testnet of an experiment: from its own file, from the file that was given, from the files beside it.
-pub(super) fn find_testnet(args: &RunArgs, asked: &RequestedExperiment) -> Result<Testnet> {
-    let RequestedExperiment { experiment, document, file } = asked;
-    let name = experiment.testnet.as_str();
-    if let Some(given) = &args.file {
-        return documents::testnet(documents::read(given)?, &documents::name(given), Some(name));
-    }
-    if let Ok(testnet) =
-        documents::testnet(documents::parse_at(document, &args.experiment)?, file, Some(name))
-    {
-        if let Some(unused) = documents::namesake(&args.experiment, &testnet) {
-            eprintln!(
-                "note: {file} has its own testnet `{name}`; `-f {}` takes the other one",
-                unused.display()
-            );
-        }
-        return Ok(testnet);
-    }
-    if let Some((path, testnet)) = documents::beside(&args.experiment, name)? {
-        eprintln!("testnet {name} from {}", path.display());
-        return Ok(testnet);
-    }
-    Err(Usage(format!(
-        "{file} needs testnet `{name}`, which is not up and is neither in this file nor in a YAML file beside it: \
-         name its file with -f"
-    ))
-    .into())
-}
-
 /// Prints the timeline until the verdict.
 async fn print_events(
     events: &mut Updates<ExperimentEvent>,
     story: &mut Story,
-    json: bool,
+    output: Output,
 ) -> Result<Box<RunOutcome>> {
     loop {
         let event = events.try_next().await?.context("the testnet ended before the verdict")?;
@@ -341,9 +382,18 @@ async fn print_events(
         }
         story.see(&event);
         let line = format!("{:>7.1}s  {:<18} {}", event.at_ms as f64 / 1000.0, event.kind, event.text);
-        if json || print(&line).is_err() {
+        if output != Output::Text || print(&line).is_err() {
             say(&line);
         }
+    }
+}
+
+/// Prints to standard output, or to standard error if that fails.
+pub(super) fn print_verdict(text: &str) {
+    match print(text) {
+        Ok(()) => {}
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => say(text),
+        Err(error) => say(&format!("error: cannot write to standard output: {error}\n{text}")),
     }
 }
 

@@ -11,7 +11,7 @@ use netsplit_supervisor::options::Observe;
 use super::{agree, page, screen, start, status};
 use crate::{
     cli::UpArgs,
-    documents, output,
+    documents, output, overrides,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target, runs_already},
@@ -23,7 +23,9 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let file = documents::name(args.file());
-    let testnet = documents::testnet(documents::read(args.file())?, &file, args.testnet.as_deref())?;
+    let set = args.set.overrides();
+    let testnet = documents::testnet(documents::read(args.file(), &set)?, &file, args.testnet.as_deref())?;
+    overrides::ensure_used(&set, &overrides::origins(&testnet))?;
     target.check_observe(args.observe)?;
     if let Some(found) = target.get(&testnet.name).await?.filter(Found::is_alive) {
         let name = &testnet.name;

@@ -1,15 +1,15 @@
 //! `netsplit validate`: every mistake in files, without a testnet and without starting one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use netsplit_spec::{Document, Experiment, Problem, Testnet};
+use netsplit_spec::{Document, Experiment, Origin, Overrides, Problem, Testnet};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::{
     cli::{Place, ValidateArgs},
-    documents,
+    documents, folders, overrides,
     problem::Usage,
 };
 
@@ -23,11 +23,20 @@ struct Checked {
 }
 
 pub fn run(args: &ValidateArgs, place: Place) -> Result<()> {
-    let read: Vec<_> = args.files.iter().map(|path| read(path)).collect();
+    let set = args.set.overrides();
+    let folders::Expanded { files, problems } = folders::expand(&args.files);
+    if !problems.is_empty() {
+        let problems: Vec<String> = problems.into_iter().map(|Usage(text)| text).collect();
+        return Err(Usage(problems.join("\n")).into());
+    }
+    let read: Vec<_> = files.iter().map(|path| read(path, &set)).collect();
     let given: Vec<&Document> = read.iter().flatten().flatten().collect();
     let checked: Vec<Checked> =
-        args.files.iter().zip(&read).map(|(path, read)| check(path, read, &given, place)).collect();
+        files.iter().zip(&read).map(|(path, read)| check(path, read, &given, place, &set)).collect();
     let wrong = checked.iter().filter(|file| !file.problems.is_empty()).count();
+    if wrong == 0 && !set.is_empty() {
+        overrides::ensure_used(&set, &origins(&files, &read, &set).iter().collect::<Vec<_>>())?;
+    }
     if args.json {
         println!("{:#}", json!({ "valid": wrong == 0, "files": checked }));
     } else {
@@ -49,12 +58,33 @@ pub fn run(args: &ValidateArgs, place: Place) -> Result<()> {
 
 type Read = Result<Vec<Document>, Vec<Problem>>;
 
-fn read(path: &Path) -> Read {
-    let text = documents::text(path).map_err(|error| vec![of_file(path, format!("{error:#}"))])?;
-    documents::check_at(&text, path).map_err(|problems| problems.iter().cloned().collect())
+/// Of the documents of the files, and of the testnets and chains that they take from beside them.
+fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
+    let of_testnet = |testnet: &Testnet| overrides::origins(testnet).into_iter().cloned().collect::<Vec<_>>();
+    let mut origins = Vec::new();
+    for (path, own) in files.iter().zip(read) {
+        for document in own.iter().flatten() {
+            match document {
+                Document::Testnet(testnet) => origins.extend(of_testnet(testnet)),
+                Document::Chain(chain) => origins.push(chain.origin.clone()),
+                Document::Experiment(experiment) => {
+                    origins.push(experiment.origin.clone());
+                    if let Ok(Some((_, testnet))) = documents::beside(path, &experiment.testnet, set) {
+                        origins.extend(of_testnet(&testnet));
+                    }
+                }
+            }
+        }
+    }
+    origins
 }
 
-fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked {
+fn read(path: &Path, set: &Overrides) -> Read {
+    let text = documents::text(path).map_err(|error| vec![of_file(path, format!("{error:#}"))])?;
+    documents::check_at(&text, path, set).map_err(|problems| problems.iter().cloned().collect())
+}
+
+fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Overrides) -> Checked {
     let mut checked = Checked { file: documents::name(path), documents: Vec::new(), problems: Vec::new() };
     let own = match read {
         Ok(own) => own,
@@ -90,7 +120,12 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place) -> Checked
                 let is_its =
                     |one: &Document| matches!(one, Document::Testnet(it) if it.name == experiment.testnet);
                 if !own.iter().any(is_its) {
-                    checked.problems.extend(against_its_testnet(path, experiment, given.iter().copied()));
+                    checked.problems.extend(against_its_testnet(
+                        path,
+                        experiment,
+                        given.iter().copied(),
+                        set,
+                    ));
                 }
             }
         }
@@ -104,7 +139,7 @@ fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
 }
 
 /// What any cluster refuses of a testnet that one machine takes.
-fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
+pub fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
         return Some(
             "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
@@ -122,6 +157,7 @@ fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,
     mut known: impl Iterator<Item = &'a Document>,
+    set: &Overrides,
 ) -> Vec<Problem> {
     let name = &experiment.testnet;
     let problems = |testnet: &Testnet| match netsplit_spec::validate(experiment, testnet) {
@@ -130,7 +166,7 @@ fn against_its_testnet<'a>(
     };
     let is_it =
         |document: &&Document| matches!(document, Document::Testnet(testnet) if testnet.name == *name);
-    let why = match documents::beside(path, name) {
+    let why = match documents::beside(path, name, set) {
         Ok(Some((_, testnet))) => return problems(&testnet),
         Ok(None) => match known.find(is_it) {
             Some(Document::Testnet(testnet)) => return problems(testnet),

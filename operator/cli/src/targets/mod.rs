@@ -60,6 +60,9 @@ pub trait Target {
     /// The names of those that were stopped, and can go on.
     async fn stopped(&self) -> Result<Vec<String>>;
 
+    /// Refuses what [`Self::launch`] would refuse of this testnet, and starts nothing.
+    async fn check(&self, testnet: &Testnet) -> Result<()>;
+
     /// Starts a testnet for one run; under another name, which is printed, if its own is in use. With `own`
     /// it ends when the returned states are dropped, if the target supports that.
     ///

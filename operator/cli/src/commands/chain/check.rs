@@ -112,7 +112,7 @@ fn testnet_of(file: &Path) -> Result<Testnet> {
     if let Some(chain) = file.to_str().and_then(bundled::find).filter(|_| !file.is_file()) {
         return chains::trial(&chain.declaration());
     }
-    let read = documents::read(file)?;
+    let read = documents::read(file, &netsplit_spec::Overrides::default())?;
     let name = documents::name(file);
     if read.iter().any(|document| matches!(document, Document::Testnet(_))) {
         return documents::testnet(read, &name, None);

@@ -8,11 +8,15 @@ use std::io::{BufWriter, Write as _};
 
 use anyhow::{Context as _, Result};
 use netsplit_plan::{Base, Stretch, preview};
-use netsplit_spec::ValidExperiment;
+use netsplit_spec::{Testnet, ValidExperiment};
 
 use self::names::Names;
-use super::{agree, run};
-use crate::{cli::RunArgs, output, problem::Usage, targets::Target};
+use super::{
+    agree,
+    request::{self, Request, Selection},
+    suite::plan::{Job, Plan},
+};
+use crate::{cli::RunArgs, output, targets::Target};
 
 /// A run as it is planned.
 struct Preview<'a> {
@@ -24,18 +28,51 @@ struct Preview<'a> {
 
 /// Without a target, only files say what the testnet is.
 pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
-    let requested = run::read(args)?;
-    let running = match target {
-        Some(target) => agree::for_dry_run(target, args, &requested).await?,
-        None => None,
-    };
-    let testnet = running.map_or_else(|| run::find_testnet(args, &requested), Ok)?;
-    let valid = netsplit_spec::validate(&requested.experiment, &testnet)
-        .map_err(|problems| Usage(problems.to_string()))?;
-    let base = Base::of(&testnet);
+    match request::select(args)? {
+        Selection::One(request) => {
+            let running = match target {
+                Some(target) => agree::for_dry_run(target, &request).await?,
+                None => None,
+            };
+            let testnet = running.map_or_else(|| request.find_testnet(), Ok)?;
+            show(&request, &testnet, args.json)
+        }
+        Selection::Suite(files) => {
+            let plan = Plan::of(target, args, files).await;
+            plan.problems.refuse()?;
+            show_suite(&plan.jobs, args.json)
+        }
+    }
+}
+
+/// Each experiment once, as it is shown alone. In JSON they are the list `experiments`.
+fn show_suite(jobs: &[Job], json: bool) -> Result<()> {
+    for (place, job) in jobs.iter().enumerate() {
+        match (json, place) {
+            (true, 0) => println!("{{\"experiments\": ["),
+            (true, _) => println!(","),
+            (false, _) => {
+                let gap = if place == 0 { "" } else { "\n" };
+                println!("{gap}[{}/{}] {}", place + 1, jobs.len(), job.request.asked.file);
+            }
+        }
+        for note in &job.notes {
+            eprintln!("{note}");
+        }
+        show(&job.request, &job.testnet, json)?;
+    }
+    if json {
+        println!("]}}");
+    }
+    Ok(())
+}
+
+fn show(request: &Request, testnet: &Testnet, json: bool) -> Result<()> {
+    let valid = request.validate(testnet)?;
+    let base = Base::of(testnet);
     let stretches = preview(&valid, &base);
-    let preview = Preview { valid: &valid, base, stretches, names: Names::of(&testnet, &valid.nodes) };
-    let written = if args.json {
+    let preview = Preview { valid: &valid, base, stretches, names: Names::of(testnet, &valid.nodes) };
+    let written = if json {
         // Up to 200 MB, and none of it text that was not checked: nothing needs escaping.
         let mut out = BufWriter::new(output::Verbatim::lock());
         json::write(&mut out, &preview).and_then(|()| out.flush())

@@ -117,16 +117,18 @@ impl Target for Kubernetes {
         Ok(Vec::new())
     }
 
+    async fn check(&self, testnet: &Testnet) -> Result<()> {
+        check_chain(testnet)?;
+        if let Some(why) = crate::commands::validate::refusal_of_a_cluster(testnet) {
+            return Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)).into());
+        }
+        operator::ensure(&self.0).await
+    }
+
     async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
         let since = Instant::now();
         let name = testnet.name.clone();
-        netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
-            .map_err(|problems| Usage(problems.to_string()))?;
-        crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
-        if testnet.declaration.is_some() {
-            let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
-            pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
-        }
+        check_chain(testnet)?;
         let there = interrupt.unless_asked(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             bail!(runs_already(&self.command(), &name));
@@ -210,6 +212,19 @@ impl Target for Kubernetes {
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {
         self.0.end_of_log(testnet, node, most).await
     }
+}
+
+/// Refuses a declared chain that has mistakes, or cannot run in pods.
+fn check_chain(testnet: &Testnet) -> Result<()> {
+    let name = &testnet.name;
+    netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
+        .map_err(|problems| Usage(problems.to_string()))?;
+    crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
+    if testnet.declaration.is_some() {
+        let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
+        pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
+    }
+    Ok(())
 }
 
 /// The testnet's states for as long as they are read. Dropping them does not end it: no command owns a

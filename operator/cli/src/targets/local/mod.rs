@@ -96,6 +96,10 @@ impl Target for Local {
         Ok(stopped)
     }
 
+    async fn check(&self, testnet: &Testnet) -> Result<()> {
+        launch::check(testnet).await
+    }
+
     async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
         interrupt.unless_asked(launch::for_run(testnet, own)).await??.begin().await
     }
@@ -148,7 +152,7 @@ impl Target for Local {
     }
 }
 
-/// Identifies this command's run, of which there is one at most.
+/// Identifies this command's run, of which there is one at a time.
 static RUN: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random::<u64>()));
 
 async fn found(dir: TestnetDir) -> Option<Found> {

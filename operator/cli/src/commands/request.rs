@@ -1,0 +1,248 @@
+//! The experiments that a command line asks for, and where their testnets are described.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use netsplit_spec::{API_VERSION, Document, Experiment, Overrides, Testnet};
+use serde_json::json;
+
+use crate::{cli::RunArgs, documents, folders, overrides, problem::Usage, targets::RequestedExperiment};
+
+/// One experiment, with all that says on which testnet it runs.
+pub struct Request {
+    pub asked: RequestedExperiment,
+    /// Of its file.
+    pub path: PathBuf,
+    pub overrides: Overrides,
+    /// The file of `-f`.
+    testnet_file: Option<PathBuf>,
+    /// The testnet that it names, if its own file has that.
+    own: Option<Testnet>,
+}
+
+/// A testnet, and the file that describes it.
+#[derive(Clone)]
+pub struct Described {
+    pub file: String,
+    pub testnet: Testnet,
+}
+
+/// A testnet that was looked for, and what a user should know about where it was found.
+pub struct Located {
+    pub testnet: Testnet,
+    pub note: Option<String>,
+}
+
+/// What `run` is to do.
+pub enum Selection {
+    /// One file with one experiment, or with `--name`; once.
+    One(Box<Request>),
+    Suite(Files),
+}
+
+/// What the files of a suite hold.
+#[derive(Default)]
+pub struct Files {
+    pub requests: Vec<Request>,
+    pub testnets: Vec<Named>,
+    /// Of the files that could not be read.
+    pub problems: Vec<String>,
+}
+
+/// A testnet in a file that the command line names.
+pub struct Named {
+    pub path: PathBuf,
+    pub testnet: Testnet,
+    /// Its file holds no experiment, so it is meant for those of others.
+    pub is_shared: bool,
+}
+
+/// A file that was read. A pipe can be read only once.
+struct File<'a> {
+    path: &'a Path,
+    text: String,
+    documents: Vec<Document>,
+}
+
+/// Reads the files of the command line.
+pub fn select(args: &RunArgs) -> Result<Selection> {
+    let mut files = Files::default();
+    if let [path] = args.paths.as_slice()
+        && args.repeat.is_none()
+        && !documents::is_folder(path)
+    {
+        let file = File::read(path, args)?;
+        if args.name.is_some() || file.experiments().count() < 2 {
+            let one =
+                documents::experiment(file.documents.clone(), &documents::name(path), args.name.as_deref())?;
+            return Ok(Selection::One(Box::new(file.request(one, args)?)));
+        }
+        files.add(&file, args)?;
+        return Ok(Selection::Suite(files));
+    }
+    let expanded = folders::expand(&args.paths);
+    files.problems.extend(expanded.problems.into_iter().map(|Usage(text)| text));
+    for path in &expanded.files {
+        if let Err(error) = File::read(path, args).and_then(|file| files.add(&file, args)) {
+            files.problems.push(format!("{error:#}"));
+        }
+    }
+    files.keep_wanted(args);
+    Ok(Selection::Suite(files))
+}
+
+impl Files {
+    fn add(&mut self, file: &File<'_>, args: &RunArgs) -> Result<()> {
+        for experiment in file.experiments() {
+            self.requests.push(file.request(experiment.clone(), args)?);
+        }
+        let is_shared = file.experiments().next().is_none();
+        let named =
+            |testnet: &Testnet| Named { path: file.path.to_owned(), testnet: testnet.clone(), is_shared };
+        self.testnets.extend(file.testnets().map(named));
+        Ok(())
+    }
+
+    /// Those of `--name`. To find none is a problem, unless a broken file may be the reason.
+    fn keep_wanted(&mut self, args: &RunArgs) {
+        let names: Vec<String> = self.requests.iter().map(|one| one.asked.experiment.name.clone()).collect();
+        self.requests.retain(|one| args.name.as_ref().is_none_or(|name| *name == one.asked.experiment.name));
+        if self.requests.is_empty() && self.problems.is_empty() {
+            let paths: Vec<String> = args.paths.iter().map(|path| documents::name(path)).collect();
+            let which = args.name.as_ref().map(|name| format!(" `{name}`"));
+            let hint = args.name.as_ref().map(|name| netsplit_host::nearest::hint(name, &names));
+            self.problems.push(format!(
+                "there is no experiment{} in {}{}",
+                which.unwrap_or_default(),
+                paths.join(", "),
+                hint.unwrap_or_default()
+            ));
+        }
+    }
+}
+
+impl<'a> File<'a> {
+    fn read(path: &'a Path, args: &RunArgs) -> Result<Self> {
+        let text = documents::text(path)?;
+        Ok(Self { documents: documents::parse_at(&text, path, &args.set.overrides())?, path, text })
+    }
+
+    fn experiments(&self) -> impl Iterator<Item = &Experiment> {
+        self.documents.iter().filter_map(|document| match document {
+            Document::Experiment(experiment) => Some(experiment),
+            Document::Testnet(_) | Document::Chain(_) => None,
+        })
+    }
+
+    fn testnets(&self) -> impl Iterator<Item = &Testnet> {
+        self.documents.iter().filter_map(|document| match document {
+            Document::Testnet(testnet) => Some(testnet),
+            Document::Experiment(_) | Document::Chain(_) => None,
+        })
+    }
+
+    fn request(&self, experiment: Experiment, args: &RunArgs) -> Result<Request> {
+        let overrides = args.set.overrides();
+        // A supervisor reads this text, and knows nothing of overrides.
+        let document = if overrides.is_empty() { self.text.clone() } else { document_of(&experiment)? };
+        Ok(Request {
+            own: self.testnets().find(|testnet| testnet.name == experiment.testnet).cloned(),
+            asked: RequestedExperiment { experiment, document, file: documents::name(self.path) },
+            path: self.path.to_owned(),
+            testnet_file: args.file.clone(),
+            overrides,
+        })
+    }
+}
+
+fn document_of(experiment: &Experiment) -> Result<String> {
+    let spec = netsplit_spec::spec_of(experiment).context("cannot write the experiment as JSON")?;
+    let metadata = json!({ "name": experiment.name });
+    Ok(json!({ "apiVersion": API_VERSION, "kind": "Experiment", "metadata": metadata, "spec": spec })
+        .to_string())
+}
+
+impl Request {
+    /// The name of its testnet.
+    pub fn testnet(&self) -> &str {
+        &self.asked.experiment.testnet
+    }
+
+    /// The testnet in the file of `-f`, or else in the experiment's own.
+    pub fn given(&self) -> Result<Option<Described>> {
+        let Some(path) = &self.testnet_file else {
+            return Ok(self.own.clone().map(|testnet| Described { file: self.asked.file.clone(), testnet }));
+        };
+        let file = documents::name(path);
+        let testnet =
+            documents::testnet(documents::read(path, &self.overrides)?, &file, Some(self.testnet()))?;
+        Ok(Some(Described { file, testnet }))
+    }
+
+    /// The testnet that is [given](Self::given), else that of a file beside the experiment's, else that of
+    /// another file that was `named`.
+    pub fn locate(&self, named: &[Named]) -> Result<Located> {
+        let name = self.testnet();
+        if let Some(Described { file, testnet }) = self.given()? {
+            let is_own = self.testnet_file.is_none();
+            let unused = is_own.then(|| documents::namesake(&self.path, &testnet, &self.overrides)).flatten();
+            let note = unused.map(|other| {
+                format!(
+                    "note: {file} has its own testnet `{name}`; `-f {}` takes the other one",
+                    other.display()
+                )
+            });
+            return Ok(Located { testnet, note });
+        }
+        let named: Vec<&Named> = named.iter().filter(|one| one.testnet.name == name).collect();
+        let first_named = || named.first().map(|one| (one.path.clone(), one.testnet.clone()));
+        let beside = documents::beside(&self.path, name, &self.overrides)?;
+        // Folders of one suite may each have their own testnet of one name.
+        let is_settled = beside.as_ref().is_some_and(|(_, it)| named.iter().any(|one| one.testnet == *it));
+        let may_be_meant = |one: &&&Named| !is_settled && (one.is_shared || beside.is_none());
+        let rivals: Vec<&&Named> = named.iter().filter(may_be_meant).collect();
+        let file = &self.asked.file;
+        let Some((path, testnet)) = beside.or_else(first_named) else {
+            return Err(Usage(format!(
+                "{file} needs testnet `{name}`, which is not up and is neither in this file nor in a YAML file beside \
+                 it: name its file with -f"
+            ))
+            .into());
+        };
+        if let Some(other) = rivals.iter().find(|one| one.testnet != testnet) {
+            return Err(Usage(format!(
+                "{file} needs testnet `{name}`, which differs between {} and {}: name its file with -f",
+                path.display(),
+                other.path.display()
+            ))
+            .into());
+        }
+        Ok(Located { testnet, note: Some(format!("testnet {name} from {}", path.display())) })
+    }
+
+    /// The testnet that a run of this experiment alone starts.
+    pub fn find_testnet(&self) -> Result<Testnet> {
+        let Located { testnet, note } = self.locate(&[])?;
+        if let Some(note) = note {
+            eprintln!("{note}");
+        }
+        self.ensure_overrides_used(Some(&testnet))?;
+        Ok(testnet)
+    }
+
+    /// For a run of this experiment alone. `None` is a testnet that runs, and is taken as it is.
+    pub fn ensure_overrides_used(&self, testnet: Option<&Testnet>) -> Result<(), Usage> {
+        if testnet.is_none() {
+            overrides::ensure_none_for(&self.overrides, self.testnet())?;
+        }
+        let mut origins = testnet.map(overrides::origins).unwrap_or_default();
+        origins.push(&self.asked.experiment.origin);
+        overrides::ensure_used(&self.overrides, &origins)
+    }
+
+    /// Reports each mistake of the experiment on this testnet, with its line.
+    pub fn validate(&self, testnet: &Testnet) -> Result<netsplit_spec::ValidExperiment, Usage> {
+        netsplit_spec::validate(&self.asked.experiment, testnet)
+            .map_err(|problems| Usage(problems.to_string()))
+    }
+}

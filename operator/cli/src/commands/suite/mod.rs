@@ -1,0 +1,152 @@
+//! `netsplit run` of several experiments, or of one several times: one after the other, to one verdict.
+
+pub mod plan;
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use netsplit_plan::experiment::ExitCode;
+use netsplit_report::{
+    About,
+    suite::{self, Member, Suite, Turn},
+};
+
+use self::plan::{Ground, Job, Plan};
+use super::{
+    agree,
+    request::Files,
+    run::{self, Finished, Options, Output, Run},
+};
+use crate::{
+    cli::RunArgs,
+    output,
+    problem::Usage,
+    shutdown::{Interrupt, Interrupted, Signal},
+    targets::Target,
+};
+
+pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<ExitCode> {
+    let jobs = checked(target, args, files).await?;
+    output::outlive_reader();
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    let members = jobs.iter().map(member).collect();
+    let suite = Suite::new(members, args.repeats(), netsplit_engine::unix_ms());
+    let mut runner = Runner { target, args, interrupt: &interrupt, suite };
+    if let Some(dir) = &args.report {
+        runner.suite.write(dir).map_err(|error| Usage(format!("{error:#}")))?;
+    }
+    runner.run_all(&jobs).await;
+    interrupt.ends_anyway();
+    runner.conclude()
+}
+
+/// The jobs, if none has a problem.
+async fn checked(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Vec<Job>> {
+    // First, so that no pipeline publishes an earlier report for a suite that is refused.
+    let cleared = args.report.as_deref().filter(|dir| dir.exists()).map_or(Ok(()), suite::prepare);
+    if !files.requests.is_empty() {
+        let count = files.requests.len();
+        eprintln!("checking {count} experiment{}", if count == 1 { "" } else { "s" });
+    }
+    let mut plan = Plan::of(Some(target), args, files).await;
+    plan.check(target, args).await;
+    plan.problems.note(cleared);
+    plan.problems.refuse()?;
+    args.report.as_deref().map_or(Ok(()), suite::prepare)?;
+    Ok(plan.jobs)
+}
+
+fn member(job: &Job) -> Member {
+    let asked = &job.request.asked;
+    Member {
+        experiment: asked.experiment.name.clone(),
+        testnet: job.testnet.name.clone(),
+        file: asked.file.clone(),
+    }
+}
+
+struct Runner<'a> {
+    target: &'a dyn Target,
+    args: &'a RunArgs,
+    interrupt: &'a Interrupt,
+    suite: Suite,
+}
+
+impl Runner<'_> {
+    /// No run keeps the next one from its turn; only a signal does.
+    async fn run_all(&mut self, jobs: &[Job]) {
+        let turns = self.suite.turns();
+        for (done, turn) in turns.iter().enumerate() {
+            if let Err(Interrupted(signal)) = self.interrupt.unless_asked(std::future::ready(())).await {
+                let why = format!("the suite was ended by {}", signal.name());
+                for turn in &turns[done..] {
+                    self.suite.skip(*turn, &why);
+                }
+                return;
+            }
+            let job = &jobs[turn.member];
+            eprintln!(
+                "\n[{}/{}] {} ({})",
+                done + 1,
+                turns.len(),
+                self.suite.name(*turn),
+                job.request.asked.file
+            );
+            for note in &job.notes {
+                eprintln!("{note}");
+            }
+            if let Err(error) = self.run_one(job, *turn).await {
+                eprintln!("error: {error:#}");
+                self.suite.skip(*turn, &format!("{error:#}"));
+            }
+            // A pipeline may kill the command at any time.
+            self.write_report();
+        }
+    }
+
+    async fn run_one(&mut self, job: &Job, turn: Turn) -> Result<()> {
+        let report = self.args.report.as_ref().map(|dir| dir.join(self.suite.folder(turn)));
+        let options = Options {
+            report: report.as_deref(),
+            is_in_suite: true,
+            timeout: self.args.timeout,
+            keep: self.args.keep,
+            output: if self.args.json { Output::Aside } else { Output::Text },
+        };
+        let asked = &job.request.asked;
+        let run = Run::new(self.target, asked, options, self.interrupt);
+        let Finished { outcome, has_report } = match &job.ground {
+            Ground::New => run.on_new(&job.testnet).await?,
+            Ground::Running(given) => {
+                let found = agree::again(self.target, &job.request, given.as_deref(), self.interrupt).await?;
+                run.on_running(&found).await?
+            }
+        };
+        let about =
+            About::of(&self.target.command(), outcome.started_ms, &asked.experiment, Some(&job.testnet))?;
+        self.suite.record(turn, &outcome, &about, has_report)
+    }
+
+    /// Returns the folder if the report is in it. The verdict stands without one.
+    fn write_report(&self) -> Option<&Path> {
+        let dir = self.args.report.as_deref()?;
+        let written = self.suite.write(dir);
+        written
+            .inspect_err(|error| eprintln!("error: cannot write the suite's report: {error:#}"))
+            .ok()
+            .map(|()| dir)
+    }
+
+    fn conclude(&self) -> Result<ExitCode> {
+        if let Some(dir) = self.write_report() {
+            eprintln!("\nreport of the suite: {}", dir.join(suite::INDEX).display());
+        }
+        let text = if self.args.json {
+            serde_json::to_string_pretty(&self.suite.json()).context("cannot write the verdict as JSON")?
+        } else {
+            format!("\n{}", self.suite.summary().trim_end())
+        };
+        run::print_verdict(&text);
+        Ok(self.suite.tally().exit_code())
+    }
+}

@@ -1,0 +1,92 @@
+//! The files that are meant by the files and folders of a command line.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Result;
+use netsplit_report::{self as report, suite};
+
+use crate::{documents, problem::Usage};
+
+/// What a list of paths comes to.
+#[derive(Default)]
+pub struct Expanded {
+    /// In the order of the paths, those of a folder by name; each once.
+    pub files: Vec<PathBuf>,
+    /// Of folders that cannot be listed, or hold no file of netsplit's.
+    pub problems: Vec<Usage>,
+}
+
+/// A file that is named is always meant; of a folder, those directly in it that are for netsplit.
+pub fn expand(paths: &[PathBuf]) -> Expanded {
+    let mut expanded = Expanded::default();
+    for path in paths {
+        if !documents::is_folder(path) {
+            expanded.files.push(path.clone());
+            continue;
+        }
+        match of_folder(path) {
+            Ok(files) => expanded.files.extend(files),
+            Err(error) => expanded.problems.push(Usage(format!("{error:#}"))),
+        }
+    }
+    // A link counts as a file of its own: it has other neighbours than its target.
+    let identity = |file: &PathBuf| {
+        let folder = documents::folder(file).canonicalize();
+        folder.ok().zip(file.file_name()).map_or_else(|| file.clone(), |(folder, name)| folder.join(name))
+    };
+    let mut seen = BTreeSet::new();
+    expanded.files.retain(|file| seen.insert(identity(file)));
+    expanded
+}
+
+fn of_folder(folder: &Path) -> Result<Vec<PathBuf>> {
+    let entries = documents::entries(folder)?;
+    let mut files = Vec::new();
+    for path in entries.into_iter().filter(|path| !is_hidden(path)) {
+        if path.is_dir() {
+            let within = documents::entries(&path).unwrap_or_default();
+            if within
+                .iter()
+                .any(|file| documents::has_known_extension(file) && file.is_file() && is_spec(file))
+            {
+                eprintln!(
+                    "note: {} is left out, as are all folders within a folder: name it, too",
+                    path.display()
+                );
+            }
+        } else if documents::has_known_extension(&path) {
+            if is_spec(&path) {
+                files.push(path);
+            } else if !documents::is_json(&path) {
+                eprintln!("note: {} is left out: it holds no Testnet, Experiment or Chain", path.display());
+            }
+        }
+    }
+    anyhow::ensure!(
+        !files.is_empty(),
+        "{} holds no YAML or JSON file for netsplit: `netsplit init {0}` writes a testnet and an experiment",
+        folder.display()
+    );
+    Ok(files)
+}
+
+/// Editors keep their copies and locks under such names.
+fn is_hidden(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+}
+
+/// In doubt it is, so that a broken experiment is reported and not left out. But JSON is mostly what programs
+/// have written, netsplit among them.
+fn is_spec(path: &Path) -> bool {
+    let is_report = path.file_name().is_some_and(|name| name == report::JSON || name == suite::JSON);
+    let is_pipe = path.exists() && !path.is_file();
+    if is_pipe {
+        return false;
+    }
+    let Ok(text) = documents::text(path) else { return !is_report };
+    let seems_ours = || !documents::is_json(path) || !is_report && text.contains("apiVersion");
+    netsplit_spec::is_spec(&text).unwrap_or_else(seems_ours)
+}

@@ -1,0 +1,33 @@
+//! A `--set` that changes nothing is a mistake: the verdict would be about something else than was asked for.
+
+use netsplit_spec::{Origin, Override, Overrides, Testnet};
+
+use crate::problem::Usage;
+
+/// Those of a testnet, and of its chain if that was declared.
+pub fn origins(testnet: &Testnet) -> Vec<&Origin> {
+    [&testnet.origin].into_iter().chain(testnet.declaration.as_ref().map(|chain| &chain.origin)).collect()
+}
+
+/// Refuses each override that has reached none of the documents that a command uses.
+pub fn ensure_used(overrides: &Overrides, origins: &[&Origin]) -> Result<(), Usage> {
+    let refusal = |one: &Override| {
+        format!("--set {one} changes nothing: the files that are used hold no {}", one.needs())
+    };
+    refuse(overrides.missed(origins).into_iter().map(refusal).collect())
+}
+
+/// Refuses each override that is about a testnet which runs, and is taken as it is.
+pub fn ensure_none_for(overrides: &Overrides, running: &str) -> Result<(), Usage> {
+    let refusal = |one: &Override| {
+        format!(
+            "--set {one} would not change testnet `{running}`, which runs already: name its file with -f, or take \
+             it down first"
+        )
+    };
+    refuse(overrides.missed(&[]).into_iter().filter(|one| !one.is_for_experiments()).map(refusal).collect())
+}
+
+fn refuse(problems: Vec<String>) -> Result<(), Usage> {
+    problems.into_iter().reduce(|all, next| format!("{all}\n{next}")).map_or(Ok(()), |all| Err(Usage(all)))
+}
