@@ -115,6 +115,16 @@ pub enum Command {
                             netsplit run split-brain.yaml --set spec.links.latency=83ms --set 'spec.faults[0].for=30s'"
     )]
     Run(RunArgs),
+    /// Put two reports side by side: verdicts, recovery, latency, throughput, memory
+    ///
+    /// It takes three runs on each side to tell a change from chance: `netsplit run --repeat`.
+    #[command(
+        after_help = "Exit codes: 0 compared, 2 a report cannot be read. With --gate also 1 a regression, 3 the runs are \
+                      too few to tell, or NEW lacks an experiment or a figure of OLD.\n\n\
+                      Examples:\n  netsplit compare old new\n  \
+                      netsplit compare old new --gate 10% --gate recovery=50% --markdown"
+    )]
+    Compare(CompareArgs),
     /// Split the network into groups that cannot reach each other
     #[command(
         after_help = "Example:\n  netsplit split validator-0,validator-1,full-0 validator-2,validator-3,full-1 --for 20s"

@@ -106,6 +106,9 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),
         Command::Chain(ChainCommand::Show { name }) => commands::chain::show(&name)?,
         Command::Validate(args) => commands::validate::run(&args, place.on)?,
+        Command::Compare(args) => {
+            return commands::compare::run(&args).map(|code| ExitCode::from(code as u8));
+        }
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
         Command::Run(args) if args.dry_run => {
@@ -166,6 +169,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Init(_)
         | Command::Examples(_)
         | Command::Validate(_)
+        | Command::Compare(_)
         | Command::Schema
         | Command::Chain(_)
         | Command::Sweeper

@@ -60,6 +60,12 @@ fn type_in(folder: &Folder, line: &str) -> bool {
         folder.ok(&words);
         return true;
     }
+    // Its reports do not exist, which it finds after the parser.
+    if words[0] == "compare" {
+        let parsed = folder.netsplit(&words).output().unwrap();
+        assert!(String::from_utf8_lossy(&parsed.stderr).starts_with("error: cannot read "), "{line}");
+        return true;
+    }
     // This is refused after the parser, and before anything else is done.
     let parsed = folder.netsplit(["--namespace", "docs"]).args(&words).output().unwrap();
     assert_eq!(

@@ -344,6 +344,42 @@ fn fields_are_set_from_the_command_line() {
 }
 
 #[test]
+fn compare() {
+    let mut session = Session::new();
+    for (side, slowed) in [("old", 0), ("new", 60)] {
+        for run in 1..=3 {
+            let report = serde_json::json!({
+                "experiment": "split-brain",
+                "verdict": {"phase": "Passed", "expectations": [
+                    {"text": "recover within 5s of the heal of `split`", "measuredMs": 300 + 90 * run},
+                ]},
+                "load": {
+                    "committed": 900, "committedPerSecond": 99 + run,
+                    "latency": {"p50Ms": 200 + run + slowed, "p99Ms": 400 + run},
+                },
+                // An earlier release measured no memory.
+                "nodes": [{"peakMemoryBytes": (side == "new").then_some((40 + run) << 20)}],
+            });
+            session.write(&format!("{side}/{run}/report.json"), &report.to_string());
+        }
+    }
+    fs::create_dir(session.folder.path().join("empty")).unwrap();
+    for line in [
+        "netsplit compare old new",
+        "netsplit compare old new --gate 10%",
+        "netsplit compare old new --gate 50% --markdown",
+        "netsplit compare new old --gate 50%",
+        "netsplit compare old/1 new/1 --gate 10%",
+        "netsplit compare old/1 new/1/report.json --json",
+        "netsplit compare empty missing",
+        "netsplit compare old new --gate latncy=10%",
+    ] {
+        session.run(line);
+    }
+    session.compare("compare");
+}
+
+#[test]
 fn validate_takes_the_testnet_that_run_would_take() {
     let folder = Folder::new();
     folder.ok(["init", "large"]);

@@ -1,8 +1,10 @@
 //! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
-//! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs.
+//! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs, and [`compare`] sets two reports
+//! side by side.
 
 mod about;
 mod chart;
+pub mod compare;
 mod figures;
 mod forks;
 mod graph;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use clap_complete::Shell;
+use netsplit_report::compare::Threshold;
 use netsplit_spec::{Override, Overrides};
 
 /// Fields that are set from the command line.
@@ -92,6 +93,24 @@ pub struct ValidateArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct CompareArgs {
+    /// The folder that `netsplit run --report` wrote before the change, or a folder of such folders
+    pub old: PathBuf,
+    /// The same after the change
+    pub new: PathBuf,
+    /// Fail on a new failure, and on a figure that is worse by more than this: `10%` for all, or for one of
+    /// recovery, latency, throughput and memory, such as `recovery=50%`
+    #[arg(long, value_name = "[FIGURE=]PERCENT")]
+    pub gate: Vec<Threshold>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Print Markdown, for a pull request
+    #[arg(long, conflicts_with = "json")]
+    pub markdown: bool,
 }
 
 #[derive(Debug, Args)]

@@ -2,6 +2,7 @@
 
 mod agree;
 pub mod chain;
+pub mod compare;
 pub mod completions;
 pub mod doctor;
 pub mod down;

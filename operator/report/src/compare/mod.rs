@@ -1,0 +1,181 @@
+//! Two sets of runs side by side, by experiment: their verdicts, and each figure with its spread.
+
+mod gate;
+mod read;
+mod show;
+mod statistic;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use netsplit_plan::experiment::ExitCode;
+use serde::Serialize;
+
+pub use self::{gate::Threshold, read::Runs};
+use self::{
+    gate::{Finding, Gate},
+    statistic::{Change, LEAST_RUNS},
+};
+use crate::{
+    figures::{Figure, Kind, Spread},
+    tally::{self, Measured, Tally},
+};
+
+/// What `netsplit compare --json` prints. Keys are stable: add, never rename.
+#[derive(Debug, Serialize)]
+pub struct Comparison {
+    experiments: Vec<Experiment>,
+    /// Null unless a gate was asked for.
+    gate: Option<Decision>,
+}
+
+#[derive(Debug, Serialize)]
+struct Experiment {
+    name: String,
+    old: Option<Tally>,
+    new: Option<Tally>,
+    /// About its verdicts.
+    finding: Finding,
+    figures: Vec<Compared>,
+}
+
+#[derive(Debug, Serialize)]
+struct Compared {
+    #[serde(flatten)]
+    figure: Figure,
+    old: Option<Spread>,
+    new: Option<Spread>,
+    change: Option<Change>,
+    /// As a share; null if the gate is not about this figure.
+    threshold: Option<f64>,
+    finding: Finding,
+}
+
+#[derive(Debug, Serialize)]
+struct Decision {
+    result: Answer,
+    /// Each regression, and all that could not be told.
+    reasons: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+enum Answer {
+    NoRegression,
+    Regression,
+    CannotTell,
+}
+
+impl Comparison {
+    /// With any threshold, it gates on verdicts and on the figures that have one.
+    pub fn of(old: &Runs, new: &Runs, thresholds: &[Threshold]) -> Self {
+        let gate = Gate(thresholds);
+        let names: BTreeSet<&String> = old.all.keys().chain(new.all.keys()).collect();
+        let experiment = |name: &String| {
+            let [old, new] = [old, new].map(|side| side.all.get(name).map_or(&[][..], Vec::as_slice));
+            Experiment::of(name, old, new, gate)
+        };
+        let experiments: Vec<Experiment> = names.into_iter().map(experiment).collect();
+        Self { gate: gate.is_asked().then(|| Decision::of(&experiments, gate)), experiments }
+    }
+
+    /// Without a gate it is always that of success.
+    pub fn exit_code(&self) -> ExitCode {
+        match self.gate.as_ref().map(|decision| decision.result) {
+            None | Some(Answer::NoRegression) => ExitCode::Passed,
+            Some(Answer::Regression) => ExitCode::Failed,
+            Some(Answer::CannotTell) => ExitCode::Invalid,
+        }
+    }
+}
+
+impl Experiment {
+    fn of(name: &str, old_runs: &[Measured], new_runs: &[Measured], gate: Gate<'_>) -> Self {
+        let tally =
+            |runs: &[Measured]| (!runs.is_empty()).then(|| runs.iter().map(|run| run.ending).collect());
+        let old: Option<Tally> = tally(old_runs);
+        let new: Option<Tally> = tally(new_runs);
+        let finding = match (&old, &new) {
+            (Some(old), Some(new)) => Finding::of_verdicts(old, new),
+            (Some(_), None) => Finding::MissingInNew,
+            (None, _) => Finding::OnlyInNew,
+        };
+        let before = tally::spreads(old_runs);
+        let after = tally::spreads(new_runs);
+        let judged = new.map_or(0, |new| new.judged());
+        let compared = |figure: &Figure| {
+            let threshold = gate.threshold(figure.kind);
+            Compared::of(figure, before.get(figure), after.get(figure), judged, threshold)
+        };
+        let figures: BTreeSet<&Figure> = before.keys().chain(after.keys()).collect();
+        Self {
+            name: name.to_owned(),
+            old,
+            new,
+            finding,
+            figures: figures.into_iter().map(compared).collect(),
+        }
+    }
+
+    fn has_enough_runs(&self) -> bool {
+        [self.old, self.new].iter().all(|side| side.is_some_and(|tally| tally.judged() >= LEAST_RUNS))
+    }
+}
+
+impl Compared {
+    /// `judged` new runs could have the figure.
+    fn of(
+        figure: &Figure,
+        old: Option<&Spread>,
+        new: Option<&Spread>,
+        judged: usize,
+        threshold: Option<f64>,
+    ) -> Self {
+        let change = old.zip(new).map(|(old, new)| statistic::change(&old.values, &new.values));
+        let finding = match change.map(|change| Finding::of_figure(figure.kind, change.interval, threshold)) {
+            None if old.is_none() => Finding::OnlyInNew,
+            Some(bad @ (Finding::Regression | Finding::Worse)) => bad,
+            // A run that lacks the figure may be the worst: it has never recovered.
+            Some(finding) if new.is_some_and(|new| new.values.len() == judged) => finding,
+            _ => Finding::MissingInNew,
+        };
+        Self { figure: figure.clone(), old: old.cloned(), new: new.cloned(), change, threshold, finding }
+    }
+}
+
+impl Decision {
+    fn of(experiments: &[Experiment], gate: Gate<'_>) -> Self {
+        let mut regressions = Vec::new();
+        let mut open = Vec::new();
+        for experiment in experiments {
+            let name = &experiment.name;
+            let verdicts = (experiment.finding, format!("{name}: {}", experiment.why()));
+            // Where its verdicts tell nothing, each of its figures would say the same.
+            let is_news =
+                |one: &&Compared| one.finding == Finding::Regression || experiment.has_enough_runs();
+            let gated = experiment.figures.iter().filter(|one| one.threshold.is_some()).filter(is_news);
+            let figures = gated.map(|one| (one.finding, format!("{name}: {}", one.why())));
+            for (finding, why) in std::iter::once(verdicts).chain(figures) {
+                if finding == Finding::Regression {
+                    regressions.push(why);
+                } else if finding.is_open() {
+                    open.push(why);
+                }
+            }
+        }
+        let all = || experiments.iter().flat_map(|experiment| &experiment.figures);
+        let is_unknown = |kind: &Kind| !all().any(|one| one.figure.kind == *kind && one.old.is_some());
+        let asked_in_vain = Kind::ALL.into_iter().filter(|kind| gate.names(*kind)).filter(is_unknown);
+        open.extend(
+            asked_in_vain.map(|kind| format!("the gate names {kind}, which no run of OLD has measured")),
+        );
+        let result = if !regressions.is_empty() {
+            Answer::Regression
+        } else if open.is_empty() {
+            Answer::NoRegression
+        } else {
+            Answer::CannotTell
+        };
+        Self { result, reasons: [regressions, open].concat() }
+    }
+}

@@ -1,0 +1,110 @@
+use std::fs;
+
+use netsplit_engine::outcome::sample;
+use proptest::{collection::vec, prelude::*};
+use serde_json::{Value, json};
+
+use super::*;
+
+fn run(phase: &str, recovery: Option<f64>, throughput: f64) -> Value {
+    json!({
+        "experiment": "split",
+        "verdict": {"phase": phase, "expectations": [{"text": "recover within 5s", "measuredMs": recovery}]},
+        "load": {"committedPerSecond": throughput},
+    })
+}
+
+/// Runs that have passed, with these times of recovery.
+fn passed(recoveries: &[f64]) -> Vec<Value> {
+    recoveries.iter().map(|ms| run("Passed", Some(*ms), 100.0)).collect()
+}
+
+fn gated(old: &[Value], new: &[Value], thresholds: &[&str]) -> ExitCode {
+    let [old, new] = [old, new].map(|side| {
+        let mut runs = Runs::default();
+        side.iter().try_for_each(|json| runs.add_json(json)).unwrap();
+        runs
+    });
+    let thresholds: Vec<Threshold> = thresholds.iter().map(|text| text.parse().unwrap()).collect();
+    Comparison::of(&old, &new, &thresholds).exit_code()
+}
+
+#[test]
+fn a_gate_passes_only_what_is_shown_to_be_within_its_threshold() {
+    let old = passed(&[100.0, 102.0, 104.0]);
+    let and = |other: Value| [old.clone(), vec![other]].concat();
+    let all = |one: Value| vec![one; 3];
+    let mut renamed = run("Passed", Some(100.0), 100.0);
+    renamed["experiment"] = "other".into();
+    for (what, new, code) in [
+        ("the same", old.clone(), ExitCode::Passed),
+        ("at the threshold", passed(&[110.0; 3]), ExitCode::Passed),
+        ("better", all(run("Passed", Some(10.0), 900.0)), ExitCode::Passed),
+        ("an invalid run is left out", and(run("Invalid", Some(9e3), 1.0)), ExitCode::Passed),
+        ("a further experiment", and(renamed.clone()), ExitCode::Passed),
+        ("slower", passed(&[120.0, 125.0, 130.0]), ExitCode::Failed),
+        ("less throughput", all(run("Passed", Some(100.0), 80.0)), ExitCode::Failed),
+        ("one failure", vec![run("Failed", None, 100.0)], ExitCode::Failed),
+        ("noise", passed(&[60.0, 100.0, 140.0]), ExitCode::Invalid),
+        ("two runs", passed(&[100.0, 100.0]), ExitCode::Invalid),
+        ("two slow runs", passed(&[900.0, 900.0]), ExitCode::Invalid),
+        ("no valid run", all(run("Aborted", Some(100.0), 100.0)), ExitCode::Invalid),
+        ("a figure is gone", all(run("Passed", None, 100.0)), ExitCode::Invalid),
+        ("one run lacks it", and(run("Passed", None, 100.0)), ExitCode::Invalid),
+        ("the experiment is gone", all(renamed), ExitCode::Invalid),
+    ] {
+        assert_eq!(gated(&old, &new, &["10%"]), code, "{what}");
+        assert_eq!(gated(&old, &new, &[]), ExitCode::Passed, "{what}, without a gate");
+    }
+}
+
+#[test]
+fn an_experiment_that_fails_more_often_than_it_did_is_not_passed() {
+    let side = |phases: [&str; 3]| phases.map(|phase| run(phase, Some(100.0), 100.0));
+    let flaky = side(["Passed", "Passed", "Failed"]);
+    assert_eq!(gated(&flaky, &flaky, &["10%"]), ExitCode::Passed);
+    assert_eq!(gated(&flaky, &side(["Failed"; 3]), &["10%"]), ExitCode::Invalid);
+}
+
+#[test]
+fn a_kind_of_figure_has_its_own_threshold() {
+    let old = passed(&[100.0; 3]);
+    let new = passed(&[140.0; 3]);
+    assert_eq!(gated(&old, &new, &["recovery=50%", "10%"]), ExitCode::Passed);
+    assert_eq!(gated(&old, &new, &["throughput=1%"]), ExitCode::Passed);
+    assert_eq!(gated(&old, &new, &["90%", "recovery=30%"]), ExitCode::Failed);
+    assert_eq!(gated(&old, &new, &["memory=10%"]), ExitCode::Invalid, "it was never measured");
+    for wrong in ["10", "-1%", "NaN%", "inf%", "speed=1%", "memory="] {
+        assert!(wrong.parse::<Threshold>().is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn reports_are_found_below_a_folder_and_a_copy_is_no_further_run() {
+    let dir = tempfile::tempdir().unwrap();
+    for (folder, started_ms) in [("1", 1), ("deeper/2", 2), ("copy", 2)] {
+        let outcome = netsplit_engine::outcome::RunOutcome { started_ms, ..sample::passed() };
+        crate::prepare(&dir.path().join(folder)).unwrap();
+        crate::write(&dir.path().join(folder), &outcome, &crate::about::tests::about(), &[]).unwrap();
+    }
+    fs::create_dir(dir.path().join("suite")).unwrap();
+    crate::suite::tests::interrupted(&sample::failed()).write(&dir.path().join("suite")).unwrap();
+    let runs = Runs::read(dir.path()).unwrap();
+    let endings = |name: &str| runs.all[name].iter().map(|run| run.ending).collect::<Tally>().to_string();
+    assert_eq!(endings("split-brain"), "2 of 2 passed");
+    assert_eq!(endings("split@b.yaml"), "0 of 2 passed, 1 failed, 1 not run");
+    fs::write(dir.path().join("1/report.json"), "{\"experiment\": \"cut off").unwrap();
+    assert!(Runs::read(dir.path()).is_err(), "a broken report is not passed over");
+}
+
+proptest! {
+    #[test]
+    fn a_large_shift_is_a_regression_and_a_small_one_never(
+        old in vec(100.0..150.0f64, 3..12),
+        new in vec(100.0..150.0f64, 3..12),
+    ) {
+        let slower: Vec<f64> = new.iter().map(|ms| ms * 3.0).collect();
+        prop_assert_eq!(gated(&passed(&old), &passed(&slower), &["50%"]), ExitCode::Failed);
+        prop_assert_eq!(gated(&passed(&old), &passed(&new), &["50%"]), ExitCode::Passed);
+    }
+}
