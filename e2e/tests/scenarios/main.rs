@@ -23,6 +23,7 @@ mod node_faults;
 mod observe;
 mod peers;
 mod ping;
+mod suites;
 mod topologies;
 mod upgrades;
 mod validity;
