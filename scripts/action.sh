@@ -37,11 +37,12 @@ version=$(netsplit --version) || refuse "netsplit does not start on this runner"
 echo "$version"
 printf '### %s\n\n| experiment | verdict | report |\n|---|---|---|\n' "$version" >>"$GITHUB_STEP_SUMMARY"
 
-worst=0 number=0
+worst=0 number=0 summaries=()
 for line in "${lines[@]}"; do
     # Split at spaces and nothing else: no shell reads what a workflow's author, or a pull request, has written.
     read -ra arguments <<<"$line"
-    file=${arguments[0]##*/}
+    file=${arguments[0]%/}
+    file=${file##*/}
     # Numbered, since two lines may name one file. Artifacts refuse some characters in names.
     report=$((++number))-$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
     echo "=== netsplit run ${arguments[*]}"
@@ -51,8 +52,13 @@ for line in "${lines[@]}"; do
     [ $code -le 3 ] || code=3
     [ $code = 0 ] || annotate "${verdicts[code]}: ${arguments[*]}"
     [ "${weights[code]}" -le "${weights[worst]}" ] || worst=$code
-    [ -e "$REPORTS/$report/report.html" ] || report=none
+    # A suite has an index and a summary in place of one report.
+    [ ! -e "$REPORTS/$report/summary.md" ] || summaries+=("$report")
+    [ -e "$REPORTS/$report/report.html" ] || [ -e "$REPORTS/$report/index.html" ] || report=none
     echo "| \`${line//|/\\|}\` | ${verdicts[code]} | $report |" >>"$GITHUB_STEP_SUMMARY"
+done
+for report in "${summaries[@]}"; do
+    printf '\n## %s\n\n' "$report" | cat - "$REPORTS/$report/summary.md" >>"$GITHUB_STEP_SUMMARY"
 done
 echo "verdict=${verdicts[worst]}" >>"$GITHUB_OUTPUT"
 exit "$worst"

@@ -125,9 +125,10 @@ fn the_file_in_the_readme_is_an_experiment() {
     sh(folder.path(), r#""$BIN/netsplit" run readme.yaml --dry-run"#);
 }
 
-/// Ends with the code that its file is named after, and writes a report unless that is 2.
+/// Ends with the code that its file is named after, and writes a report unless that is 2. A suite passes.
 const NETSPLIT: &str = r#"#!/bin/bash
 [ "$1" != --version ] || exec echo netsplit 1.2.3
+[ "$2" != suite/ ] || { mkdir -p "${!#}"; echo '### PASSED' | tee "${!#}/index.html" >"${!#}/summary.md"; exit; }
 [ "$2" = 2.yaml ] || { mkdir -p "${!#}"; echo "$*" >"${!#}/report.html"; }
 exit "${2%.yaml}"
 "#;
@@ -148,7 +149,7 @@ fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
         ("net*.tar.gz", " \n", 2, "Error"),
         ("missing.tar.gz", "0.yaml", 2, "Error"),
         ("top/bin/netsplit", "0.yaml", 2, "Error"),
-        ("net*.tar.gz", "3.yaml\n1.yaml\n2.yaml\n0.yaml", 1, "Failed"),
+        ("net*.tar.gz", "3.yaml\n1.yaml\n2.yaml\n0.yaml\nsuite/", 1, "Failed"),
     ] {
         let line = format!(
             r#": >output; : >summary; export GITHUB_OUTPUT=output GITHUB_STEP_SUMMARY=summary GITHUB_PATH=path
@@ -160,6 +161,7 @@ fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
     }
     let summary = sh(folder, "cat summary");
     assert!(summary.contains("| `1.yaml` | Failed | 2-1 |\n| `2.yaml` | Error | none |\n"), "{summary}");
+    assert!(summary.ends_with("| Passed | 5-suite |\n\n## 5-suite\n\n### PASSED\n"), "{summary}");
     let given = sh(folder, "cat netsplit-reports/2-0/report.html");
     assert_eq!(given, "run 0.yaml --name $(other) --report netsplit-reports/2-0\n");
 }
