@@ -136,12 +136,16 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch, create, patch, delete]
-# create: only a dry run, which shows whether the namespace admits the agent.
-# delete: pods that never ran and whose spec is outdated.
+# create: the pods of scripts, and a dry run, which shows whether the namespace admits the agent.
+# delete: the pods of scripts, and pods that never ran and whose spec is outdated.
 # patch: the image of a node's container, in an upgrade.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, create, patch, delete]
+# The expectation `log`, and the output of scripts.
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
 # create: only a dry run, which shows whether a quota refuses the volumes.
 # list: finds volumes with the names of the nodes' volumes that are not the testnet's.
 - apiGroups: [""]

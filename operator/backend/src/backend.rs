@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
+    checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink},
     desired::{Desired, Ends, Observed},
     local::Refusal,
     software::{Runs, Upgrade},
@@ -433,6 +434,17 @@ pub trait Backend: Send + Sync + fmt::Debug {
 
     /// Runs a command in a node's network until it ends. Dropping the future kills it.
     async fn exec(&self, node: &str, argv: Vec<String>, stdio: ExecStdio) -> Result<ExecExit, BackendError>;
+
+    /// Passes on what a node logs from now on, over all its restarts, until `asks` is closed.
+    async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError>;
+
+    /// Runs a user's program, where no fault affects it. No process of it outlives this call, also if that is
+    /// dropped. Fails if it did not start, or if its end is not known.
+    async fn run_script(
+        &self,
+        script: &ScriptRequest,
+        sink: &dyn ScriptSink,
+    ) -> Result<ScriptExit, BackendError>;
 
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError>;
 

@@ -3,6 +3,7 @@
 //! This crate knows neither plans nor chains: [`NodeArtifacts`] hold each node's name, files and command.
 
 mod backend;
+mod checks;
 mod desired;
 pub mod kubernetes;
 pub mod local;
@@ -17,6 +18,7 @@ pub use backend::{
     NodeArtifacts, NodeFile, NodeHold, NodePlace, NodeReport, NodeSignal, NodeState, NodeStatus, NodeStream,
     ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
+pub use checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink};
 pub use desired::{Desired, Ends, Observed, Parts};
 pub use netsplit_node_shim::launch::Sidecar;
 pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade};

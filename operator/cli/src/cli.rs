@@ -210,6 +210,12 @@ pub enum Command {
     /// Ends what the nodes have left when the sandbox is gone (started by `__inner`)
     #[command(name = netsplit_backend::local::SWEEPER_COMMAND, hide = true)]
     Sweeper,
+    /// Runs a user's script, and ends all its processes (started by `__outer`)
+    #[command(name = netsplit_backend::local::SCRIPT_COMMAND, hide = true)]
+    Script {
+        #[arg(last = true)]
+        words: Vec<String>,
+    },
     /// Writes a node's files, runs its `init` and becomes the node (started by `__inner`)
     #[command(name = netsplit_backend::local::LAUNCH_COMMAND, hide = true)]
     Launch,

@@ -85,7 +85,7 @@ pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document
         match document {
             Document::Testnet(it) if it.runs_a_path() => it.folder = std::path::absolute(folder(path)).ok(),
             Document::Experiment(it) if it.runs_a_path() => {
-                it.folder = std::path::absolute(folder(path)).ok()
+                it.folder = std::path::absolute(folder(path)).ok();
             }
             _ => {}
         }

@@ -8,6 +8,7 @@
 mod output;
 
 mod chains;
+mod checks;
 mod cli;
 mod commands;
 mod documents;
@@ -71,6 +72,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Agent => netsplit_backend::local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
         Command::Sweeper => netsplit_backend::local::run_sweeper().context("the sweeper failed")?,
+        Command::Script { words } => netsplit_backend::local::run_warden(&words)?,
         Command::Launch => return Ok(netsplit_backend::local::run_launcher()?.into()),
         Command::Isolated { words } => return Err(netsplit_backend::local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
@@ -173,6 +175,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Schema
         | Command::Chain(_)
         | Command::Sweeper
+        | Command::Script { .. }
         | Command::Launch
         | Command::Isolated { .. }
         | Command::InstallShim { .. }

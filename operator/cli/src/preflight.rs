@@ -24,7 +24,9 @@ pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     let nodes = netsplit_spec::node_names(testnet).len();
     // Made first, so that a missing folder belongs to the owner of the folder around it.
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
-    let checks = [program(testnet, state), state_is_ours, room(state, nodes)];
+    let script = crate::checks::of_load_script(testnet, crate::cli::Place::Machine)
+        .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
+    let checks = [program(testnet, state), script, state_is_ours, room(state, nodes)];
     let problems: Vec<String> =
         checks.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
     if problems.is_empty() { Ok(()) } else { Err(refused(testnet, &problems)) }

@@ -50,6 +50,13 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
         shorten(&mut fault.description, most);
         shorten(&mut fault.evidence, most);
     }
+    // The end of an output says most.
+    for script in &mut slim.scripts {
+        let start = script.output.ceil_char_boundary(script.output.len().saturating_sub(4 * most));
+        if start > 0 {
+            script.output.replace_range(..start, "(earlier output is left out)\n");
+        }
+    }
     let Verdict { expectations, reasons, .. } = &mut slim.verdict;
     for result in expectations.iter_mut() {
         shorten(&mut result.detail, most);

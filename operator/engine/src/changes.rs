@@ -98,7 +98,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
         (
             "topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily"
-            | "folder",
+            | "folder" | "loadScript",
             ..,
         )
         | ("load", "mix" | "offers", _)
@@ -123,6 +123,7 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         }
     }
     fields.remove("name");
+    fields.remove("folder");
     if testnet.topology() == Topology::Mesh {
         fields.insert("topology".to_owned(), "mesh".into());
     }

@@ -63,6 +63,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
     vec![
         Box::new(Load),
         Box::new(UnusableAnswers),
+        Box::new(crate::load_script::UnderLoadScript),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
         Box::new(Aim::new(session, valid)),

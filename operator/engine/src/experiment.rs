@@ -16,6 +16,7 @@ use tokio::{
 use crate::{
     RunView, Session,
     actions::{ActionRunner, by_name},
+    checks::Checks,
     collectors::{self, Look},
     faults::{Adopted, Fault},
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
@@ -116,6 +117,7 @@ async fn drive(
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
     let mut collectors = collectors::all(session, valid);
+    collectors.push(Box::new(Checks::start(session, valid)?));
     let mut tick = tokio::time::interval(STEP_EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -136,7 +138,9 @@ async fn drive(
             record_links(session, &valid.name, &mut recorder, at_ms);
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
-        let stored = next == state || journal.save(&next, actions.iter().any(acts)).await?;
+        // A process that takes over has to know which scripts were started.
+        let acts = actions.iter().any(acts) || next.due_checks() != state.due_checks();
+        let stored = next == state || journal.save(&next, acts).await?;
         state = next;
         if !valid.expect.is_empty() {
             session.update_run(|run| run.follow(&state));
@@ -269,6 +273,7 @@ fn outcome(
         graph: None,
         cost: None,
         mining: None,
+        scripts: Vec::new(),
     })
 }
 

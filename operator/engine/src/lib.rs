@@ -10,6 +10,7 @@
 mod actions;
 mod audit;
 pub mod changes;
+mod checks;
 mod collectors;
 pub mod cost;
 mod download;
@@ -24,6 +25,7 @@ mod identities;
 pub mod lease;
 pub mod links;
 mod load;
+mod load_script;
 mod memory;
 pub mod outcome;
 mod record;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_chains::{LoadConfig, LoadGenerator, LoadReport, LoadSource};
+use netsplit_chains::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
 use tokio::sync::{Mutex, mpsc, watch};
 
 /// How often a load by hand reports its progress.
@@ -24,6 +24,8 @@ pub struct LoadSlot {
     /// `None` for a chain that takes no load.
     source: Option<LoadSource>,
     time_to_finality: Duration,
+    /// Of all its loads.
+    pub(crate) finals: Finals,
     /// The load of the testnet's spec with its rate, unless it is paused.
     background: Mutex<Option<(u32, LoadGenerator)>>,
     /// Locked while a load by hand runs.
@@ -43,6 +45,7 @@ impl LoadSlot {
         Self {
             source,
             time_to_finality,
+            finals: Finals::default(),
             background: Mutex::new(None),
             by_hand: Mutex::new(()),
             newest: SyncMutex::default(),
@@ -138,7 +141,7 @@ impl LoadSlot {
 
     fn generator(&self, config: LoadConfig) -> Result<LoadGenerator> {
         let source = self.source.clone().context("the testnet's chain takes no load")?;
-        let generator = LoadGenerator::start(config, source)?;
+        let generator = LoadGenerator::start_with(config, source, self.finals.clone())?;
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(generator.live());
         Ok(generator)
     }

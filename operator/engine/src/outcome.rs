@@ -41,6 +41,18 @@ pub struct RunOutcome {
     /// The nodes' logs, if the run did not pass; `netsplit run` adds them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logs: Vec<NodeLog>,
+    /// Of each script that was started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<ScriptOutput>,
+}
+
+/// What a user's script has written.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScriptOutput {
+    /// That of its expectation, or `loadScript`.
+    pub text: String,
+    /// The end of its standard output and error.
+    pub output: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -418,6 +430,7 @@ pub mod sample {
             graph: None,
             cost: None,
             mining: None,
+            scripts: Vec::new(),
         }
     }
 

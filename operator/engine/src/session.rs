@@ -28,6 +28,7 @@ use crate::{
     identities::Identities,
     links::LinkBook,
     load::LoadSlot,
+    load_script::LoadScript,
     software::{History, Ran},
 };
 
@@ -90,6 +91,7 @@ pub struct Session {
     refreshing: Mutex<()>,
     /// By node, for the chain's attendant.
     processes: watch::Sender<Vec<Option<Process>>>,
+    load_script: SyncMutex<Option<LoadScript>>,
     tasks: SyncMutex<JoinSet<()>>,
 }
 
@@ -135,6 +137,7 @@ impl Session {
             software: SyncMutex::default(),
             refreshing: Mutex::default(),
             processes: watch::Sender::default(),
+            load_script: SyncMutex::default(),
             tasks: SyncMutex::default(),
         }))
     }
@@ -198,10 +201,23 @@ impl Session {
 
     /// Starts the load of the spec, if it has one that does not run yet.
     pub async fn start_load(&self) -> Result<()> {
+        {
+            let mut script = self.load_script();
+            *script = script.take().or_else(|| LoadScript::start(self));
+        }
         match self.plan.load {
             Some(load) => self.load.start_background(load.transfers_per_second).await,
             None => Ok(()),
         }
+    }
+
+    /// Ends the spec's `loadScript`, until the load is started again.
+    pub fn end_load_script(&self) {
+        self.load_script().take();
+    }
+
+    pub(crate) fn load_script(&self) -> std::sync::MutexGuard<'_, Option<LoadScript>> {
+        self.load_script.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the nodes' state regularly; returns the reason when the backend is lost.
@@ -289,6 +305,7 @@ impl Session {
     /// Ends the load, then the nodes.
     pub async fn stop(&self) -> Result<()> {
         self.state.write().await.phase = Phase::Stopping;
+        self.end_load_script();
         self.load.end().await;
         self.backend.stop().await?;
         Ok(())

@@ -73,6 +73,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
                         (table(&Ran::COLUMNS, &outcome.software.iter().map(Ran::row).collect::<Vec<_>>()))
                     }
                 }
+                (scripts(outcome))
                 (logs(outcome))
                 (repeat(about))
             }
@@ -256,6 +257,21 @@ fn nodes(outcome: &RunOutcome) -> Markup {
                 @for node in &outcome.nodes {
                     tr { td { (node.name) } td { (node.final_height) } td.id { (node.final_id) } }
                 }
+            }
+        }
+    }
+}
+
+fn scripts(outcome: &RunOutcome) -> Markup {
+    if outcome.scripts.is_empty() {
+        return html! {};
+    }
+    html! {
+        section {
+            h2 { "Output of scripts" }
+            @for script in &outcome.scripts {
+                p { b { (script.text) } }
+                pre.wide { (script.output) }
             }
         }
     }

@@ -26,13 +26,19 @@ pub enum Feature {
     States,
     /// Its nodes tell their peers.
     Peers,
+    /// Its nodes have metrics of their own.
+    Metrics,
 }
 
 /// What a declared chain can have, with the field that gives it.
-const DECLARABLE: [(Feature, &str); 3] =
-    [(Feature::Load, "send"), (Feature::States, "block.state"), (Feature::Peers, "peers")];
+const DECLARABLE: [(Feature, &str); 4] = [
+    (Feature::Load, "send"),
+    (Feature::States, "block.state"),
+    (Feature::Peers, "peers"),
+    (Feature::Metrics, "ports.metrics"),
+];
 
-const BUILT_IN: [Feature; 11] = [
+const BUILT_IN: [Feature; 12] = [
     Feature::Admin,
     Feature::Validators,
     Feature::OtherConsensus,
@@ -44,6 +50,7 @@ const BUILT_IN: [Feature; 11] = [
     Feature::Load,
     Feature::States,
     Feature::Peers,
+    Feature::Metrics,
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +77,12 @@ impl Capabilities {
     }
 
     fn declared(declaration: &Declaration) -> Self {
-        let given = [&declaration.send, &declaration.block.state, &declaration.peers];
+        let given = [
+            declaration.send.as_deref(),
+            declaration.block.state.as_deref(),
+            declaration.peers.as_deref(),
+            declaration.metrics_path(),
+        ];
         let features = DECLARABLE.into_iter().zip(given).filter(|(_, field)| field.is_some());
         Self {
             name: declaration.name.clone(),

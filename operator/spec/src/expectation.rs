@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::check::MAX_NAME;
+use crate::checks::{LogCheck, MetricCheck, QueryCheck, ScriptCheck};
 use crate::form::{Form, Written, rate, selectors, share, text};
 use crate::read::expectation::{forks_have_limit, latency_has_limit};
 use crate::units::{self, Share};
@@ -95,6 +96,20 @@ pub enum Expectation {
     /// After the baseline one node gets a file, and all others fetch it.
     #[field(need = "{size: 20MB, within: 30s}")]
     Download(crate::Download),
+    /// No line of the nodes' logs matches a pattern, or one does in time.
+    #[field(need = "{never: panic}")]
+    Log(LogCheck),
+    /// A series of the nodes' own metrics is within bounds.
+    #[field(need = "{series: peers, atLeast: 1}")]
+    Metric(MetricCheck),
+    /// An expression over the nodes' API is true, or equal on all nodes.
+    #[field(need = "{holds: EXPRESSION}")]
+    Query(QueryCheck),
+    /// A program of your own ends with code 0.
+    #[field(need = "{run: ./check.sh}")]
+    Script(ScriptCheck),
+    /// Each transaction of the load that was reported final is in the final chain at the end, exactly once.
+    Durability {},
 }
 
 /// A fault's name, or that with the number of an occurrence.

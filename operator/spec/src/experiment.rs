@@ -98,9 +98,10 @@ impl Experiment {
         })
     }
 
-    /// Whether an upgrade names a program by a relative path, which needs [`Self::folder`].
+    /// Whether it has a script, or an upgrade names a program by a relative path. Both need [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
-        self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
+        let has_script = self.expect.iter().any(|one| matches!(one, Expectation::Script(_)));
+        has_script || self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
     }
 
     /// As configured; by default 2 s, or zero for a plain fault.

@@ -29,7 +29,8 @@ pub(crate) fn unknown(what: &str, word: &str, candidates: &[&str]) -> String {
 
 /// The same, if the nearest candidate has been looked for.
 pub(crate) fn unknown_near(what: &str, word: &str, near: Option<&str>, candidates: &[&str]) -> String {
-    const LISTED: usize = 12;
+    /// Enough for all kinds of expectation.
+    const LISTED: usize = 18;
     let shown = clip(word);
     if let Some(near) = near {
         return format!("unknown {what} `{shown}`, did you mean `{near}`?");

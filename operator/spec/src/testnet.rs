@@ -69,6 +69,9 @@ pub struct Testnet {
     /// Signed transfers sent while the testnet runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
+    /// A program of your own that sends load while the testnet runs. It is started again when it ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_script: Option<crate::checks::Script>,
     /// Seeds all randomness, keys included. Derived from the name when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
@@ -136,9 +139,10 @@ impl Testnet {
         self.declaration.clone().or_else(|| bundled().map(Bundled::declaration))
     }
 
-    /// Whether a group names a program by a relative path, which needs [`Self::folder`].
+    /// Whether it has a script, or a group names a program by a relative path. Both need [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
-        self.nodes.iter().flat_map(|group| group.software.programs()).any(is_relative)
+        self.load_script.is_some()
+            || self.nodes.iter().flat_map(|group| group.software.programs()).any(is_relative)
     }
 
     /// It names a chain whose declaration it lacks.

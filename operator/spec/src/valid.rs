@@ -155,4 +155,5 @@ pub enum ValidExpectation {
         guessed_at_most: units::Share,
     },
     Download(crate::Download),
+    Check(crate::checks::ValidCheck),
 }

@@ -258,6 +258,9 @@ fn the_reader_has_every_limit_of_the_schema() {
                 set(&mut spec, "/faults/0/every", "2s".into());
                 set(&mut spec, "/faults/0/kill/0", "a".into());
             }
+            if let Some(script) = pointer.strip_suffix("/user") {
+                set(&mut spec, &format!("{script}/run"), "a".into());
+            }
             set(&mut spec, &pointer, value);
             let kind = &definition.spec.names.kind;
             let text = format!(

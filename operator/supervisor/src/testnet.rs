@@ -148,6 +148,7 @@ impl Testnet {
         let _turn = old.try_turn().context("an experiment runs: scale the testnet afterwards")?;
         let members = Members::place(wanted.clone(), Arc::clone(&old.backend), self.catalog)?;
         old.load.change_background(None).await?;
+        old.end_load_script();
         let newest = old.views().iter().map(|view| view.final_height).max().unwrap_or(0);
         let replace = async {
             self.store(&wanted)?;

@@ -1,9 +1,11 @@
 //! The [`Backend`] of a testnet on a cluster.
 
 mod announce;
+mod logs;
 mod machines;
 mod missing;
 mod pods;
+mod script;
 mod trouble;
 mod upgrades;
 
@@ -42,6 +44,7 @@ use crate::{
         Backend, BackendError, ExecExit, ExecStdio, LinksEvidence, NodeArtifacts, NodePlace, NodeSignal,
         NodeStatus, NodeStream, SettingsSeen,
     },
+    checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink},
     desired::{Applier, Desired, Ends, Observed},
     software::Upgrade,
 };
@@ -112,6 +115,10 @@ impl KubernetesBackend {
             tasks.spawn(Arc::clone(upgrades).keep());
         }
         tasks.spawn(machines::follow(pods.clone(), configs.clone(), links.clone(), found_lost));
+        tasks.spawn(script::sweep(
+            Api::namespaced(client.clone(), &config.namespace),
+            config.owner.uid.clone(),
+        ));
         tasks.spawn(pods::follow(client.clone(), configs, links.clone(), seen));
         Ok(Self {
             client,
@@ -334,6 +341,20 @@ impl Backend for KubernetesBackend {
             config.namespace,
             config.pod_name(node)
         )))
+    }
+
+    async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
+        self.config().known(node)?;
+        logs::follow(self.pod_api(), self.config().pod_name(node), self.pods.clone(), asks, sink).await;
+        Ok(())
+    }
+
+    async fn run_script(
+        &self,
+        script: &ScriptRequest,
+        sink: &dyn ScriptSink,
+    ) -> Result<ScriptExit, BackendError> {
+        script::run(&self.pod_api(), &self.config(), script, sink).await
     }
 
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {

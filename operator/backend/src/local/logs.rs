@@ -5,7 +5,7 @@
 //! of the copy and the truncation are lost: those of a few microseconds, once in [`LIMIT`] bytes.
 
 use std::{
-    fs::File,
+    fs::{File, TryLockError},
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -16,6 +16,8 @@ use tracing::warn;
 
 /// The bytes after which a log is rotated. A node has up to two such files.
 pub(super) const LIMIT: u64 = 8 << 20;
+/// A log that a check [follows](super::follow) may be so many times as large.
+const FOLLOWED_TIMES: u64 = 32;
 /// How often sizes are checked. A log exceeds its limit by what the node writes in this time.
 const EVERY: Duration = Duration::from_secs(5);
 
@@ -41,8 +43,13 @@ pub(super) async fn keep(logs: Vec<PathBuf>) {
     }
 }
 
+/// Where a log is rotated to.
+pub(super) fn aside(log: &Path) -> PathBuf {
+    log.with_added_extension("1")
+}
+
 /// Rotates a log if it is larger than `limit`; returns whether it did.
-fn rotate(log: &Path, limit: u64) -> io::Result<bool> {
+pub(super) fn rotate(log: &Path, limit: u64) -> io::Result<bool> {
     let mut file = match File::options().read(true).write(true).open(log) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -51,9 +58,11 @@ fn rotate(log: &Path, limit: u64) -> io::Result<bool> {
     if file.metadata()?.len() <= limit {
         return Ok(false);
     }
-    let mut aside = log.as_os_str().to_owned();
-    aside.push(".1");
-    let mut copy = File::create(&aside)?;
+    let is_followed = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    if is_followed && file.metadata()?.len() <= FOLLOWED_TIMES * limit {
+        return Ok(false);
+    }
+    let mut copy = File::create(aside(log))?;
     // Repeated until nothing is left, since the node may write during the copy.
     while io::copy(&mut file, &mut copy)? > 0 {}
     file.set_len(0)?;

@@ -51,6 +51,7 @@ mod tests {
     fn node(name: &str, state: NodeState, pid: u32) -> NodeStatus {
         let address = Ipv4Addr::LOCALHOST.into();
         NodeStatus {
+            runs: crate::Runs::default(),
             name: name.to_owned(),
             state,
             pid: Some(pid),

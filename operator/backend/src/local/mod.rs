@@ -20,6 +20,7 @@
 mod agents;
 mod client;
 mod doctor;
+mod follow;
 mod holds;
 mod limits;
 mod logs;
@@ -33,6 +34,7 @@ mod refusal;
 mod rights;
 pub(crate) mod rpc;
 mod sandbox;
+mod script;
 mod settings;
 mod software;
 mod spawn;
@@ -41,6 +43,7 @@ mod sweeper;
 mod topology;
 mod trials;
 mod uplink;
+mod warden;
 mod watchdog;
 mod wire;
 
@@ -56,6 +59,7 @@ pub use refusal::Refusal;
 pub use sandbox::run_sandbox;
 pub use supervisor::{LocalBackend, LocalConfig, is_program};
 pub use sweeper::run_sweeper;
+pub use warden::run_warden;
 pub use watchdog::run_watchdog;
 
 /// Subcommand that must call [`run_sandbox`].
@@ -66,6 +70,8 @@ pub const AGENT_COMMAND: &str = "agent";
 pub const WATCHDOG_COMMAND: &str = "__watchdog";
 /// Subcommand that must call [`run_sweeper`].
 pub const SWEEPER_COMMAND: &str = "__sweeper";
+/// Subcommand that must call [`run_warden`] with the words after `--`.
+pub const SCRIPT_COMMAND: &str = "__script";
 /// Subcommand that must call [`run_launcher`].
 pub const LAUNCH_COMMAND: &str = "__launch";
 /// Subcommand that must call [`run_isolated`] with the words after `--`.

@@ -39,6 +39,7 @@ use crate::{
         Backend, BackendError, ExecExit, ExecStdio, LinkRequest, LinksEvidence, NodeArtifacts, NodePlace,
         NodeSignal, NodeStatus, NodeStream,
     },
+    checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink},
     desired::{Applier, Desired, Observed},
     software::Upgrade,
     translate::{Names, links_evidence},
@@ -487,6 +488,18 @@ impl Backend for LocalBackend {
             Response::Exited(exit) => Ok(exit),
             other => Err(unexpected(&other)),
         }
+    }
+
+    async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
+        super::follow::follow(&self.log_path(node), asks, sink).await
+    }
+
+    async fn run_script(
+        &self,
+        script: &ScriptRequest,
+        sink: &dyn ScriptSink,
+    ) -> Result<ScriptExit, BackendError> {
+        super::script::run(self, script, sink).await
     }
 
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {

@@ -6,6 +6,7 @@
 
 pub mod client;
 pub mod extras;
+mod inspect;
 pub mod keys;
 pub mod launch;
 pub mod load;
@@ -17,6 +18,7 @@ pub use client::{
     MinedBlock, Network, NodeState, PeerState, ReplacedBlock, StartAt,
 };
 pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
+pub use inspect::Inspector;
 pub use launch::{
     Additions, AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts,
     NodeHost, Pods, Port, Ports, Program, Protocol, Sidecar, Start,
@@ -35,6 +37,9 @@ pub trait Chain: Launch {
 
     /// What it has beyond blocks, for one testnet.
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError>;
+
+    /// For `metric` and `query`. It connects when first used.
+    fn inspector(&self, plan: &TestnetPlan, network: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError>;
 }
 
 /// Finds the chain of a testnet.

@@ -15,6 +15,7 @@
 
 mod account;
 mod conductor;
+mod finals;
 mod follower;
 mod gate;
 mod lane;
@@ -31,6 +32,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+pub use finals::{Final, Finals, Keeping, Kept};
 pub use report::{Bar, Latency, LoadReport};
 pub use sender::Sender;
 pub use submit::{Refusal, RefusalKind, Submission, Submitter};
@@ -147,6 +149,11 @@ impl LoadGenerator {
     ///
     /// The clock starts when the accounts' nonces are known and a block stream is open, or after 3 s without.
     pub fn start(config: LoadConfig, source: LoadSource) -> Result<Self, LoadError> {
+        Self::start_with(config, source, Finals::default())
+    }
+
+    /// The same; `finals` is told of each transaction that becomes final.
+    pub fn start_with(config: LoadConfig, source: LoadSource, finals: Finals) -> Result<Self, LoadError> {
         if config.rate == 0 || config.rate > MAX_RATE {
             return Err(LoadError::Rate { rate: config.rate });
         }
@@ -159,7 +166,7 @@ impl LoadGenerator {
         let (stop, stopped) = watch::channel(false);
         let nothing = LoadReport { signatures_checked: source.is_checked(), ..LoadReport::default() };
         let (publish, live) = watch::channel(nothing);
-        let conductor = tokio::spawn(conductor::run(config, source, stopped, publish));
+        let conductor = tokio::spawn(conductor::run(config, source, finals, stopped, publish));
         Ok(Self { stop, live, conductor })
     }
 

@@ -6,6 +6,7 @@ mod client;
 mod download;
 mod explorer;
 pub mod files;
+mod inspect;
 mod keys;
 mod launch;
 mod mix;
@@ -17,7 +18,7 @@ mod wire;
 use std::sync::Arc;
 
 use netsplit_chains::{
-    ArtifactsError, Chain, ChainClient, Connector, Extras, LoadSource, Network, Submitter,
+    ArtifactsError, Chain, ChainClient, Connector, Extras, Inspector, LoadSource, Network, Submitter,
 };
 pub use netsplit_config::API_PORT;
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -42,6 +43,10 @@ pub fn client(node: &str, connector: Connector) -> Arc<dyn Submitter> {
 impl Chain for Netsplit {
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
         client(node, network(node, API_PORT))
+    }
+
+    fn inspector(&self, plan: &TestnetPlan, network: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError> {
+        inspect::inspector(plan, network)
     }
 
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {

@@ -39,6 +39,8 @@ fn plan(accounts: u32) -> TestnetPlan {
         discovery: None,
         ip_family: None,
         links: None,
+        load_script: None,
+        folder: None,
         load: Some(Load { transfers_per_second: 100, accounts, mix: None, offers: None }),
         retention: None,
         faults: true,
@@ -49,7 +51,6 @@ fn plan(accounts: u32) -> TestnetPlan {
         snapshot_lag: None,
         rules: None,
         files: None,
-        folder: None,
     })
 }
 

@@ -15,15 +15,17 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use netsplit_chains::{ArtifactsError, Chain, ChainClient, Complaint, Extras, LoadSource, Network, Sender};
+use netsplit_chains::{
+    ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network, Sender,
+};
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
 
-pub use self::node::{Exchange, Step, Trace};
+pub use self::node::{Exchange, Rpc, Step, Trace};
 use self::{
     attend::Hooks,
     language::Expressions,
-    node::{Client, Node},
+    node::{Client, Node, Nodes},
     variables::Variables,
 };
 
@@ -77,6 +79,12 @@ impl Declared {
         })))
     }
 
+    /// As [`Chain::inspector`]; with `rpc`, that answers the calls of `rpc(...)`.
+    pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
+        let node = |index| Node::new(Arc::clone(&self.0), index, network).with_rpc(rpc.cloned());
+        Arc::new(Nodes((0..self.0.plan.nodes.len()).map(node).collect()))
+    }
+
     fn node(&self, index: usize, network: &Network) -> Arc<Node> {
         Arc::new(Node::new(Arc::clone(&self.0), index, network))
     }
@@ -107,6 +115,10 @@ impl Chain for Declared {
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
         let index = self.0.plan.node(node).expect("a client is made for a node of the plan").index;
         Arc::new(Client::with_branches(self.node(index, network)))
+    }
+
+    fn inspector(&self, _: &TestnetPlan, network: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError> {
+        Ok(self.inspector_with(network, None))
     }
 
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {

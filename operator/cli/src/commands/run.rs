@@ -25,6 +25,7 @@ use super::{
     suite,
 };
 use crate::{
+    checks,
     cli::RunArgs,
     output,
     problem::{self, Usage},
@@ -159,6 +160,7 @@ impl<'a> Run<'a> {
         // Reports a mistake in the file before anything starts.
         netsplit_spec::validate(&self.asked.experiment, testnet)
             .map_err(|problems| Usage(problems.to_string()))?;
+        checks::ensure(&self.asked.experiment, testnet, self.target.kind())?;
         self.prepare()?;
         self.testnet = Some(testnet.clone());
         let nodes = netsplit_spec::node_names(testnet);
@@ -186,6 +188,9 @@ impl<'a> Run<'a> {
 
     /// Runs the experiment on a user's testnet, and writes the report.
     pub async fn on_running(mut self, found: &Found) -> Result<Finished> {
+        if checks::are_in(&self.asked.experiment) {
+            checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
+        }
         self.prepare()?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
         if self.options.report.is_some() {

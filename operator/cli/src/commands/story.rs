@@ -89,6 +89,7 @@ impl Story {
             cost: None,
             mining: None,
             software: Vec::new(),
+            scripts: Vec::new(),
         }
     }
 }

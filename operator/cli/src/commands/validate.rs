@@ -100,6 +100,7 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
+                checked.problems.extend(crate::checks::of_load_script(testnet, place));
                 checked.documents.push(name);
             }
             Document::Chain(chain) => {
@@ -117,16 +118,14 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
                 // Reading has checked it against a testnet of its own file, within the file's limits.
-                let is_its =
-                    |one: &Document| matches!(one, Document::Testnet(it) if it.name == experiment.testnet);
-                if !own.iter().any(is_its) {
-                    checked.problems.extend(against_its_testnet(
-                        path,
-                        experiment,
-                        given.iter().copied(),
-                        set,
-                    ));
-                }
+                let its = own.iter().find_map(|one| match one {
+                    Document::Testnet(it) if it.name == experiment.testnet => Some(it),
+                    _ => None,
+                });
+                checked.problems.extend(match its {
+                    Some(testnet) => crate::checks::problems(experiment, testnet, place),
+                    None => against_its_testnet(path, experiment, given.iter().copied(), place, set),
+                });
             }
         }
     }
@@ -157,11 +156,12 @@ fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,
     mut known: impl Iterator<Item = &'a Document>,
+    place: Place,
     set: &Overrides,
 ) -> Vec<Problem> {
     let name = &experiment.testnet;
     let problems = |testnet: &Testnet| match netsplit_spec::validate(experiment, testnet) {
-        Ok(_) => Vec::new(),
+        Ok(_) => crate::checks::problems(experiment, testnet, place),
         Err(problems) => problems.iter().cloned().collect(),
     };
     let is_it =

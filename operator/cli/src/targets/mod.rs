@@ -37,6 +37,9 @@ pub trait Target {
     /// The place as the end of a sentence, such as `here`.
     fn place(&self) -> String;
 
+    /// Which of the two it is.
+    fn kind(&self) -> crate::cli::Place;
+
     /// How a command about this place begins, for advice: the same name may be another testnet elsewhere.
     fn command(&self) -> String {
         "netsplit".to_owned()

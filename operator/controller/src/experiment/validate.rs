@@ -9,7 +9,7 @@ use kube::{
 use netsplit_backend::kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_spec::{
-    Place, ValidExperiment,
+    Expectation, Place, ValidExperiment,
     crd::{Experiment, ExperimentStatus},
 };
 
@@ -63,6 +63,10 @@ pub fn validate(
         Ok(valid) => valid,
         Err(problems) => return Err(Refused::Unfit(followed, sentences(problems))),
     };
+    let mistakes = mistakes_in_checks(&spec, &session);
+    if !mistakes.is_empty() {
+        return Err(Refused::Unfit(followed, mistakes));
+    }
     let status = experiment.status.clone().unwrap_or_default();
     // An earlier spec was refused, and has been corrected.
     let status = if status.finished_at.is_some() { ExperimentStatus::default() } else { status };
@@ -84,6 +88,25 @@ pub fn validate(
         valid,
         status,
     })
+}
+
+/// Those that the reader cannot see, since they depend on the chain or on the place.
+fn mistakes_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<String> {
+    let inspector = std::cell::LazyCell::new(|| {
+        session.chain.inspector(&session.plan, &netsplit_engine::network(&session.backend))
+    });
+    let mistake = |(index, expectation): (usize, &Expectation)| match expectation {
+        Expectation::Script(check) if check.script.image.is_none() => Some(format!(
+            "spec.expect[{index}].script: it runs in a pod, and needs an `image` that has its program"
+        )),
+        Expectation::Query(query) => {
+            let expression = query.holds.as_ref().or(query.equal.as_ref())?;
+            let checked = inspector.as_ref().map_err(ToString::to_string).and_then(|it| it.check(expression));
+            Some(format!("spec.expect[{index}].query: {}", checked.err()?))
+        }
+        _ => None,
+    };
+    spec.expect.iter().enumerate().filter_map(mistake).collect()
 }
 
 /// Why a testnet is not followed.

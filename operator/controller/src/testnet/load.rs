@@ -19,7 +19,7 @@ pub async fn keep(
     mut facts: watch::Receiver<Facts>,
     makes_way: watch::Sender<Option<String>>,
 ) {
-    if session.plan.load.is_none() {
+    if session.plan.load.is_none() && session.spec.load_script.is_none() {
         return;
     }
     loop {

@@ -84,6 +84,23 @@ impl Backend for WrongLinks {
         unsupported()
     }
 
+    async fn follow_log(
+        &self,
+        _: &str,
+        _: netsplit_backend::LogAsks,
+        _: &dyn netsplit_backend::LogSink,
+    ) -> Result<(), BackendError> {
+        unreachable!("faults read no log")
+    }
+
+    async fn run_script(
+        &self,
+        _: &netsplit_backend::ScriptRequest,
+        _: &dyn netsplit_backend::ScriptSink,
+    ) -> Result<netsplit_backend::ScriptExit, BackendError> {
+        unreachable!("faults run no script")
+    }
+
     async fn signal(&self, _: &str, _: NodeSignal) -> Result<(), BackendError> {
         unsupported()
     }

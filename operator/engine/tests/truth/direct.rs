@@ -25,6 +25,7 @@ pub fn play(world: &World) -> Played {
     let mut player = Player { chain: Chain::new(world.clone()), now_ms: 0, reported: [0; NODES] };
     let mut state = start(&world.experiment(), 0);
     let mut was_away = false;
+    let mut since_ms = 0;
     while state.verdict().is_none() {
         player.advance();
         let now_ms = player.now_ms;
@@ -34,10 +35,16 @@ pub fn play(world: &World) -> Played {
             continue;
         }
         if std::mem::take(&mut was_away) {
+            since_ms = now_ms;
             let stored = serde_json::to_string(&state).expect("a state can be written");
             state = resume(serde_json::from_str(&stored).expect("and read"));
         }
-        let observed = player.observe(state.wants_audit());
+        let mut observed = player.observe(state.wants_audit());
+        if let Some(check) = &world.check {
+            let answers = player.chain.nodes.map(|node| node.is_up() && !node.is_paused);
+            let news = check.news(since_ms, now_ms, !state.due_checks().is_empty(), &answers);
+            observed.checks.insert(world.expect.len(), news);
+        }
         let actions;
         (state, actions) = step(&state, now_ms, &observed);
         let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");

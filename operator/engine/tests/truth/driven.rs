@@ -2,6 +2,7 @@
 //! on a paused runtime. Only the [`backend`] and the [`node`]s are models.
 
 mod backend;
+mod checks;
 mod node;
 
 use std::{
@@ -26,6 +27,7 @@ use self::backend::{Faults, ModelBackend};
 use crate::{
     LONGEST_MS, Played,
     chain::{Chain, can_go_on},
+    checks::Kind,
     world::{Expect, NODES, STEP_MS, What, World},
 };
 
@@ -165,7 +167,8 @@ async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms:
 }
 
 fn testnet(world: &World) -> Testnet {
-    let has_load = world.expect.contains(&Expect::Latency);
+    let has_load = world.expect.contains(&Expect::Latency)
+        || world.check.as_ref().is_some_and(|check| check.kind == Kind::Durability);
     let load = if has_load { ", load: {transfersPerSecond: 10}" } else { "" };
     let text = format!(
         "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: {{consensus: {{bft: \

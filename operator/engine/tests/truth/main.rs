@@ -6,6 +6,7 @@
 //! tried; `NETSPLIT_WORLD` tries the one of that seed.
 
 mod chain;
+mod checks;
 mod direct;
 mod driven;
 mod truth;
@@ -103,4 +104,11 @@ fn no_verdict_of_the_state_machine_contradicts_what_happened() {
 fn no_verdict_of_the_engine_contradicts_what_happened() {
     let worlds = number("NETSPLIT_WORLDS").unwrap_or(WORLDS) / ENGINE_COSTS;
     try_worlds(worlds, World::draw_with_load, driven::play);
+}
+
+#[test]
+fn no_result_of_a_check_contradicts_what_happened() {
+    let worlds = number("NETSPLIT_WORLDS").unwrap_or(WORLDS) / 2;
+    try_worlds(worlds, World::draw_with_check, direct::play);
+    try_worlds(worlds / ENGINE_COSTS, World::draw_with_check, driven::play);
 }

@@ -58,7 +58,7 @@ impl Truth {
             (past.has_void_stall(), "other faults left the chain no time for a block"),
         ];
         must_not_pass.extend(facts.iter().filter(|(holds, _)| *holds).map(|(_, fact)| (*fact).to_owned()));
-        Self {
+        let mut truth = Self {
             must_not_pass,
             may_fail: violated(-SLACK_MS).next().is_some()
                 || history.crashed_ms.is_some()
@@ -67,7 +67,12 @@ impl Truth {
                 || history.has_leaked
                 || past.has_void_fault()
                 || past.has_crashed_at_its_fault(),
+        };
+        if let Some(check) = &world.check {
+            let settled_ms = history.healed_ms.iter().flatten().max().unwrap_or(&past.from_ms) + SETTLE_MS;
+            check.add_to(&mut truth, world, settled_ms, history.end_ms);
         }
+        truth
     }
 }
 

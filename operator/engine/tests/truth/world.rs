@@ -6,6 +6,8 @@ use netsplit_spec::{FaultKind, Finality, LatencyLimits, ValidExpectation, ValidE
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
+use crate::checks::Check;
+
 pub const NODES: usize = 5;
 /// The first nodes; the last one is a full node.
 pub const VALIDATORS: usize = 4;
@@ -89,6 +91,8 @@ pub struct World {
     pub clock_offsets_ms: [i64; NODES],
     pub faults: Vec<Fault>,
     pub expect: Vec<Expect>,
+    /// It follows those.
+    pub check: Option<Check>,
     pub defect: Option<Defect>,
     /// Of a node's block stream.
     pub stream_break: Option<Break>,
@@ -112,6 +116,7 @@ impl World {
             tells_times: rng.random_bool(0.7),
             faults,
             expect,
+            check: None,
             defect: rng.random_bool(0.5).then(|| defect(rng)),
             stream_break: rng
                 .random_bool(0.2)
@@ -132,6 +137,17 @@ impl World {
             }
         }
         world
+    }
+
+    /// As [`Self::draw`], with a check. Few have another defect, which would hide a wrong result of the check.
+    pub fn draw_with_check(seed: u64) -> Self {
+        let world = Self::draw(seed);
+        let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
+        let check = Some(Check::draw(rng));
+        if rng.random_bool(0.2) {
+            return Self { check, ..world };
+        }
+        Self { check, defect: None, expect: vec![Expect::Agreement], ..world }
     }
 
     pub fn experiment(&self) -> ValidExperiment {
@@ -170,7 +186,12 @@ impl World {
             settle: time(SETTLE_MS),
             faults: self.faults.iter().enumerate().map(fault).collect(),
             picks: Vec::new(),
-            expect: self.expect.iter().map(expectation).collect(),
+            expect: self
+                .expect
+                .iter()
+                .map(expectation)
+                .chain(self.check.iter().map(|check| ValidExpectation::Check(check.valid())))
+                .collect(),
             abort: None,
             allow_exits: false,
             finality: Finality {
@@ -200,11 +221,11 @@ fn fault(rng: &mut ChaCha8Rng) -> Fault {
 }
 
 /// After the baseline.
-fn instant(rng: &mut ChaCha8Rng) -> u64 {
+pub fn instant(rng: &mut ChaCha8Rng) -> u64 {
     STEP_MS * rng.random_range(11..56)
 }
 
-fn stretch(rng: &mut ChaCha8Rng) -> Range<u64> {
+pub fn stretch(rng: &mut ChaCha8Rng) -> Range<u64> {
     let from_ms = instant(rng);
     from_ms..from_ms + STEP_MS * rng.random_range(1..28)
 }

@@ -3,6 +3,7 @@
 
 mod agreement;
 mod anonymity;
+mod checks;
 mod converge;
 mod download;
 mod forks;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
     agreement::{fork_story, fork_text},
+    checks::{Check, Turn},
     validity::states_text,
 };
 use self::{
@@ -57,10 +59,12 @@ enum Rule {
     Converge(Converge),
     Forks(Forks),
     Download(Download),
+    Check(Box<Check>),
 }
 
 impl Judge {
-    pub fn new(expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
+    /// `index` is its place among the expectations.
+    pub fn new(index: usize, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
         let (text, rule) = match *expectation {
             ValidExpectation::Stall { within, fault } => {
                 (stall::text(within, &fault_ids[fault]), Rule::Stall(Stall::new(within, fault)))
@@ -83,6 +87,9 @@ impl Judge {
             ValidExpectation::Forks(limits) => (forks::text(limits), Rule::Forks(Forks::new(limits))),
             ValidExpectation::Download(wanted) => {
                 (download::text(wanted), Rule::Download(Download { wanted, seen: None }))
+            }
+            ValidExpectation::Check(ref check) => {
+                (checks::text(check, fault_ids), Rule::Check(Box::new(Check::new(index, check))))
             }
             ValidExpectation::Agreement => ("agreement".to_owned(), Rule::Agreement),
             ValidExpectation::Validity => ("validity".to_owned(), Rule::Validity),
@@ -114,9 +121,19 @@ impl Judge {
 
     /// Another process takes the run over.
     pub fn resume(&mut self) {
-        if let Rule::Forks(rule) = &mut self.rule {
-            rule.resume();
+        match &mut self.rule {
+            Rule::Forks(rule) => rule.resume(),
+            Rule::Check(check) => check.resume(),
+            _ => {}
         }
+    }
+
+    pub fn check(&self) -> Option<&Check> {
+        if let Rule::Check(check) = &self.rule { Some(check) } else { None }
+    }
+
+    pub fn check_mut(&mut self) -> Option<&mut Check> {
+        if let Rule::Check(check) = &mut self.rule { Some(check) } else { None }
     }
 
     /// At each step after the baseline, once the record has this step's observations.
@@ -128,6 +145,7 @@ impl Judge {
             Rule::Anonymity(rule) => rule.see(observed.guesses),
             Rule::Converge(rule) => rule.see(record, observed.branches),
             Rule::Forks(rule) => rule.see(observed.branches),
+            Rule::Check(check) => check.see(record, observed),
             Rule::Download(rule) => rule.seen = rule.seen.take().or_else(|| observed.downloaded.clone()),
             _ => {}
         }
@@ -154,6 +172,7 @@ impl Judge {
             Rule::Converge(rule) => rule.judge(record),
             Rule::Forks(rule) => rule.judge(record),
             Rule::Download(rule) => rule.judge(record),
+            Rule::Check(check) => check.judge(record),
             Rule::Agreement => agreement::judge(record),
             Rule::Validity => validity::judge(record),
             Rule::Latency(limits) => latency::judge(record, limits),
@@ -173,6 +192,7 @@ impl Judge {
         match &self.rule {
             Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
             Rule::Download(rule) => rule.seen.is_some(),
+            Rule::Check(check) => check.turn() != Turn::Own,
             Rule::HonestPeer(rule) => rule.can_end(),
             _ => true,
         }
@@ -182,6 +202,7 @@ impl Judge {
     pub fn can_end(&self, record: &Record<'_>) -> bool {
         match &self.rule {
             _ if self.result.is_some() => true,
+            Rule::Check(_) => false,
             Rule::Progress(rule) => rule.can_end(record),
             Rule::Latency(limits) => latency::can_end(record, limits),
             _ => true,

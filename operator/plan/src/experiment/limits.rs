@@ -59,3 +59,12 @@ pub const STEAL: f64 = 0.2;
 /// High pressure or steal excuses a missed expectation if it lasted so long in its window. Of a window
 /// that is shorter than twice that, it must cover half.
 pub const BUSY_MS: u64 = 500;
+
+/// A `metric` needs a sample of each node that no fault holds at least this often.
+pub const UNSAMPLED_MS: u64 = 5_000;
+
+/// The time for reading a log up to its end.
+pub const LOG_END_MS: u64 = 15_000;
+
+/// An overload so long before a forbidden line may have caused it.
+pub const LOG_CAUSE_MS: u64 = 2_000;

@@ -29,6 +29,7 @@
 
 mod affected;
 pub(crate) mod agreement;
+mod checked;
 mod closing;
 mod ending;
 pub(crate) mod evidence;
@@ -49,9 +50,13 @@ mod reason;
 pub(crate) mod record;
 pub(crate) mod span;
 mod triggers;
+mod turns;
 pub(crate) mod validity;
 mod verdict;
 
+pub use checked::{
+    Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
+};
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
@@ -175,7 +180,12 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         block_time_ms: experiment.block_time.as_millis() as u64,
         nodes: Nodes::new(&experiment.nodes),
         faults: experiment.faults.iter().map(|fault| FaultState::new(PlannedFault::of(fault))).collect(),
-        expect: experiment.expect.iter().map(|expected| Judge::new(expected, &ids, nodes)).collect(),
+        expect: experiment
+            .expect
+            .iter()
+            .enumerate()
+            .map(|(n, expected)| Judge::new(n, expected, &ids, nodes))
+            .collect(),
         agreement: Agreement::default(),
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
         pressure: Pressure::default(),
@@ -363,7 +373,7 @@ impl State {
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
-        if self.ending.is_none() {
+        if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
             let was_pending = self.phase == Phase::Pending;
             self.move_on(log, height_before);
             if was_pending && self.phase != Phase::Pending && !self.is_plain() {

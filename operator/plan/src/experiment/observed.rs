@@ -1,5 +1,7 @@
 //! What the state machine observes at each step.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
@@ -38,6 +40,12 @@ pub struct Observed {
     /// [`State::wants_audit`](super::State::wants_audit).
     #[serde(default)]
     pub audit: Option<Vec<Audited>>,
+    /// By their places among the expectations, the checks for which the caller works, with their news.
+    #[serde(default)]
+    pub checks: BTreeMap<usize, Vec<super::Checked>>,
+    /// The baseline has to wait, such as for logs to be opened. The caller limits that time.
+    #[serde(default)]
+    pub is_preparing: bool,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,

@@ -119,6 +119,7 @@ impl State {
             return;
         }
         self.judge(log, false);
+        self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided {
             self.closing.begin(log.now_ms, &self.nodes);
@@ -178,6 +179,7 @@ impl State {
             now_ms,
             started_ms: self.started_ms,
             zero_ms: self.zero_ms.unwrap_or(now_ms),
+            running_ms: self.zero_ms.unwrap_or(now_ms) + self.baseline_ms,
             at_end,
             block_time_ms: self.block_time_ms,
             finality: &self.finality,

@@ -27,6 +27,15 @@ pub enum Reason {
     TooManyStaleBlocks,
     NotDownloaded,
     LeechersNotChoked,
+    LineLogged,
+    LineNotLogged,
+    MetricOutOfBounds,
+    QueryFalse,
+    AnswersDiffer,
+    ScriptFailed,
+    ScriptTimedOut,
+    TransactionLost,
+    TransactionRepeated,
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,
@@ -68,6 +77,11 @@ pub enum Reason {
     LoadNotSent,
     TooFewGuesses,
     FileNotAdded,
+    LogNotWhole,
+    SeriesMissing,
+    ScriptNotRun,
+    BlocksNotRead,
+    TooManyTransactions,
     /// Decided by a release without codes.
     Unspecified,
     /// Written by another release.

@@ -27,6 +27,8 @@ pub(crate) struct Record<'a> {
     pub started_ms: u64,
     /// When the run's clock was zero.
     pub zero_ms: u64,
+    /// The end of the baseline.
+    pub running_ms: u64,
     /// The run is over: judge now.
     pub at_end: bool,
     pub block_time_ms: u64,

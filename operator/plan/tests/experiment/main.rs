@@ -1,6 +1,7 @@
 //! Experiments from their first step to the verdict, in simulated worlds.
 
 mod callers;
+mod checks;
 mod clocks;
 mod disks;
 mod endings;

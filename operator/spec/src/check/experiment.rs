@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::checks::Place;
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;
@@ -186,7 +187,12 @@ fn times(report: &mut Report, draft: &Draft) {
     }
 }
 
-fn bounded(report: &mut Report, path: &str, value: Option<Duration>, (least, most): (Duration, Duration)) {
+pub(super) fn bounded(
+    report: &mut Report,
+    path: &str,
+    value: Option<Duration>,
+    (least, most): (Duration, Duration),
+) {
     let Some(value) = value else { return };
     if value < least {
         let why = if least == LASTS.0 { ", since a shorter fault cannot be proven" } else { "" };
@@ -335,7 +341,10 @@ fn expectation_of(
             let within = draft.within?;
             Some(faults.into_iter().map(|fault| ValidExpectation::Recover { within, fault }).collect())
         }
-        _ => None,
+        _ => {
+            let checks = Place { path: &path, draft, experiment, occurrences, context }.check(report)?;
+            Some(checks.into_iter().map(ValidExpectation::Check).collect())
+        }
     }
 }
 
@@ -389,7 +398,7 @@ fn check_longer_than_block_time(
 
 /// Every occurrence of the fault that `after` names; without `after` the fault that starts last for `stall`,
 /// and the one that heals last for `recover`. All returned occurrences last equally long.
-fn faults_of(
+pub(super) fn faults_of(
     report: &mut Report,
     path: &str,
     draft: &ExpectDraft,

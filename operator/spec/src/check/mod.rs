@@ -1,5 +1,6 @@
 //! Checks what was read against the rules. Missing parts are skipped, since the reader has reported them.
 
+mod checks;
 mod consensus;
 pub(crate) mod declaration;
 pub(crate) mod experiment;

@@ -62,6 +62,9 @@ pub(crate) fn check(
             report.problem("spec.load", lack);
         }
     }
+    if let Some(script) = &testnet.load_script {
+        super::checks::script(report, "spec.loadScript", script);
+    }
     if let Some(size) = &testnet.storage {
         storage(report, size);
     }

@@ -42,6 +42,8 @@ pub(crate) struct ExpectDraft {
     pub share: Option<Share>,
     pub forks: ForkLimits,
     pub download: Option<crate::Download>,
+    /// A check of the user's own, as it was read.
+    pub check: Option<Expectation>,
 }
 
 /// `spec` is `None` if it is missing, which was reported.
@@ -110,7 +112,13 @@ impl ExpectDraft {
 
 impl From<&Expectation> for ExpectDraft {
     fn from(expectation: &Expectation) -> Self {
+        let check = |word, within| Self { within, check: Some(expectation.clone()), ..Self::new(word) };
         match expectation {
+            Expectation::Log(log) => Self { after: log.after.clone(), ..check("log", log.within) },
+            Expectation::Metric(_) => check("metric", None),
+            Expectation::Query(query) => check("query", query.within),
+            Expectation::Script(script) => check("script", script.within),
+            Expectation::Durability {} => check("durability", None),
             Expectation::Stall { within, after } => {
                 Self { within: Some(*within), after: after.clone(), ..Self::new("stall") }
             }

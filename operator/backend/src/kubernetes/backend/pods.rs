@@ -60,6 +60,25 @@ pub(super) struct Placed {
     pub(super) is_running: bool,
 }
 
+/// One start of a node's container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Incarnation {
+    pod_uid: Option<String>,
+    restarts: i32,
+    image: String,
+}
+
+impl Incarnation {
+    /// Whether it is the next one on purpose: the first of a new pod, or one of another image.
+    pub(super) fn replaces(&self, before: &Self) -> bool {
+        if self.pod_uid == before.pod_uid {
+            self.restarts == before.restarts + 1 && self.image != before.image
+        } else {
+            self.restarts == 0
+        }
+    }
+}
+
 /// All pods, by name.
 #[derive(Debug, Clone, Default)]
 pub struct Pods {
@@ -105,6 +124,13 @@ impl Pods {
 
     pub(super) fn get(&self, pod: &str) -> Option<&Pod> {
         self.by_name.get(pod).map(Arc::as_ref)
+    }
+
+    /// The node's container that runs in this pod.
+    pub(super) fn incarnation(&self, pod: &str) -> Option<Incarnation> {
+        let pod = self.by_name.get(pod).filter(|pod| state(pod) == NodeState::Running)?;
+        let status = container(pod)?;
+        Some(Incarnation { pod_uid: pod.uid(), restarts: status.restart_count, image: status.image.clone() })
     }
 
     /// The address of a pod's ports, from which its node also sends.
@@ -263,7 +289,7 @@ pub fn state(pod: &Pod) -> NodeState {
     unscheduled.map_or(NodeState::Starting, |reason| NodeState::Failed { reason })
 }
 
-fn failure(state: &ContainerState) -> Option<String> {
+pub(super) fn failure(state: &ContainerState) -> Option<String> {
     let waiting = state.waiting.as_ref()?;
     let reason = waiting.reason.as_deref().filter(|reason| FAILURES.contains(reason))?;
     Some(match &waiting.message {

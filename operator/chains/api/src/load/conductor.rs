@@ -14,7 +14,7 @@ use super::lane::Lane;
 use super::report::{Dropped, LoadReport};
 use super::sender::SenderLane;
 use super::tracker::Tracker;
-use super::{LoadConfig, LoadSource};
+use super::{Finals, LoadConfig, LoadSource};
 use crate::client::ChainClient;
 
 /// How often lanes get credit; a batch covers about this much time.
@@ -35,10 +35,11 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 pub(super) async fn run(
     config: LoadConfig,
     source: LoadSource,
+    finals: Finals,
     mut stopped: watch::Receiver<bool>,
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
-    let tracker = Arc::new(Tracker::new(&source));
+    let tracker = Arc::new(Tracker::new(&source, finals));
     let patience =
         config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT.max(PREPARE_SETTLES * config.settle));
     tokio::select! {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::report::{Counters, LoadReport};
 use super::signer::Signer;
-use super::{LoadSource, SignedTransfer};
+use super::{Final, Finals, LoadSource, SignedTransfer};
 use crate::client::{BlockSeen, Id};
 
 /// A transfer whose nonce the chain has passed may still appear on a stream that lags; after this time it is
@@ -41,10 +41,16 @@ struct Flight {
     kind: Option<&'static str>,
 }
 
+/// When and where a transaction became final.
+struct Landing {
+    final_at: Instant,
+    height: u64,
+}
+
 struct State {
     flights: HashMap<Id, Flight>,
-    /// Final transactions that no sender has answered with yet, and when each became final.
-    unclaimed: HashMap<Id, Instant>,
+    /// Final transactions that no sender has answered with yet.
+    unclaimed: HashMap<Id, Landing>,
     counters: Counters,
 }
 
@@ -60,10 +66,11 @@ pub(super) struct Tracker {
     height: AtomicU64,
     started: OnceLock<Instant>,
     signatures_checked: bool,
+    finals: Finals,
 }
 
 impl Tracker {
-    pub fn new(source: &LoadSource) -> Self {
+    pub fn new(source: &LoadSource, finals: Finals) -> Self {
         let signer = match source {
             LoadSource::Signed { wallet, .. } => Some(Signer::new(Arc::clone(wallet))),
             LoadSource::Sent { .. } => None,
@@ -79,6 +86,7 @@ impl Tracker {
             height: AtomicU64::new(0),
             started: OnceLock::new(),
             signatures_checked: source.is_checked(),
+            finals,
         }
     }
 
@@ -152,7 +160,8 @@ impl Tracker {
     pub fn sent(&self, id: Id, sent: Instant) {
         let mut state = self.lock();
         state.counters.accepted += 1;
-        if let Some(final_at) = state.unclaimed.remove(&id) {
+        if let Some(Landing { final_at, height }) = state.unclaimed.remove(&id) {
+            self.finals.add(Final { id, height });
             let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
             state.counters.commit(final_at - sent, since_start);
         } else {
@@ -183,10 +192,11 @@ impl Tracker {
         for (place, id) in (0..).zip(&block.transaction_ids) {
             let Some(flight) = state.flights.remove(id) else {
                 if self.signer.is_none() && state.unclaimed.len() < MAX_UNCLAIMED {
-                    state.unclaimed.insert(*id, final_at);
+                    state.unclaimed.insert(*id, Landing { final_at, height: block.height });
                 }
                 continue;
             };
+            self.finals.add(Final { id: *id, height: block.height });
             if let Place::Nonce { account, nonce } = flight.place {
                 self.confirm(account, nonce + 1);
             }
@@ -208,7 +218,7 @@ impl Tracker {
     pub fn forget_late(&self) {
         let now = Instant::now();
         let State { flights, unclaimed, counters } = &mut *self.lock();
-        unclaimed.retain(|_, final_at| now - *final_at < UNCLAIMED_FOR);
+        unclaimed.retain(|_, landing| now - landing.final_at < UNCLAIMED_FOR);
         flights.retain(|_, flight| {
             let is_late = now - flight.sent >= LATE;
             let is_lost = is_late

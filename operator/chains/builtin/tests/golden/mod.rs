@@ -41,6 +41,8 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         discovery: None,
         ip_family: None,
         links: None,
+        load_script: None,
+        folder: None,
         load: Some(Load { transfers_per_second: 100, accounts: 3, mix: None, offers: None }),
         retention: None,
         faults: true,
@@ -51,7 +53,6 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         snapshot_lag: None,
         rules: None,
         files: None,
-        folder: None,
     }
 }
 

@@ -66,13 +66,28 @@ impl Expression {
         own: &[&str],
     ) -> Result<Self, ArtifactsError> {
         let place = chain.place_of(field);
-        let mistake = |problem| ArtifactsError::Declared { place: place.clone(), problem };
-        if text.trim_start().starts_with("{{") {
-            return Err(mistake("is an expression, not a template: write it without `{{ }}`".to_owned()));
+        let compiled = Self::compile(field, text, own);
+        let compiled =
+            compiled.map_err(|problem| ArtifactsError::Declared { place: place.clone(), problem })?;
+        Ok(Self { place, ..compiled })
+    }
+
+    /// That of an experiment's `query`. The error is a sentence.
+    pub fn of_query(text: &str) -> Result<Self, String> {
+        let expression = Self::compile("the query", text, &[])?;
+        let names = expression.compiled.undeclared_variables(false);
+        if !calls::CALLS.iter().any(|call| names.contains(*call)) {
+            return Err(format!("asks no node: use one of the calls {}", calls::CALLS.join(", ")));
         }
-        let compiled = EXPRESSIONS
-            .compile_expression_owned(text.to_owned())
-            .map_err(|error| mistake(explain(&error)))?;
+        Ok(expression)
+    }
+
+    fn compile(field: &'static str, text: &str, own: &[&str]) -> Result<Self, String> {
+        if text.trim_start().starts_with("{{") {
+            return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
+        }
+        let compiled =
+            EXPRESSIONS.compile_expression_owned(text.to_owned()).map_err(|error| explain(&error))?;
         let known: Vec<&str> = own.iter().copied().chain(["node"]).chain(GLOBALS).collect();
         let is_known = |name: &String| {
             known.contains(&name.as_str()) || EXPRESSIONS.globals().any(|(one, _)| one == name)
@@ -82,15 +97,13 @@ impl Expression {
         {
             let known = known.join(", ");
             let calls = calls::CALLS.join(", ");
-            return Err(mistake(format!(
-                "`{unknown}` is not known here: there are {known}, and the calls {calls}"
-            )));
+            return Err(format!("`{unknown}` is not known here: there are {known}, and the calls {calls}"));
         }
         let asks = |name: &String| name == "it" || calls::CALLS.contains(&name.as_str());
         if COMPARED.contains(&field) && !compiled.undeclared_variables(false).iter().any(asks) {
-            return Err(mistake("uses neither `it` nor a call, so all nodes would seem to agree".to_owned()));
+            return Err("uses neither `it` nor a call, so all nodes would seem to agree".to_owned());
         }
-        Ok(Self { field, text: text.trim().to_owned(), place, compiled })
+        Ok(Self { field, text: text.trim().to_owned(), place: String::new(), compiled })
     }
 
     /// The error is a sentence.

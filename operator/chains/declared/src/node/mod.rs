@@ -4,6 +4,7 @@ mod blocks;
 mod client;
 mod follower;
 mod http;
+mod inspect;
 mod values;
 
 use std::{
@@ -23,8 +24,9 @@ use netsplit_chains::{ClientError, Complaint, Id, Network, Sender};
 use serde_json::json;
 use tokio::time::timeout;
 
-pub(crate) use self::client::Client;
 use self::http::{Answer, Http, HttpError, MAX_ANSWER_BYTES};
+pub use self::inspect::Rpc;
+pub(crate) use self::{client::Client, inspect::Nodes};
 use crate::{
     Shared,
     language::{Answers, Expression, Request},
@@ -119,6 +121,8 @@ pub(crate) struct Node {
     pub index: usize,
     api: Http,
     metrics: Http,
+    /// In place of JSON-RPC at `api`.
+    rpc: Option<Arc<dyn Rpc>>,
     last_sent: Mutex<Option<Id>>,
 }
 
@@ -130,7 +134,11 @@ impl Node {
         let at = |port| Http::new(network(name, port), authorization.clone());
         let api = at(declaration.ports.api);
         let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
-        Self { chain, index, api, metrics, last_sent: Mutex::default() }
+        Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default() }
+    }
+
+    pub fn with_rpc(self, rpc: Option<Arc<dyn Rpc>>) -> Self {
+        Self { rpc, ..self }
     }
 
     pub fn name(&self) -> &str {
@@ -227,6 +235,9 @@ impl Node {
         let declaration = &self.chain.declaration;
         let sent = match request {
             Request::Rpc { method, params } => {
+                if let Some(rpc) = &self.rpc {
+                    return self.call_through(rpc, method, params).await;
+                }
                 let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
                 self.api
                     .send(
@@ -276,7 +287,16 @@ fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Valu
             field("result").ok_or_else(|| Failure::Unusable("the answer is not JSON-RPC".to_owned()))
         }
         Request::Metric { name } => {
-            let value = netsplit_metrics::value_in(&text(), name);
+            let series: netsplit_spec::Series = name.parse().map_err(Failure::Unusable)?;
+            let value = match series.values(&text()).as_slice() {
+                [] => None,
+                [one] => Some(one.value).filter(|value| !value.is_nan()),
+                [one, ..] => {
+                    let why =
+                        format!("the node has several series `{name}`: name one, such as `{}`", one.series);
+                    return Err(Failure::Unusable(why));
+                }
+            };
             value
                 .map(Value::from)
                 .ok_or_else(|| Failure::Unusable(format!("the node has no series `{name}`")))

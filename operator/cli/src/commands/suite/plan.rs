@@ -5,6 +5,7 @@ use netsplit_engine::changes::{self, Takes};
 use netsplit_spec::{Origin, Testnet};
 
 use crate::{
+    checks,
     cli::RunArgs,
     commands::{
         agree,
@@ -107,6 +108,10 @@ impl Plan {
 
     /// Adds what the target would refuse at a start, such as a missing program.
     pub async fn check(&mut self, target: &dyn Target, args: &RunArgs) {
+        // An experiment that does not fit its testnet has been reported.
+        for job in self.jobs.iter().filter(|job| job.request.validate(&job.testnet).is_ok()) {
+            self.problems.note(checks::ensure(&job.request.asked.experiment, &job.testnet, target.kind()));
+        }
         let mut seen: Vec<&Testnet> = Vec::new();
         for job in self.jobs.iter().filter(|job| matches!(job.ground, Ground::New)) {
             let name = &job.testnet.name;

@@ -139,6 +139,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         cost: None,
         mining: None,
         software: Vec::new(),
+        scripts: Vec::new(),
     }
 }
 

@@ -76,6 +76,10 @@ impl Kubernetes {
 
 #[async_trait(?Send)]
 impl Target for Kubernetes {
+    fn kind(&self) -> crate::cli::Place {
+        crate::cli::Place::Kubernetes
+    }
+
     fn place(&self) -> String {
         format!("in namespace {}", self.0.namespace)
     }

@@ -51,6 +51,10 @@ pub struct Local;
 
 #[async_trait(?Send)]
 impl Target for Local {
+    fn kind(&self) -> crate::cli::Place {
+        crate::cli::Place::Machine
+    }
+
     fn place(&self) -> String {
         "here".to_owned()
     }

@@ -13,12 +13,12 @@ use std::{
 use async_trait::async_trait;
 use netsplit_backend::{
     Backend, BackendError, CutEvidence, CutState, Desired, Ends, ExecExit, ExecStdio, Hold, LinksEvidence,
-    NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus, NodeStream, Observed, ProbeTotals, Proof,
-    SettingsSeen,
+    LogAsks, LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus, NodeStream, Observed,
+    ProbeTotals, Proof, ScriptExit, ScriptRequest, ScriptSink, SettingsSeen,
 };
 use tokio::time::Instant;
 
-use super::{Model, Shared, node::index, now_ms};
+use super::{Model, Shared, checks, node::index, now_ms};
 use crate::world::{NODES, What, name};
 
 const PROOF_TAKES_MS: u64 = 300;
@@ -199,6 +199,15 @@ impl Backend for ModelBackend {
 
     async fn exec(&self, _: &str, _: Vec<String>, _: ExecStdio) -> Result<ExecExit, BackendError> {
         unsupported()
+    }
+
+    async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
+        checks::follow_log(&self.shared, index(node), asks, sink).await;
+        Ok(())
+    }
+
+    async fn run_script(&self, _: &ScriptRequest, _: &dyn ScriptSink) -> Result<ScriptExit, BackendError> {
+        checks::run_script(&self.shared).await
     }
 
     async fn signal(&self, _: &str, _: NodeSignal) -> Result<(), BackendError> {

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use netsplit_chains::{
     ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, ConsensusState, Extras,
-    Id, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, Ports, Program,
-    SignedTransfer, StartAt, Submission, Submitter, Wallet,
+    Id, Inspector, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, Ports,
+    Program, SignedTransfer, StartAt, Submission, Submitter, Wallet,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use tokio::time::timeout;
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use super::{EPOCH_MS, Shared, now_ms};
 use crate::{
     chain::{Chain, FIRST_HEIGHT, Transfer},
+    checks::{Check, Kind},
     world::NODES,
 };
 
@@ -34,6 +35,10 @@ fn id(tag: u8, number: u64) -> Id {
     Id(id)
 }
 
+fn durability(chain: &Chain) -> Option<&Check> {
+    chain.world.check.as_ref().filter(|check| check.kind == Kind::Durability)
+}
+
 pub struct Nodes(pub Arc<Shared>);
 
 impl Nodes {
@@ -45,6 +50,10 @@ impl Nodes {
 impl netsplit_chains::Chain for Nodes {
     fn client(&self, node: &str, _: &Network) -> Arc<dyn ChainClient> {
         self.node(node)
+    }
+
+    fn inspector(&self, _: &TestnetPlan, _: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError> {
+        Ok(Arc::new(super::checks::Nodes(Arc::clone(&self.0))))
     }
 
     fn extras(&self, plan: &TestnetPlan, _: &Network) -> Result<Extras, ArtifactsError> {
@@ -148,6 +157,8 @@ impl Client {
             None => 0,
         };
         let transfers = chain.history.transfers.iter().filter(|transfer| transfer.height == Some(height));
+        let has_lost_them = durability(chain).is_some_and(|check| check.is_flawed(self.index, now_ms()));
+        let transfers = transfers.filter(|_| !has_lost_them);
         Some(Ok(BlockSeen {
             height,
             id: self.block_id(chain, height),
@@ -209,6 +220,11 @@ impl ChainClient for Client {
         let next = self.call(|chain| chain.nodes[self.index].height + 1).await?;
         if let Some(Err(error)) = self.block(next) {
             return Err(error);
+        }
+        let is_hidden =
+            durability(&self.shared.model().chain).is_some_and(|check| check.is_hidden(self.index, now_ms()));
+        if query.transaction_ids && is_hidden {
+            return Err(self.unreachable());
         }
         let from = if let StartAt::Height(height) = query.from { height } else { next };
         let blocks = stream::unfold((self.clone(), from), |(client, height)| async move {

@@ -1,0 +1,104 @@
+//! The parent of a user's script. It adopts each process that the script leaves, also one in a session of its own,
+//! and kills them all when the script has ended or its own standard input is closed. So they end with the
+//! supervisor, too, however that ends.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::fd::AsFd as _,
+    process::{Command, Stdio},
+};
+
+use nix::{
+    errno::Errno,
+    sys::{
+        prctl::set_child_subreaper,
+        signal::{Signal, kill, killpg},
+        wait::{WaitStatus, wait},
+    },
+    unistd::{Pid, getpid},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{LocalError, spawn};
+
+/// A line of its standard output. Its standard error is the script's output.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Told {
+    Started,
+    NotStarted(String),
+    /// 128 more than a signal.
+    Ended(i32),
+}
+
+/// Runs the script of these words, and ends all its processes.
+pub fn run_warden(words: &[String]) -> Result<(), LocalError> {
+    let (program, arguments) =
+        words.split_first().ok_or_else(|| LocalError::Launch("no command".to_owned()))?;
+    set_child_subreaper(true)
+        .map_err(|errno| LocalError::system("adopt a script's processes")(errno.into()))?;
+    let output = io::stderr().as_fd().try_clone_to_owned().map_err(LocalError::system("share the output"))?;
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(output);
+    spawn::tie(&mut command);
+    let script = match command.spawn() {
+        Ok(child) => Pid::from_raw(child.id().cast_signed()),
+        Err(error) => return tell(&Told::NotStarted(format!("cannot start `{program}`: {error}"))),
+    };
+    let ended = tell(&Told::Started).and_then(|()| attend(script));
+    let told = ended.and_then(|code| tell(&Told::Ended(code)));
+    sweep(script).map_err(LocalError::system("end a script's processes"))?;
+    told
+}
+
+fn tell(told: &Told) -> Result<(), LocalError> {
+    let line = serde_json::to_string(told).expect("text and numbers are JSON");
+    writeln!(io::stdout(), "{line}").map_err(LocalError::system("tell how a script does"))
+}
+
+/// Returns the script's code. Orphans that end meanwhile are reaped.
+fn attend(script: Pid) -> Result<i32, LocalError> {
+    let watch = move || {
+        // Nothing is sent: an error, too, means that the supervisor is gone.
+        io::copy(&mut io::stdin(), &mut io::sink()).ok();
+        // It may have ended just now.
+        kill(script, Signal::SIGKILL).ok();
+    };
+    std::thread::Builder::new().spawn(watch).map_err(LocalError::system("start a thread"))?;
+    loop {
+        match wait() {
+            Ok(WaitStatus::Exited(pid, code)) if pid == script => return Ok(code),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == script => return Ok(128 + signal as i32),
+            // The latter: an orphan has ended by a real-time signal, for which there is no name.
+            Ok(_) | Err(Errno::EINTR | Errno::EINVAL) => {}
+            Err(errno) => return Err(LocalError::system("wait for a script")(errno.into())),
+        }
+    }
+}
+
+/// The children of each killed process become this one's, and are killed in the next round.
+fn sweep(group: Pid) -> io::Result<()> {
+    // Usually the group is empty.
+    killpg(group, Signal::SIGKILL).ok();
+    let own = getpid().to_string();
+    // In a process namespace without a /proc of its own, the numbers there are not ours to signal.
+    if fs::read_link("/proc/self")?.as_os_str() != own.as_str() {
+        return Ok(());
+    }
+    let is_child = |pid: &i32| {
+        let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+        // The name before the state and the parent may contain anything.
+        String::from_utf8_lossy(&stat)
+            .rsplit_once(") ")
+            .is_some_and(|(_, rest)| rest.split(' ').nth(1) == Some(&own))
+    };
+    loop {
+        let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+        for child in pids.filter(is_child) {
+            kill(Pid::from_raw(child), Signal::SIGKILL)?;
+        }
+        if wait() == Err(Errno::ECHILD) {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The `metric` and `query` of an experiment: scrapes, and expressions that no Chain declares.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use minijinja::{Value, value::ValueKind};
+use netsplit_chains::{ClientError, Inspector};
+use netsplit_plan::experiment::Answer;
+use serde_json::Value as Json;
+use tokio::time::timeout;
+
+use super::{Failure, Node, READ_LIMIT, With, values};
+use crate::language::{Answers, Expression, Request};
+
+/// Answers `rpc(...)` for nodes that do not speak JSON-RPC.
+#[async_trait]
+pub trait Rpc: Send + Sync {
+    /// Fails, with a sentence, for a call that no node would understand.
+    fn check(&self, method: &str, params: &Json) -> Result<(), String>;
+
+    /// `node` is an index.
+    async fn call(&self, node: usize, method: &str, params: &Json) -> Result<Json, ClientError>;
+}
+
+/// All nodes of a testnet, by index.
+pub(crate) struct Nodes(pub Vec<Node>);
+
+impl Node {
+    /// The answer as a server of JSON-RPC would give it.
+    pub(super) async fn call_through(
+        &self,
+        rpc: &Arc<dyn Rpc>,
+        method: &str,
+        params: &Json,
+    ) -> Result<super::Answer, Failure> {
+        match rpc.call(self.index, method, params).await {
+            Ok(result) => {
+                let body = serde_json::json!({ "result": result }).to_string().into();
+                Ok(super::Answer { status: hyper::StatusCode::OK, body })
+            }
+            Err(ClientError::Unreachable { source, .. }) => Err(Failure::Unreachable(source)),
+            Err(ClientError::Refused { message, .. }) => Err(Failure::Refused(message)),
+            Err(other) => Err(Failure::Unusable(other.with_causes())),
+        }
+    }
+
+    async fn answer(&self, expression: &Expression) -> Answer {
+        match self.read(expression, With::default(), answer).await {
+            Ok((answer, _)) => answer,
+            Err(error @ ClientError::Unreachable { .. }) => Answer::Unanswered(error.with_causes()),
+            Err(error) => Answer::Unusable(error.with_causes()),
+        }
+    }
+}
+
+#[async_trait]
+impl Inspector for Nodes {
+    fn check(&self, expression: &str) -> Result<(), String> {
+        let expression = Expression::of_query(expression)?;
+        let Some(node) = self.0.first() else { return Ok(()) };
+        // Without answers it gets as far as its first call.
+        let answers = Arc::new(Answers::default());
+        let ended = expression.evaluate(node.chain.variables.scope(Some(node.index), &[answers.variable()]));
+        match (answers.wanted(), &node.rpc) {
+            (Some(Request::Rpc { method, params }), Some(rpc)) => rpc.check(&method, &params),
+            (Some(_), _) => Ok(()),
+            (None, _) => ended.map(drop),
+        }
+    }
+
+    async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer> {
+        match Expression::of_query(expression) {
+            Ok(expression) => join_all(nodes.iter().map(|node| self.0[*node].answer(&expression))).await,
+            Err(why) => vec![Answer::Unusable(why); nodes.len()],
+        }
+    }
+
+    async fn scrape(&self, node: usize) -> Result<String, ClientError> {
+        const CALL: &str = "its metrics";
+        let node = &self.0[node];
+        let request = Request::Metric { name: String::new() };
+        let refused = |message| ClientError::Refused { node: node.name().to_owned(), call: CALL, message };
+        match timeout(READ_LIMIT, node.send_request(&request)).await {
+            Ok(Ok(answer)) if answer.status.is_success() => {
+                Ok(String::from_utf8_lossy(&answer.body).into_owned())
+            }
+            Ok(Ok(answer)) => Err(refused(format!("status {}", answer.status))),
+            Ok(Err(Failure::Refused(why) | Failure::Unusable(why))) => Err(refused(why)),
+            Ok(Err(Failure::Unreachable(cause))) => Err(ClientError::unreachable(node.name(), CALL, cause)),
+            Err(elapsed) => Err(ClientError::unreachable(node.name(), CALL, elapsed)),
+        }
+    }
+}
+
+fn answer(value: &Value) -> Result<Answer, &'static str> {
+    const WANTED: &str = "a value: what is empty or missing is no agreement";
+    if value.kind() == ValueKind::Bool {
+        return Ok(Answer::Truth(value.is_true()));
+    }
+    if has_content(value) != Some(true) {
+        return Err(WANTED);
+    }
+    let mut json = serde_json::to_value(value).map_err(|_| WANTED)?;
+    json.sort_all_objects();
+    let text = json.to_string();
+    Ok(Answer::Value { shown: super::shorten(&text), digest: blake3::hash(text.as_bytes()).to_string() })
+}
+
+/// Whether any part of it says something; `None` if a part is undefined, as a misspelled field is.
+fn has_content(value: &Value) -> Option<bool> {
+    let of_parts =
+        |parts: Vec<Value>| parts.iter().try_fold(false, |any, part| Some(has_content(part)? || any));
+    match value.kind() {
+        ValueKind::Undefined => None,
+        ValueKind::Bool => Some(true),
+        ValueKind::Number => Some(!f64::try_from(value.clone()).is_ok_and(f64::is_nan)),
+        ValueKind::Seq | ValueKind::Iterable => of_parts(value.try_iter().ok()?.collect()),
+        ValueKind::Map => {
+            of_parts(value.try_iter().ok()?.map(|key| value.get_item(&key).unwrap_or_default()).collect())
+        }
+        _ => Some(values::text(value).is_ok()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(json: &str) -> Result<Answer, &'static str> {
+        answer(&serde_json::from_str(json).unwrap())
+    }
+
+    #[test]
+    fn nothing_is_no_value_but_zero_and_false_are() {
+        for nothing in ["null", "\"\"", "\"0x\"", "[]", "{}", "[null, \"\"]", "{\"a\": {\"b\": null}}"] {
+            assert!(of(nothing).is_err(), "{nothing}");
+        }
+        assert!(answer(&Value::from(vec![Value::from(1), Value::UNDEFINED])).is_err());
+        assert!(answer(&Value::from(f64::NAN)).is_err());
+        assert!(of("0").is_ok() && of("{\"a\": 0, \"b\": null}").is_ok());
+        assert_eq!(of("false"), Ok(Answer::Truth(false)));
+    }
+
+    #[test]
+    fn values_are_compared_whole() {
+        let long = |last| of(&format!("\"{}{last}\"", "a".repeat(1_000)));
+        assert_ne!(long('b'), long('c'));
+        assert_eq!(of("{\"a\": 1, \"b\": 2}"), of("{\"b\": 2, \"a\": 1}"));
+    }
+}

@@ -1,0 +1,122 @@
+//! Mistakes that the reader of files cannot see: in the expressions and programs of checks, and in upgrades.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use netsplit_backend::local::is_program;
+use netsplit_chains::{Connector, Network};
+use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::Script};
+
+use crate::{cli::Place, problem::Usage};
+
+/// Whether there is anything for [`problems`] to look at.
+pub fn are_in(experiment: &Experiment) -> bool {
+    let has_check =
+        experiment.expect.iter().any(|one| matches!(one, Expectation::Query(_) | Expectation::Script(_)));
+    has_check || experiment.upgrades().next().is_some()
+}
+
+/// For an experiment that is about to run: fails with all [`problems`] of both, or with a missing program.
+pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Result<(), Usage> {
+    let all = problems(experiment, testnet, place).into_iter().chain(of_load_script(testnet, place));
+    let lines: Vec<String> = all.map(|problem| problem.to_string()).collect();
+    if !lines.is_empty() {
+        return Err(Usage(lines.join("\n")));
+    }
+    if matches!(place, Place::Machine) {
+        netsplit_supervisor::upgrades::validate(experiment, testnet)
+            .map_err(|error| Usage(format!("{error:#}")))?;
+    }
+    Ok(())
+}
+
+/// Those of an experiment that is to run on this testnet, in this place.
+pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
+    let inspector = std::cell::LazyCell::new(|| {
+        let plan = netsplit_plan::plan_testnet(testnet);
+        let nowhere: Connector = Arc::new(|| Box::pin(async { Err(io::ErrorKind::NotConnected.into()) }));
+        let network: Network = Arc::new(move |_, _| Arc::clone(&nowhere));
+        crate::chains::of(&plan)?.inspector(&plan, &network)
+    });
+    let folder = experiment.folder.as_deref();
+    let mistake = |(index, expectation): (usize, &Expectation)| {
+        let mistake = match expectation {
+            Expectation::Query(query) => {
+                let field = if query.holds.is_some() { "query.holds" } else { "query.equal" };
+                // A mistake in the chain is reported with its testnet.
+                let message =
+                    inspector.as_ref().ok()?.check(query.holds.as_ref().or(query.equal.as_ref())?).err()?;
+                Mistake { field: field.to_owned(), message }
+            }
+            Expectation::Script(check) => of_script("script", &check.script, folder, place)?,
+            _ => return None,
+        };
+        Some(mistake.at(
+            &experiment.origin,
+            format!("Experiment/{}", experiment.name),
+            &format!("spec.expect[{index}]"),
+        ))
+    };
+    let mut problems: Vec<Problem> = experiment.expect.iter().enumerate().filter_map(mistake).collect();
+    let runs_in = match place {
+        Place::Machine => netsplit_spec::Place::OneMachine,
+        Place::Kubernetes => netsplit_spec::Place::Pods,
+    };
+    if let Err(unfit) = netsplit_spec::fits(runs_in, testnet, Some(experiment)) {
+        problems.extend(unfit.iter().cloned());
+    }
+    problems
+}
+
+/// That of a testnet's `loadScript`.
+pub fn of_load_script(testnet: &Testnet, place: Place) -> Option<Problem> {
+    let mistake = of_script("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
+    Some(mistake.at(&testnet.origin, format!("Testnet/{}", testnet.name), "spec"))
+}
+
+struct Mistake {
+    field: String,
+    message: String,
+}
+
+impl Mistake {
+    fn at(self, origin: &Origin, document: String, within: &str) -> Problem {
+        let path = format!("{within}.{}", self.field);
+        Problem {
+            file: origin.file().to_owned(),
+            line: origin.line(&path),
+            column: None,
+            document,
+            path,
+            message: self.message,
+        }
+    }
+}
+
+fn of_script(field: &str, script: &Script, folder: Option<&Path>, place: Place) -> Option<Mistake> {
+    if matches!(place, Place::Kubernetes) {
+        let message = "on Kubernetes it runs in a pod, and needs an `image` that has its program".to_owned();
+        return script.image.is_none().then(|| Mistake { field: field.to_owned(), message });
+    }
+    let program = script.words().into_iter().next()?;
+    let message = if program.contains('/') {
+        let file: PathBuf = folder.unwrap_or(Path::new("")).join(&program).components().collect();
+        match file.is_file() {
+            true if is_program(&file) => return None,
+            true => format!("{0} may not be run: `chmod +x {0}`", file.display()),
+            false => {
+                format!("there is no program {}: a path begins at the folder of this file", file.display())
+            }
+        }
+    } else {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        if std::env::split_paths(&path).any(|folder| is_program(&folder.join(&program))) {
+            return None;
+        }
+        format!("there is no program `{program}` on the PATH: for one beside this file write `./{program}`")
+    };
+    Some(Mistake { field: format!("{field}.run"), message })
+}

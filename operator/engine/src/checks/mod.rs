@@ -1,0 +1,184 @@
+//! The work for a run's checks. The state machine says when each is due, and judges what is found here.
+
+mod durability;
+mod logs;
+pub(crate) mod script;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result};
+use futures::future::join_all;
+use netsplit_chains::{Inspector, load::Keeping};
+use netsplit_plan::experiment::{Checked, Observed, Phase, Round, Sample, State};
+use netsplit_spec::{
+    ValidExpectation, ValidExperiment,
+    checks::{ValidCheck, ValidMetric, ValidQuery, When},
+};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
+
+use self::{logs::Logs, script::Output};
+use crate::{
+    Session,
+    collectors::{Collector, Look},
+    network,
+    outcome::{RunOutcome, ScriptOutput},
+    unix_ms,
+};
+
+/// Between two samples of a node, and two rounds of a query.
+const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+/// Of one check, between two steps; its work waits for room.
+const PENDING_NEWS: usize = 1_024;
+
+/// Dropping it ends all of that work.
+pub(crate) struct Checks {
+    logs: Logs,
+    /// Present if a check asks nodes.
+    inspector: Option<Arc<dyn Inspector>>,
+    /// Present with `durability`.
+    finals: Option<Arc<Keeping>>,
+    /// Each by the place of its check among the expectations.
+    working: BTreeMap<usize, Work>,
+    outputs: BTreeMap<usize, Arc<Output>>,
+}
+
+struct Work {
+    news: mpsc::Receiver<Checked>,
+    task: JoinSet<()>,
+    has_been_due: bool,
+}
+
+/// The checks of an experiment, with their places among its expectations.
+fn of(valid: &ValidExperiment) -> impl Iterator<Item = (usize, &ValidCheck)> {
+    let all = valid.expect.iter().enumerate();
+    all.filter_map(
+        |(index, one)| if let ValidExpectation::Check(check) = one { Some((index, check)) } else { None },
+    )
+}
+
+impl Checks {
+    /// Begins to follow logs, and to keep what is final.
+    pub fn start(session: &Arc<Session>, valid: &ValidExperiment) -> Result<Self> {
+        let asks = of(valid).any(|(_, check)| matches!(check, ValidCheck::Metric(_) | ValidCheck::Query(_)));
+        let inspector = asks.then(|| session.chain.inspector(&session.plan, &network(&session.backend)));
+        let keeps = of(valid).any(|(_, check)| *check == ValidCheck::Durability);
+        Ok(Self {
+            logs: Logs::follow(session, valid)?,
+            inspector: inspector.transpose().context("cannot ask the nodes")?,
+            finals: keeps.then(|| Arc::new(session.load.finals.keep())),
+            working: BTreeMap::new(),
+            outputs: BTreeMap::new(),
+        })
+    }
+
+    fn begin(&mut self, session: &Arc<Session>, index: usize, check: &ValidCheck) -> Work {
+        let (tell, news) = mpsc::channel(PENDING_NEWS);
+        let session = Arc::clone(session);
+        let mut task = JoinSet::new();
+        // The news are not wanted any more if they cannot be sent.
+        match (check.clone(), self.inspector.clone(), self.finals.clone()) {
+            (ValidCheck::Metric(metric), Some(inspector), _) => {
+                task.spawn(sample(inspector, metric, tell));
+            }
+            (ValidCheck::Query(query), Some(inspector), _) => {
+                task.spawn(ask(inspector, query, tell));
+            }
+            (ValidCheck::Script(wanted), ..) => {
+                let output = Arc::clone(self.outputs.entry(index).or_default());
+                task.spawn(async move {
+                    tell.send(Checked::Script(script::check(&session, &wanted, &output).await)).await.ok();
+                });
+            }
+            (ValidCheck::Durability, _, Some(finals)) => {
+                task.spawn(async move {
+                    tell.send(Checked::Recount(durability::recount(&session, finals.so_far()).await))
+                        .await
+                        .ok();
+                });
+            }
+            _ => unreachable!("`start` has made what each check needs, and logs are followed by themselves"),
+        }
+        Work { news, task, has_been_due: false }
+    }
+}
+
+impl Collector for Checks {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        let due = state.due_checks();
+        let is_running = matches!(state.phase(), Phase::Running | Phase::Recovering);
+        observed.is_preparing |= self.logs.are_opening();
+        for (index, check) in of(look.valid) {
+            let is_due = due.contains(&index);
+            if matches!(check, ValidCheck::Log(_)) {
+                observed.checks.insert(index, self.logs.read(index, is_due));
+                continue;
+            }
+            let is_sampled = matches!(check, ValidCheck::Metric(metric) if metric.when == When::Always);
+            if !self.working.contains_key(&index) && (is_due || is_sampled && is_running) {
+                let work = self.begin(look.session, index, check);
+                self.working.insert(index, work);
+            }
+            let Some(work) = self.working.get_mut(&index) else { continue };
+            if work.has_been_due && !is_due {
+                work.task.abort_all();
+            }
+            work.has_been_due |= is_due;
+            // Asked first: a task may send its news and end in between.
+            let has_ended = work.news.is_closed();
+            let news: Vec<Checked> = std::iter::from_fn(|| work.news.try_recv().ok()).collect();
+            if !(has_ended && news.is_empty()) {
+                observed.checks.insert(index, news);
+            }
+        }
+    }
+
+    fn report(&self, _: &Session, outcome: &mut RunOutcome) {
+        let script = |(index, output): (&usize, &Arc<Output>)| {
+            Some(ScriptOutput {
+                text: outcome.verdict.expectations.get(*index)?.text.clone(),
+                output: output.text(),
+            })
+        };
+        let scripts: Vec<ScriptOutput> = self.outputs.iter().filter_map(script).collect();
+        outcome.scripts.extend(scripts);
+    }
+}
+
+/// Each node by itself, so that one that hangs delays no other.
+async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, tell: mpsc::Sender<Checked>) {
+    let of_node = async |node: usize| {
+        loop {
+            let at_ms = unix_ms();
+            let scrape = inspector.scrape(node).await;
+            let values =
+                scrape.map(|scrape| metric.series.values(&scrape)).map_err(|error| error.with_causes());
+            if tell.send(Checked::Sample(Sample { node, at_ms, values })).await.is_err() {
+                return;
+            }
+            sleep(SAMPLE_PAUSE).await;
+        }
+    };
+    let all: Vec<_> = metric.of.iter().map(|node| of_node(*node)).collect();
+    join_all(all).await;
+}
+
+async fn ask(inspector: Arc<dyn Inspector>, query: ValidQuery, tell: mpsc::Sender<Checked>) {
+    loop {
+        let at_ms = unix_ms();
+        let answers = inspector.evaluate(&query.expression, &query.of).await;
+        if tell.send(Checked::Round(Round { at_ms, answers })).await.is_err() {
+            return;
+        }
+        sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// A line for a sentence: short, and without what would move a terminal's cursor.
+fn shown(line: &[u8]) -> String {
+    const MOST: usize = 300;
+    let text = String::from_utf8_lossy(&line[..line.len().min(4 * MOST + 4)]);
+    let text = text.trim();
+    let start: String = text.chars().take(MOST).map(|one| if one.is_control() { ' ' } else { one }).collect();
+    if text.chars().nth(MOST).is_some() { start + "..." } else { start }
+}

@@ -1,0 +1,96 @@
+//! A testnet's `loadScript`: it runs for as long as the testnet, and is started again when it ends.
+
+use std::{sync::Arc, time::Duration};
+
+use netsplit_backend::{Backend, ScriptRequest};
+use netsplit_plan::experiment::{Observed, Problem, Reason, ScriptEnd, State};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
+
+use crate::{
+    Session,
+    checks::script::{self, Output},
+    collectors::{Collector, Look},
+    outcome::{RunOutcome, ScriptOutput},
+    unix_ms,
+};
+
+/// From its end to its next start.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Dropping it ends the script.
+pub(crate) struct LoadScript {
+    seen: watch::Receiver<Seen>,
+    _task: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct Seen {
+    /// Of all its starts.
+    output: Arc<Output>,
+    /// Its newest end other than by code 0.
+    failure: Option<Failure>,
+}
+
+struct Failure {
+    at_ms: u64,
+    why: String,
+}
+
+impl LoadScript {
+    /// `None` if the testnet has none.
+    pub fn start(session: &Session) -> Option<Self> {
+        let request =
+            script::request(session, session.spec.load_script.as_ref()?, session.spec.folder.clone());
+        let (tell, seen) = watch::channel(Seen::default());
+        let mut task = JoinSet::new();
+        task.spawn(keep(Arc::clone(&session.backend), request, tell));
+        Some(Self { seen, _task: task })
+    }
+}
+
+async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Sender<Seen>) {
+    let output = Arc::clone(&tell.borrow().output);
+    let mut pause = PAUSE;
+    loop {
+        let why = match output.end(backend.run_script(&request, output.as_ref()).await) {
+            ScriptEnd::Exited { code: 0, .. } => None,
+            ScriptEnd::Exited { code, last_line } => Some(format!("it ended with code {code}: {last_line}")),
+            ScriptEnd::Late { last_line } => Some(format!("it was killed: {last_line}")),
+            ScriptEnd::NotRun(why) => Some(why),
+        };
+        // One that keeps failing must not make a pod a second.
+        pause = if why.is_some() { (2 * pause).min(30 * PAUSE) } else { PAUSE };
+        if let Some(why) = why {
+            tracing::warn!(testnet = request.testnet, why, "the load's script has failed");
+            tell.send_modify(|seen| seen.failure = Some(Failure { at_ms: unix_ms(), why }));
+            output.forget_start();
+        }
+        sleep(pause).await;
+    }
+}
+
+/// A run with expectations begins when the script runs, and proves nothing if that fails.
+pub(crate) struct UnderLoadScript;
+
+impl Collector for UnderLoadScript {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        if look.valid.expect.is_empty() || look.session.spec.load_script.is_none() {
+            return;
+        }
+        let script = look.session.load_script();
+        let Some(seen) = script.as_ref().map(|script| script.seen.borrow()) else {
+            observed.is_preparing = true;
+            return;
+        };
+        observed.is_preparing |= !seen.output.has_started();
+        if let Some(failure) = seen.failure.as_ref().filter(|failure| failure.at_ms >= state.started_ms()) {
+            let text = format!("the testnet's `loadScript` has failed: {}", failure.why);
+            observed.spoiled.get_or_insert(Problem::new(Reason::NoLoad, text));
+        }
+    }
+
+    fn report(&self, session: &Session, outcome: &mut RunOutcome) {
+        let output = session.load_script().as_ref().map(|script| script.seen.borrow().output.text());
+        outcome.scripts.extend(output.map(|output| ScriptOutput { text: "loadScript".to_owned(), output }));
+    }
+}

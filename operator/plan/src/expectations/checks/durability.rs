@@ -1,0 +1,72 @@
+//! `durability`: each transaction that the load saw final is in each honest node's final chain, exactly once.
+
+use netsplit_spec::checks::MAX_DURABLE;
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Step, counted};
+use crate::experiment::{ChainRead, Checked, Found, Problem, Reason, Wrong};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Durability;
+
+impl Durability {
+    pub fn see(step: &Step<'_>) -> Option<Finding> {
+        step.due_ms?;
+        let recount = step
+            .news
+            .iter()
+            .find_map(|news| if let Checked::Recount(recount) = news { Some(recount) } else { None })?;
+        let reported = counted(recount.reported as usize, "transaction");
+        let name = |chain: &ChainRead| step.record.nodes.name(chain.node);
+        let broken = |chain: &ChainRead| {
+            let (reason, what, Wrong { count, id, height }) = match &chain.found {
+                Found::Missing(wrong) => (Reason::TransactionLost, "lacks", wrong),
+                Found::Repeated(wrong) => (Reason::TransactionRepeated, "repeats", wrong),
+                _ => return None,
+            };
+            let text = format!(
+                "the chain of {} {what} {count} of {reported}; the first, {id}, was final in block {height}",
+                name(chain)
+            );
+            Some(Finding::Broken(Problem::new(reason, text)))
+        };
+        let unread = |chain: &ChainRead| {
+            let Found::Unread(why) = &chain.found else { return None };
+            Some(Finding::lacks(
+                Reason::BlocksNotRead,
+                format!("the blocks of {} could not be read: {why}", name(chain)),
+            ))
+        };
+        let whole = recount.chains.iter().filter(|chain| chain.found == Found::EachOnce).count();
+        let found = recount.chains.iter().find_map(broken).or_else(|| recount.chains.iter().find_map(unread));
+        Some(match found {
+            Some(found) => found,
+            None if step.is_resumed => Finding::lacks(
+                Reason::RunNotWatched,
+                "another operator took over, and does not know what was final before",
+            ),
+            None if recount.reported == 0 => {
+                Finding::lacks(Reason::NoLoad, "no transaction was reported final")
+            }
+            None if recount.has_overflowed => Finding::lacks(
+                Reason::TooManyTransactions,
+                format!("more than {MAX_DURABLE} transactions were final"),
+            ),
+            None if whole == 0 => {
+                Finding::lacks(Reason::BlocksNotRead, "no node keeps the blocks of the run")
+            }
+            None => {
+                let pruned = recount.chains.len() - whole;
+                let rest = if pruned > 0 {
+                    format!("; {pruned} more had pruned those blocks")
+                } else {
+                    String::new()
+                };
+                Finding::Met {
+                    detail: format!("{reported}, each once on {}{rest}", counted(whole, "node")),
+                    measured_ms: None,
+                }
+            }
+        })
+    }
+}

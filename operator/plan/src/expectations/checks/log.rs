@@ -1,0 +1,129 @@
+//! `log`: no line matches a pattern, or a line of each node does in time.
+
+use netsplit_spec::{
+    NodeIndex,
+    checks::{Seen, ValidLog},
+    format_duration,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Step, counted, quoted};
+use crate::experiment::{
+    Checked, LogLine, LogRead, Reason,
+    limits::{LOG_CAUSE_MS, LOG_END_MS},
+    log::{listed, seconds},
+    record::Record,
+    span::Span,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Log {
+    seen: Option<Seen>,
+    /// The nodes without a matching line so far.
+    silent: Vec<NodeIndex>,
+}
+
+pub(super) fn text(wanted: &ValidLog, fault_ids: &[String]) -> String {
+    let pattern = quoted(&wanted.pattern);
+    let Some(Seen { within, after }) = wanted.seen else { return format!("log never has {pattern}") };
+    let after = after.map(|fault| format!(" after {}", fault_ids[fault])).unwrap_or_default();
+    format!("log has {pattern} within {}{after}", format_duration(within))
+}
+
+impl Log {
+    pub fn new(wanted: &ValidLog) -> Self {
+        Self { seen: wanted.seen, silent: wanted.of.clone() }
+    }
+
+    pub fn has_deadline(&self) -> bool {
+        self.seen.is_some()
+    }
+
+    /// From when `within` counts, once that is known.
+    fn origin_ms(&self, record: &Record<'_>) -> Option<u64> {
+        self.seen?.after.map_or(Some(record.zero_ms), |fault| record.faults[fault].healed_at_ms)
+    }
+
+    pub fn deadline_ms(&self, record: &Record<'_>) -> Option<u64> {
+        Some(self.origin_ms(record)? + self.seen?.within.as_millis() as u64)
+    }
+
+    pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
+        let reads =
+            step.news.iter().filter_map(|news| if let Checked::Log(read) = news { Some(read) } else { None });
+        let reads: Vec<&LogRead> = reads.filter(|read| self.silent.contains(&read.node)).collect();
+        let found = match self.seen {
+            Some(seen) => self.see_wanted(step.record, seen, &reads),
+            None => see_forbidden(step.record, &reads),
+        };
+        found.or_else(|| self.conclude(step, &reads))
+    }
+
+    fn see_wanted(&mut self, record: &Record<'_>, seen: Seen, reads: &[&LogRead]) -> Option<Finding> {
+        let from_ms = seen.after.map_or(Some(0), |fault| record.faults[fault].requested_at_ms)?;
+        let in_time = from_ms..=self.deadline_ms(record).unwrap_or(u64::MAX);
+        let counts = |line: &&LogLine| in_time.contains(&line.at_ms);
+        let lines = reads
+            .iter()
+            .filter_map(|read| Some((read.node, read.first.iter().chain(&read.last).find(counts)?)));
+        let (node, line) = lines
+            .inspect(|(node, _)| self.silent.retain(|silent| silent != node))
+            .max_by_key(|(_, line)| line.at_ms)?;
+        self.silent.is_empty().then(|| Finding::Met {
+            detail: format!("on each node; as the last one, {}", logged(record, node, line)),
+            measured_ms: Some(
+                self.origin_ms(record).map_or(0, |origin_ms| line.at_ms.saturating_sub(origin_ms)),
+            ),
+        })
+    }
+
+    /// That no line has matched says something only of logs that were read whole.
+    fn conclude(&self, step: &Step<'_>, reads: &[&LogRead]) -> Option<Finding> {
+        let record = step.record;
+        let due_ms = step.due_ms?;
+        let mut missed = Vec::new();
+        let mut lack = None;
+        for node in &self.silent {
+            let read = reads.iter().find(|read| read.node == *node);
+            let why = match read {
+                Some(LogRead { lost: Some(why), .. }) => why.as_str(),
+                Some(read) if read.is_whole => {
+                    missed.push(record.nodes.name(*node).to_owned());
+                    continue;
+                }
+                _ if record.now_ms <= due_ms + LOG_END_MS => return None,
+                _ => "its end could not be read",
+            };
+            lack.get_or_insert_with(|| format!("lines of {} may be lost: {why}", record.nodes.name(*node)));
+        }
+        if step.is_resumed {
+            return Some(Finding::lacks(
+                Reason::LogNotWhole,
+                "lines may be lost: another operator took over",
+            ));
+        }
+        Some(match (self.origin_ms(record), lack) {
+            (Some(origin_ms), _) if !missed.is_empty() => {
+                let detail = format!("{} logged no such line in time", listed(missed.into_iter()));
+                Finding::missed(Reason::LineNotLogged, detail, Span::new(origin_ms, due_ms))
+            }
+            (_, Some(lack)) => Finding::lacks(Reason::LogNotWhole, lack),
+            (_, None) => Finding::Met {
+                detail: format!("no such line on {}", counted(missed.len(), "node")),
+                measured_ms: None,
+            },
+        })
+    }
+}
+
+fn see_forbidden(record: &Record<'_>, reads: &[&LogRead]) -> Option<Finding> {
+    let lines = reads.iter().filter_map(|read| Some((read.node, read.first.as_ref()?)));
+    let (node, line) = lines.min_by_key(|(_, line)| line.at_ms)?;
+    let window = Span::new(line.at_ms.saturating_sub(LOG_CAUSE_MS), line.at_ms);
+    Some(Finding::missed(Reason::LineLogged, logged(record, node, line), window))
+}
+
+fn logged(record: &Record<'_>, node: NodeIndex, line: &LogLine) -> String {
+    let at = seconds(line.at_ms.saturating_sub(record.started_ms));
+    format!("{} logged at {at}: {}", record.nodes.name(node), line.text)
+}

@@ -1,0 +1,152 @@
+//! `metric`: a series of each node is within bounds, at the end or in every sample.
+
+use netsplit_spec::{
+    NodeIndex, SeriesValue,
+    checks::{Bound, ValidMetric, When},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Step, counted, quoted};
+use crate::experiment::{
+    Checked, Problem, Reason, Sample, limits::UNSAMPLED_MS, log::seconds, record::Record,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Metric {
+    at_least: Option<Bound>,
+    at_most: Option<Bound>,
+    pub when: When,
+    nodes: Vec<Sampled>,
+    /// The first hole in the samples. A later one out of bounds still fails the run.
+    lack: Option<Problem>,
+    /// The finite values so far.
+    lowest: Option<Bound>,
+    highest: Option<Bound>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Sampled {
+    node: NodeIndex,
+    /// When its last good sample was asked for.
+    good_ms: Option<u64>,
+    /// The last step at which a fault held it.
+    held_ms: Option<u64>,
+    /// Why it has given no good sample since.
+    trouble: Option<Problem>,
+}
+
+pub(super) fn text(wanted: &ValidMetric) -> String {
+    let bounds = [
+        wanted.at_least.map(|least| format!("at least {least}")),
+        wanted.at_most.map(|most| format!("at most {most}")),
+    ];
+    let bounds = bounds.into_iter().flatten().collect::<Vec<_>>().join(" and ");
+    let series = quoted(&wanted.series.to_string());
+    match wanted.when {
+        When::Always => format!("metric {series} always {bounds}"),
+        When::End => format!("metric {series} {bounds} at the end"),
+    }
+}
+
+impl Metric {
+    pub fn new(wanted: &ValidMetric) -> Self {
+        let sampled = |node: &NodeIndex| Sampled { node: *node, good_ms: None, held_ms: None, trouble: None };
+        Self {
+            at_least: wanted.at_least,
+            at_most: wanted.at_most,
+            when: wanted.when,
+            nodes: wanted.of.iter().map(sampled).collect(),
+            lack: None,
+            lowest: None,
+            highest: None,
+        }
+    }
+
+    pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
+        let record = step.record;
+        let from_ms = if self.when == When::Always { record.running_ms } else { step.due_ms? };
+        for sampled in self.nodes.iter_mut().filter(|sampled| record.is_held(sampled.node)) {
+            sampled.held_ms = Some(record.now_ms);
+        }
+        for news in step.news {
+            if let Checked::Sample(sample) = news
+                && sample.at_ms >= from_ms
+                && let Some(miss) = self.take(record, sample)
+            {
+                return Some(miss);
+            }
+        }
+        let mut is_whole = step.due_ms.is_some();
+        for sampled in &self.nodes {
+            // The last sample is one of the end.
+            if step.due_ms.is_some() && sampled.good_ms >= step.due_ms {
+                continue;
+            }
+            let unsampled_ms =
+                record.now_ms.saturating_sub(sampled.good_ms.max(sampled.held_ms).unwrap_or(0).max(from_ms));
+            if unsampled_ms <= UNSAMPLED_MS {
+                is_whole = false;
+            } else if self.lack.is_none() {
+                let text = format!(
+                    "{} was not sampled for {}",
+                    record.nodes.name(sampled.node),
+                    seconds(unsampled_ms)
+                );
+                self.lack = sampled.trouble.clone().or(Some(Problem::new(Reason::NodeNotWatched, text)));
+            }
+        }
+        is_whole.then(|| self.lack.clone().map_or_else(|| self.met(), Finding::Lacks))
+    }
+
+    /// Returns a miss.
+    fn take(&mut self, record: &Record<'_>, sample: &Sample) -> Option<Finding> {
+        let name = record.nodes.name(sample.node);
+        let at = seconds(sample.at_ms.saturating_sub(record.started_ms));
+        let values = sample.values.as_deref().unwrap_or_default();
+        if let Some(SeriesValue { series, value }) = values.iter().find(|one| self.is_outside(one.value)) {
+            // A counter has the whole run in it.
+            let detail = format!("{series} was {value} on {name} at {at}");
+            return Some(Finding::missed(Reason::MetricOutOfBounds, detail, record.so_far()));
+        }
+        for value in values.iter().filter(|one| one.value.is_finite()).map(|one| one.value) {
+            self.lowest = Some(Bound(self.lowest.map_or(value, |lowest| lowest.0.min(value))));
+            self.highest = Some(Bound(self.highest.map_or(value, |highest| highest.0.max(value))));
+        }
+        let missing = |text| Some(Problem::new(Reason::SeriesMissing, text));
+        let sampled = self.nodes.iter_mut().find(|sampled| sampled.node == sample.node)?;
+        sampled.trouble = match (&sample.values, values.iter().find(|one| one.value.is_nan())) {
+            (Err(why), _) => {
+                Some(Problem::new(Reason::NodeNotWatched, format!("{name} gave no metrics: {why}")))
+            }
+            (Ok(_), Some(one)) => missing(format!("{} was not a number on {name} at {at}", one.series)),
+            (Ok(_), None) if values.is_empty() => missing(format!("{name} had no such series at {at}")),
+            (Ok(_), None) => None,
+        };
+        // A node that has just been started may serve metrics before it has all of them.
+        let is_starting = sampled.held_ms.is_some_and(|held_ms| sample.at_ms <= held_ms + UNSAMPLED_MS);
+        match &sampled.trouble {
+            None => sampled.good_ms = sampled.good_ms.max(Some(sample.at_ms)),
+            Some(trouble) if trouble.reason == Reason::SeriesMissing && !is_starting => {
+                self.lack.get_or_insert_with(|| trouble.clone());
+            }
+            Some(_) => {}
+        }
+        None
+    }
+
+    fn is_outside(&self, value: f64) -> bool {
+        self.at_least.is_some_and(|least| value < least.0) || self.at_most.is_some_and(|most| value > most.0)
+    }
+
+    fn met(&self) -> Finding {
+        let values = match self.lowest.zip(self.highest) {
+            Some((lowest, highest)) if lowest < highest => format!("{lowest} to {highest}"),
+            Some((only, _)) => only.to_string(),
+            None => "infinite".to_owned(),
+        };
+        Finding::Met {
+            detail: format!("{values} on {}", counted(self.nodes.len(), "node")),
+            measured_ms: None,
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Checks: expectations for which the caller reads logs, asks nodes or runs a program. Each becomes due at some
+//! time, and the caller then does its work until there is a finding.
+
+mod durability;
+mod log;
+mod metric;
+mod query;
+mod script;
+
+use netsplit_spec::checks::{ValidCheck, When};
+use serde::{Deserialize, Serialize};
+
+use self::{durability::Durability, log::Log, metric::Metric, query::Query, script::Script};
+use super::ruling::Ruling;
+use crate::experiment::{
+    Observed, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record, span::Span,
+};
+
+/// So many characters of a pattern, an expression or a command name a check.
+const NAMED: usize = 60;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Check {
+    /// Its place among the expectations.
+    index: usize,
+    kind: Kind,
+    due_ms: Option<u64>,
+    finding: Option<Finding>,
+    /// An earlier caller has seen a part of the run.
+    is_resumed: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Kind {
+    Log(Log),
+    Metric(Metric),
+    Query(Query),
+    Script(Script),
+    Durability(Durability),
+}
+
+/// When a check is decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Turn {
+    /// At a time of its own, for which the run waits.
+    Own,
+    /// In the closing, after those that stand before it: a script may change what the next one finds.
+    Closing,
+    /// After all others, since it is about the whole run.
+    Last,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Finding {
+    Met {
+        detail: String,
+        measured_ms: Option<u64>,
+    },
+    /// Unless the record has an excuse for that time.
+    Missed {
+        problem: Problem,
+        window: Span,
+    },
+    /// On any host.
+    Broken(Problem),
+    Lacks(Problem),
+}
+
+impl Finding {
+    fn missed(reason: Reason, detail: String, window: Span) -> Self {
+        Self::Missed { problem: Problem::new(reason, detail), window }
+    }
+
+    fn lacks(reason: Reason, detail: impl Into<String>) -> Self {
+        Self::Lacks(Problem::new(reason, detail))
+    }
+}
+
+/// One step, as a check sees it.
+struct Step<'a> {
+    record: &'a Record<'a>,
+    news: &'a [crate::experiment::Checked],
+    due_ms: Option<u64>,
+    is_resumed: bool,
+}
+
+pub(super) fn text(check: &ValidCheck, fault_ids: &[String]) -> String {
+    match check {
+        ValidCheck::Log(wanted) => log::text(wanted, fault_ids),
+        ValidCheck::Metric(wanted) => metric::text(wanted),
+        ValidCheck::Query(wanted) => query::text(wanted),
+        ValidCheck::Script(wanted) => format!("script {}", quoted(&wanted.script.run)),
+        ValidCheck::Durability => "durability".to_owned(),
+    }
+}
+
+/// On one line, and short.
+fn quoted(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(NAMED) {
+        Some((end, _)) => format!("`{}...`", &line[..end]),
+        None => format!("`{line}`"),
+    }
+}
+
+/// `1 node`, `4 nodes`.
+fn counted(count: usize, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Check {
+    pub fn new(index: usize, check: &ValidCheck) -> Self {
+        let kind = match check {
+            ValidCheck::Log(wanted) => Kind::Log(Log::new(wanted)),
+            ValidCheck::Metric(wanted) => Kind::Metric(Metric::new(wanted)),
+            ValidCheck::Query(wanted) => Kind::Query(Query::new(wanted)),
+            ValidCheck::Script(wanted) => Kind::Script(Script::new(wanted)),
+            ValidCheck::Durability => Kind::Durability(Durability),
+        };
+        Self { index, kind, due_ms: None, finding: None, is_resumed: false }
+    }
+
+    pub fn turn(&self) -> Turn {
+        match &self.kind {
+            Kind::Log(log) if log.has_deadline() => Turn::Own,
+            Kind::Script(script) if script.at_ms.is_some() => Turn::Own,
+            Kind::Log(_) => Turn::Last,
+            Kind::Metric(metric) if metric.when == When::Always => Turn::Last,
+            _ => Turn::Closing,
+        }
+    }
+
+    /// Its index, while the caller has to work for it.
+    pub fn due(&self) -> Option<usize> {
+        (self.due_ms.is_some() && self.finding.is_none()).then_some(self.index)
+    }
+
+    /// Makes it due if it is its turn, or its time.
+    pub fn begin(&mut self, record: &Record<'_>, is_its_turn: bool) {
+        let own_ms = match &self.kind {
+            Kind::Log(log) => log.deadline_ms(record),
+            Kind::Script(script) => script.at_ms.map(|at_ms| record.zero_ms + at_ms),
+            _ => None,
+        };
+        if self.due_ms.is_some() || !own_ms.map_or(is_its_turn, |own_ms| record.now_ms >= own_ms) {
+            return;
+        }
+        self.due_ms = Some(record.now_ms);
+        // It would not meet the faults that it was timed for.
+        if matches!(self.kind, Kind::Script(_))
+            && own_ms.is_some_and(|own_ms| record.now_ms > own_ms + STEP_GAP_MS)
+        {
+            let excuse = record.excuse(Span::new(own_ms.unwrap_or_default(), record.now_ms));
+            let reason = excuse.map_or(Reason::RunNotWatched, |excuse| excuse.reason);
+            self.finding = Some(Finding::lacks(reason, "it could not be started at its time"));
+        }
+    }
+
+    pub fn resume(&mut self) {
+        self.is_resumed = true;
+        // A second attempt could pass where the first one has failed.
+        if matches!(self.kind, Kind::Script(_)) && self.due().is_some() {
+            let text = "another operator took over while it ran, so its end is not known";
+            self.finding = Some(Finding::lacks(Reason::RunNotWatched, text));
+        }
+    }
+
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
+        if self.finding.is_some() {
+            return;
+        }
+        let news = observed.checks.get(&self.index);
+        if news.is_none() && self.due_ms.is_some() {
+            self.finding =
+                Some(Finding::lacks(Reason::RunBrokeOff, "the work for this check has broken off"));
+            return;
+        }
+        let step = Step {
+            record,
+            news: news.map_or(&[], Vec::as_slice),
+            due_ms: self.due_ms,
+            is_resumed: self.is_resumed,
+        };
+        self.finding = match &mut self.kind {
+            Kind::Log(log) => log.see(&step),
+            Kind::Metric(metric) => metric.see(&step),
+            Kind::Query(query) => query.see(&step),
+            Kind::Script(script) => script.see(&step),
+            Kind::Durability(_) => Durability::see(&step),
+        };
+    }
+
+    pub(super) fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+        Some(match self.finding.clone()? {
+            Finding::Met { detail, measured_ms } => {
+                Ruling::passed_with(record, &self.needs(), detail, measured_ms)
+            }
+            Finding::Missed { problem, window } => {
+                Ruling::missed(record, window, problem.reason, problem.text, None)
+            }
+            Finding::Broken(problem) => Ruling::broken(problem.reason, problem.text),
+            Finding::Lacks(problem) => Ruling::lacks(problem),
+        })
+    }
+
+    /// Beside what its own observations have to show.
+    fn needs(&self) -> Vec<Need> {
+        match &self.kind {
+            Kind::Metric(metric) if metric.when == When::Always => {
+                vec![Need::Driven { longest_gap_ms: crate::experiment::limits::UNSAMPLED_MS }]
+            }
+            Kind::Durability(_) => vec![Need::Blocks],
+            _ => Vec::new(),
+        }
+    }
+}

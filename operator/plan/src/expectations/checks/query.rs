@@ -1,0 +1,97 @@
+//! `query`: within a time, an expression is true on all nodes at once, or has one value on all.
+
+use netsplit_spec::{NodeIndex, checks::ValidQuery, format_duration};
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Step, counted, quoted};
+use crate::experiment::{Answer, Checked, Reason, Round, log::listed, record::Record, span::Span};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Query {
+    is_compared: bool,
+    within_ms: u64,
+    of: Vec<NodeIndex>,
+    /// That of the last round in time.
+    last: Option<Finding>,
+}
+
+pub(super) fn text(wanted: &ValidQuery) -> String {
+    let what = if wanted.is_compared { "is equal" } else { "holds" };
+    format!("query {} {what} within {}", quoted(&wanted.expression), format_duration(wanted.within))
+}
+
+impl Query {
+    pub fn new(wanted: &ValidQuery) -> Self {
+        Self {
+            is_compared: wanted.is_compared,
+            within_ms: wanted.within.as_millis() as u64,
+            of: wanted.of.clone(),
+            last: None,
+        }
+    }
+
+    pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
+        let due_ms = step.due_ms?;
+        let window = Span::new(due_ms, due_ms + self.within_ms);
+        for news in step.news {
+            let Checked::Round(round) = news else { continue };
+            if round.at_ms > window.to_ms {
+                let unasked = || Finding::lacks(Reason::RunNotWatched, "the nodes were not asked in time");
+                return Some(self.last.take().unwrap_or_else(unasked));
+            }
+            match self.of_round(step.record, round, window) {
+                met @ Finding::Met { .. } => return Some(met),
+                other => self.last = Some(other),
+            }
+        }
+        None
+    }
+
+    fn of_round(&self, record: &Record<'_>, round: &Round, window: Span) -> Finding {
+        let names = self.of.iter().map(|node| record.nodes.name(*node));
+        let answers: Vec<(&str, &Answer)> = names.zip(&round.answers).collect();
+        if let Some(miss) = if self.is_compared { difference(&answers) } else { falsehood(&answers) } {
+            let reason = if self.is_compared { Reason::AnswersDiffer } else { Reason::QueryFalse };
+            return Finding::missed(reason, miss, window);
+        }
+        let lack = |(name, answer): &(&str, &Answer)| match answer {
+            Answer::Unanswered(why) => Some(Finding::lacks(Reason::NodeNotWatched, why.as_str())),
+            Answer::Unusable(why) => Some(Finding::lacks(Reason::AnswerUnusable, why.as_str())),
+            Answer::Value { shown, .. } if !self.is_compared => Some(Finding::lacks(
+                Reason::AnswerUnusable,
+                format!("it gives {shown} on {name}, not true or false"),
+            )),
+            Answer::Value { .. } | Answer::Truth(_) => None,
+        };
+        match (answers.iter().find_map(lack), answers.first().and_then(|(_, answer)| shown(answer))) {
+            (Some(lack), _) => lack,
+            (None, Some(value)) if answers.len() == self.of.len() => Finding::Met {
+                detail: format!("{value} on {}", counted(answers.len(), "node")),
+                measured_ms: Some(round.at_ms.saturating_sub(window.from_ms)),
+            },
+            (None, _) => Finding::lacks(Reason::NodeNotWatched, "not every node was asked"),
+        }
+    }
+}
+
+fn shown(answer: &Answer) -> Option<String> {
+    match answer {
+        Answer::Truth(truth) => Some(truth.to_string()),
+        Answer::Value { shown, .. } => Some(shown.clone()),
+        Answer::Unusable(_) | Answer::Unanswered(_) => None,
+    }
+}
+
+fn falsehood(answers: &[(&str, &Answer)]) -> Option<String> {
+    let wrong = answers.iter().filter(|(_, answer)| **answer == Answer::Truth(false));
+    let wrong = listed(wrong.map(|(name, _)| (*name).to_owned()));
+    (!wrong.is_empty()).then(|| format!("false on {wrong}"))
+}
+
+fn difference(answers: &[(&str, &Answer)]) -> Option<String> {
+    let mut values =
+        answers.iter().filter(|(_, answer)| matches!(answer, Answer::Truth(_) | Answer::Value { .. }));
+    let (first, one) = values.next()?;
+    let (second, other) = values.find(|(_, other)| other != one)?;
+    Some(format!("{first} gives {}, and {second} gives {}", shown(one)?, shown(other)?))
+}

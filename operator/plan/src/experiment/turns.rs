@@ -1,0 +1,33 @@
+//! When each check becomes due.
+
+use super::{State, evidence::Need};
+use crate::expectations::{Judge, Turn};
+
+impl State {
+    /// The checks for which the caller has to work now, by their places among the expectations. It reports on each
+    /// in [`Observed::checks`](super::Observed::checks) from the next step on. Logs are followed, and the series of
+    /// `when: always` sampled, before that.
+    pub fn due_checks(&self) -> Vec<usize> {
+        let undecided = self.expect.iter().filter(|judge| judge.result.is_none() && self.ending.is_none());
+        undecided.filter_map(|judge| judge.check()?.due()).collect()
+    }
+
+    /// Those of the closing wait until the nodes have caught up, or will not.
+    pub(super) fn begin_checks(&mut self, now_ms: u64) {
+        let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
+        let mut is_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::Closing));
+        let record = self.record(now_ms, false);
+        let mut is_next = self.closing.began_ms.is_some()
+            && (record.evidence(&[Need::Blocks]).is_ok() || self.closing.gives_up(&record));
+        is_last &= is_next;
+        self.with_judges(now_ms, false, |judge, record| {
+            let Some(check) = judge.check_mut() else { return };
+            let is_its_turn = match check.turn() {
+                Turn::Own => false,
+                Turn::Closing => std::mem::take(&mut is_next),
+                Turn::Last => is_last,
+            };
+            check.begin(record, is_its_turn);
+        });
+    }
+}

@@ -1,0 +1,321 @@
+//! `log`, `metric`, `query`, `script` and `durability`, each rule by itself.
+
+use netsplit_plan::experiment::{
+    Answer, ChainRead, Checked, Found, HostPressure, LogLine, LogRead, Outcome, Phase, Reason, Recount,
+    Round, Sample, ScriptEnd, TimelineKind, Wrong,
+};
+use netsplit_spec::SeriesValue;
+
+use crate::world::{EPOCH, Run, World, experiment};
+
+/// validator-3 is down from 5 s to 8 s, and the run closes at 10 s.
+const CRASH: &str = "faults: [{name: crash, at: 5s, for: 3s, kill: [validator-3]}]";
+const NODES: usize = 6;
+
+/// The caller is replaced at `takeover_ms`. `news` gets the time.
+fn run_in(
+    mut world: World,
+    check: &str,
+    takeover_ms: u64,
+    news: impl Fn(u64) -> Vec<Checked> + 'static,
+) -> Run {
+    world.edit = Box::new(move |now, observed| {
+        observed.checks.insert(0, news(now));
+    });
+    world.run(&experiment(&format!("{CRASH}\n  expect: [{check}]")), &|tick| tick * 100 == takeover_ms)
+}
+
+fn run(check: &str, news: impl Fn(u64) -> Vec<Checked> + 'static) -> Run {
+    run_in(World::default(), check, 0, news)
+}
+
+#[track_caller]
+fn ends(run: &Run, phase: Phase, reason: Option<Reason>, words: &str) {
+    let result = &run.verdict.expectations[0];
+    assert_eq!((run.verdict.phase, result.reason.clone()), (phase, reason), "{:#?}", run.verdict);
+    assert!(result.detail.contains(words), "{result:?}");
+}
+
+#[track_caller]
+fn passes(run: &Run, words: &str) {
+    ends(run, Phase::Passed, None, words);
+}
+
+#[track_caller]
+fn fails(run: &Run, reason: Reason, words: &str) {
+    ends(run, Phase::Failed, Some(reason), words);
+}
+
+#[track_caller]
+fn is_invalid(run: &Run, reason: Reason, words: &str) {
+    ends(run, Phase::Invalid, Some(reason), words);
+}
+
+/// Each node's log, read whole. The matching lines of validator-3 are at these times; all others have one at `others_ms`.
+fn logs(
+    others_ms: Option<u64>,
+    own_ms: &'static [u64],
+    edit: fn(&mut LogRead),
+) -> impl Fn(u64) -> Vec<Checked> {
+    move |now| {
+        let read = |node| {
+            let times = if node == 3 { own_ms } else { others_ms.as_slice() };
+            let lines = || {
+                times
+                    .iter()
+                    .filter(|at| **at <= now)
+                    .map(|at| LogLine { at_ms: EPOCH + at, text: "the line".to_owned() })
+            };
+            let mut read = LogRead {
+                node,
+                first: lines().next(),
+                last: lines().next_back(),
+                lost: None,
+                is_whole: true,
+            };
+            if node == 3 {
+                edit(&mut read);
+            }
+            Checked::Log(read)
+        };
+        (0..NODES).map(read).collect()
+    }
+}
+
+fn lose(read: &mut LogRead) {
+    read.lost = Some("rotated".to_owned());
+}
+
+#[test]
+fn never_needs_every_log_whole() {
+    let never = "log: {never: panic}";
+    passes(&run(never, logs(None, &[], |_| ())), "no such line on 6 nodes");
+    is_invalid(&run(never, logs(None, &[], lose)), Reason::LogNotWhole, "validator-3 may be lost: rotated");
+    is_invalid(&run(never, logs(None, &[], |read| read.is_whole = false)), Reason::LogNotWhole, "its end");
+    is_invalid(&run(never, |_| Vec::new()), Reason::LogNotWhole, "validator-0");
+    is_invalid(
+        &run_in(World::default(), never, 6_000, logs(None, &[], |_| ())),
+        Reason::LogNotWhole,
+        "took over",
+    );
+    passes(&run("log: {never: panic, of: [full]}", logs(None, &[1_000], lose)), "2 nodes");
+}
+
+#[test]
+fn a_forbidden_line_fails_also_in_the_baseline_and_in_a_log_with_holes() {
+    fails(
+        &run("log: {never: panic}", logs(None, &[1_000], lose)),
+        Reason::LineLogged,
+        "validator-3 logged at 1.00s: the line",
+    );
+    let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
+    let world = World { host: Box::new(move |_| busy), ..World::default() };
+    is_invalid(
+        &run_in(world, "log: {never: panic}", 0, logs(None, &[6_000], |_| ())),
+        Reason::HostOverloaded,
+        "the line",
+    );
+}
+
+#[test]
+fn seen_needs_a_line_of_each_node_in_time() {
+    let seen = "log: {seen: ready, within: 12s}";
+    passes(&run(seen, logs(Some(500), &[11_000], |_| ())), "validator-3 logged at 11.0s");
+    fails(&run(seen, logs(Some(500), &[12_150], |_| ())), Reason::LineNotLogged, "validator-3 logged no");
+    is_invalid(&run(seen, logs(Some(500), &[], lose)), Reason::LogNotWhole, "rotated");
+    passes(&run(seen, logs(Some(500), &[600], lose)), "the line");
+}
+
+#[test]
+fn after_a_fault_earlier_lines_do_not_count() {
+    let seen = "log: {seen: ready, within: 1s, after: crash, of: [validator-3]}";
+    passes(&run(seen, logs(None, &[500, 8_500], |_| ())), "at 8.50s");
+    fails(&run(seen, logs(None, &[500, 9_500], |_| ())), Reason::LineNotLogged, "validator-3");
+}
+
+/// `values` gets the time, and is that of validator-3: `None` is no answer. All others have a 0.
+fn samples(values: fn(u64) -> Option<Vec<f64>>) -> impl Fn(u64) -> Vec<Checked> {
+    move |now| {
+        let series = |value| SeriesValue { series: "errors".to_owned(), value };
+        let sample = |node| {
+            let values = if node == 3 { values(now) } else { Some(vec![0.0]) };
+            let values = values.map(|all| all.into_iter().map(series).collect()).ok_or("refused".to_owned());
+            Checked::Sample(Sample { node, at_ms: EPOCH + now, values })
+        };
+        (0..NODES).map(sample).collect()
+    }
+}
+
+#[test]
+fn zero_is_a_value_and_a_missing_series_is_none() {
+    let metric = "metric: {series: errors, atMost: 0}";
+    passes(&run(metric, samples(|_| Some(vec![0.0]))), "0 on 6 nodes");
+    fails(
+        &run(metric, samples(|_| Some(vec![0.0, 125.0]))),
+        Reason::MetricOutOfBounds,
+        "errors was 125 on validator-3",
+    );
+    fails(
+        &run("metric: {series: errors, atLeast: 0.5}", samples(|_| None)),
+        Reason::MetricOutOfBounds,
+        "was 0",
+    );
+    is_invalid(
+        &run(metric, samples(|_| Some(vec![]))),
+        Reason::SeriesMissing,
+        "validator-3 had no such series",
+    );
+    is_invalid(&run(metric, samples(|_| Some(vec![0.0, f64::NAN]))), Reason::SeriesMissing, "not a number");
+    is_invalid(&run(metric, samples(|_| None)), Reason::NodeNotWatched, "refused");
+}
+
+#[test]
+fn always_is_about_each_sample_and_excuses_only_a_held_node() {
+    let always = "metric: {series: errors, atMost: 0, when: always}";
+    let spike = |now| Some(vec![f64::from(now == 9_000)]);
+    fails(&run(always, samples(spike)), Reason::MetricOutOfBounds, "at 9.00s");
+    passes(&run("metric: {series: errors, atMost: 0}", samples(spike)), "0 on");
+    let restarts = |now| match now {
+        5_000..8_200 => None,
+        8_200..9_000 => Some(vec![]),
+        _ => Some(vec![0.0]),
+    };
+    passes(&run(always, samples(restarts)), "0 on");
+    let is_silent = |now| (!(8_000..15_000).contains(&now)).then(|| vec![0.0]);
+    is_invalid(&run(always, samples(is_silent)), Reason::NodeNotWatched, "validator-3 gave no metrics");
+    let other = |now| vec![Checked::Sample(Sample { node: 0, at_ms: EPOCH + now, values: Ok(Vec::new()) })];
+    let once = move |now| if now == 9_000 { other(now) } else { samples(|_| Some(vec![0.0]))(now) };
+    is_invalid(&run(always, once), Reason::SeriesMissing, "validator-0");
+}
+
+/// `own` gets the time, and is the answer of validator-3.
+fn rounds(others: Answer, own: fn(u64) -> Answer) -> impl Fn(u64) -> Vec<Checked> {
+    move |now| {
+        let answers = (0..NODES).map(|node| if node == 3 { own(now) } else { others.clone() }).collect();
+        vec![Checked::Round(Round { at_ms: EPOCH + now, answers })]
+    }
+}
+
+fn value(text: &str) -> Answer {
+    Answer::Value { shown: text.to_owned(), digest: text.to_owned() }
+}
+
+fn null() -> Answer {
+    Answer::Unusable("it gives null".to_owned())
+}
+
+#[test]
+fn a_query_has_its_time_to_become_true() {
+    let holds = "query: {holds: \"get('/')\", within: 3s}";
+    let truth = || Answer::Truth(true);
+    passes(&run(holds, rounds(truth(), |now| Answer::Truth(now > 12_500))), "true on 6 nodes");
+    fails(
+        &run(holds, rounds(truth(), |now| Answer::Truth(now > 14_000))),
+        Reason::QueryFalse,
+        "false on validator-3",
+    );
+    is_invalid(&run(holds, rounds(truth(), |_| value("1"))), Reason::AnswerUnusable, "not true or false");
+    is_invalid(
+        &run(holds, rounds(truth(), |_| Answer::Unanswered("late".to_owned()))),
+        Reason::NodeNotWatched,
+        "late",
+    );
+}
+
+#[test]
+fn nothing_is_never_equal() {
+    let equal = "query: {equal: \"get('/')\"}";
+    passes(&run(equal, rounds(value("0"), |_| value("0"))), "0 on 6 nodes");
+    fails(&run(equal, rounds(value("0"), |_| value("1"))), Reason::AnswersDiffer, "validator-3 gives 1");
+    is_invalid(&run(equal, rounds(null(), |_| null())), Reason::AnswerUnusable, "null");
+    is_invalid(&run(equal, rounds(value("0"), |_| null())), Reason::AnswerUnusable, "null");
+}
+
+fn exits(code: i32, at_ms: u64) -> impl Fn(u64) -> Vec<Checked> {
+    move |now| {
+        Vec::from_iter(
+            (now >= at_ms).then(|| Checked::Script(ScriptEnd::Exited { code, last_line: "said".to_owned() })),
+        )
+    }
+}
+
+#[test]
+fn only_a_script_that_ran_decides() {
+    let script = "script: {run: ./check}";
+    passes(&run(script, exits(0, 30_000)), "code 0: said");
+    fails(&run(script, exits(3, 12_000)), Reason::ScriptFailed, "code 3: said");
+    let late = |_| vec![Checked::Script(ScriptEnd::Late { last_line: String::new() })];
+    fails(&run(script, late), Reason::ScriptTimedOut, "after 60.0s");
+    let not_run = |_| vec![Checked::Script(ScriptEnd::NotRun("no image".to_owned()))];
+    is_invalid(&run(script, not_run), Reason::ScriptNotRun, "no image");
+    is_invalid(
+        &run_in(World::default(), script, 11_000, exits(0, 12_000)),
+        Reason::RunNotWatched,
+        "took over",
+    );
+    passes(&run_in(World::default(), script, 6_000, exits(0, 12_000)), "code 0");
+}
+
+#[test]
+fn a_script_with_a_time_runs_then_or_not_at_all() {
+    let script = "script: {run: ./check, at: 6s}";
+    let ran = run(script, exits(0, 0));
+    let decided = ran.state.timeline().iter().find(|event| event.kind == TimelineKind::Expectation).unwrap();
+    assert_eq!(decided.at_ms - EPOCH, 6_200);
+    let world = World { asleep: Box::new(|now| (5_900..7_500).contains(&now)), ..World::default() };
+    is_invalid(&run_in(world, script, 0, exits(0, 0)), Reason::HostOverloaded, "at its time");
+}
+
+#[test]
+fn a_check_that_nobody_works_for_is_invalid() {
+    for check in [
+        "log: {never: a}",
+        "query: {holds: a}",
+        "script: {run: a}",
+        "metric: {series: a, atMost: 0}",
+        "durability",
+    ] {
+        let run = World::default().run(&experiment(&format!("expect: [{check}]")), &|_| false);
+        is_invalid(&run, Reason::RunBrokeOff, "broken off");
+    }
+}
+
+#[test]
+fn logs_are_read_to_their_end_only_after_the_last_script() {
+    let edit = Box::new(|now, observed: &mut netsplit_plan::experiment::Observed| {
+        observed.checks.insert(0, logs(None, &[19_000], |_| ())(now));
+        observed.checks.insert(1, exits(0, 20_000)(now));
+    });
+    let run = World { edit, ..World::default() }
+        .run(&experiment("expect: [log: {never: a}, script: {run: a}]"), &|_| false);
+    fails(&run, Reason::LineLogged, "at 19.0s");
+    assert_eq!(run.verdict.expectations[1].outcome, Outcome::Passed);
+}
+
+fn recount(reported: u64, has_overflowed: bool, found: &[Found]) -> impl Fn(u64) -> Vec<Checked> + use<> {
+    let chains: Vec<_> =
+        found.iter().cloned().enumerate().map(|(node, found)| ChainRead { node, found }).collect();
+    move |_| vec![Checked::Recount(Recount { reported, has_overflowed, chains: chains.clone() })]
+}
+
+#[test]
+fn durability_needs_transactions_and_their_blocks() {
+    use Found::{EachOnce, Missing, Pruned, Repeated, Unread};
+    let of = |reported, has_overflowed, found: &[Found]| {
+        run("durability", recount(reported, has_overflowed, found))
+    };
+    let wrong = || Wrong { count: 2, id: "c0ffee".to_owned(), height: 12 };
+    let unread = || Unread("late".to_owned());
+    passes(&of(9, false, &[EachOnce, Pruned]), "9 transactions, each once on 1 node; 1 more had pruned");
+    fails(&of(9, true, &[unread(), Missing(wrong())]), Reason::TransactionLost, "validator-1 lacks 2 of 9");
+    fails(&of(9, false, &[Repeated(wrong())]), Reason::TransactionRepeated, "c0ffee, was final in block 12");
+    is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");
+    is_invalid(&of(9, false, &[Pruned]), Reason::BlocksNotRead, "no node keeps");
+    is_invalid(&of(0, false, &[]), Reason::NoLoad, "no transaction");
+    is_invalid(&of(9, true, &[EachOnce]), Reason::TooManyTransactions, "more than");
+    is_invalid(
+        &run_in(World::default(), "durability", 6_000, recount(9, false, &[EachOnce])),
+        Reason::RunNotWatched,
+        "took over",
+    );
+}

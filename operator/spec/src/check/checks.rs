@@ -1,0 +1,253 @@
+//! Rules of `log`, `metric`, `query`, `script` and `durability`. An expression is checked by its chain, and a
+//! program where it is to run.
+
+use std::time::Duration;
+
+use super::experiment::{LATEST_START, TestnetContext, bounded, faults_of};
+use super::repeats::Occurrence;
+use super::{NodeSelector, fault};
+use crate::capabilities::Feature;
+use crate::checks::{
+    LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, QueryCheck, Script, ScriptCheck, Seen, ValidCheck,
+    ValidLog, ValidMetric, ValidQuery, ValidScript,
+};
+use crate::expectation::Expectation;
+use crate::read::experiment::{Draft, ExpectDraft};
+use crate::report::Report;
+use crate::valid::NodeIndex;
+
+const QUERY_WITHIN: Duration = Duration::from_secs(5);
+const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
+/// Of a compiled pattern. An experiment has up to a hundred.
+const PATTERN_BYTES: usize = 2 << 20;
+/// What only a shell would understand.
+const SHELL_WORDS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
+
+/// Where a check stands.
+pub(super) struct Place<'a> {
+    /// `spec.expect[0].log`.
+    pub path: &'a str,
+    pub draft: &'a ExpectDraft,
+    pub experiment: &'a Draft,
+    pub occurrences: &'a [Occurrence],
+    pub context: Option<&'a TestnetContext<'a>>,
+}
+
+impl Place<'_> {
+    /// One for each occurrence of a fault that it names.
+    pub fn check(&self, report: &mut Report) -> Option<Vec<ValidCheck>> {
+        let one = match self.draft.check.as_ref()? {
+            Expectation::Log(log) => return self.log(report, log),
+            Expectation::Metric(metric) => self.metric(report, metric),
+            Expectation::Query(query) => self.query(report, query),
+            Expectation::Script(script) => Some(self.script(report, script)),
+            Expectation::Durability {} => self.durability(report),
+            _ => None,
+        };
+        one.map(|one| vec![one])
+    }
+
+    fn field(&self, name: &str) -> String {
+        format!("{}.{name}", self.path)
+    }
+
+    /// A field that could not be read has been reported, and is not missing.
+    fn is_absent<T>(&self, report: &Report, name: &str, value: Option<&T>) -> bool {
+        value.is_none() && report.was_read(&self.field(name))
+    }
+
+    /// The text of the one that is given.
+    fn either<'t>(
+        &self,
+        report: &mut Report,
+        names: [&str; 2],
+        texts: [Option<&'t String>; 2],
+    ) -> Option<&'t str> {
+        let [first, second] = names;
+        let (name, text) = match texts {
+            [Some(text), None] => (first, text),
+            [None, Some(text)] => (second, text),
+            _ => {
+                if names.iter().all(|name| report.was_read(&self.field(name))) {
+                    report.problem(self.path, format!("needs either `{first}` or `{second}`"));
+                }
+                return None;
+            }
+        };
+        is_source(report, &self.field(name), text).then_some(text)
+    }
+
+    fn nodes(&self, report: &mut Report, of: Option<&[String]>) -> Option<Vec<NodeIndex>> {
+        let table = self.context?.table;
+        if let Some(of) = of {
+            let mut selection = NodeSelector::new(table, &self.experiment.experiment.name);
+            return fault::selected(report, &self.field("of"), of, &mut selection);
+        }
+        if let Err(problem) = table.allowance.spend(table.nodes().len()) {
+            report.problem(self.path, problem);
+            return None;
+        }
+        let honest: Vec<NodeIndex> =
+            (0..table.nodes().len()).filter(|node| table.attack(*node).is_none()).collect();
+        if honest.is_empty() {
+            report.problem(self.path, "the testnet has no honest node: name some in `of`");
+        }
+        Some(honest)
+    }
+
+    fn log(&self, report: &mut Report, log: &LogCheck) -> Option<Vec<ValidCheck>> {
+        let of = self.nodes(report, log.of.as_deref());
+        let pattern = self.either(report, ["never", "seen"], [log.never.as_ref(), log.seen.as_ref()])?;
+        let path = self.field(if log.never.is_some() { "never" } else { "seen" });
+        match regex::bytes::RegexBuilder::new(pattern).size_limit(PATTERN_BYTES).build() {
+            Ok(compiled) if compiled.is_match(b"") && compiled.is_match(b"\0") => {
+                report.problem(&path, "matches every line: look for a `|` at an end, or a `*`");
+            }
+            Ok(_) if pattern.contains('\n') => {
+                report.problem(&path, "has a line break, which no line has: in YAML write `|-` or `>-`");
+            }
+            Ok(_) => {}
+            Err(error) => {
+                // The lines before the last one repeat the pattern.
+                let said = error.to_string();
+                let why = said.lines().last().unwrap_or_default().trim_start_matches("error: ");
+                report.problem(&path, format!("is not a regular expression: {why}"));
+            }
+        }
+        let all = if log.never.is_some() {
+            if log.within.is_some() || log.after.is_some() {
+                report.problem(self.path, "`never` is about the whole run: remove `within` and `after`");
+            }
+            vec![None]
+        } else {
+            if self.is_absent(report, "within", log.within.as_ref()) {
+                report.problem(&self.field("within"), "is missing: write for example `within: 10s`");
+            }
+            let within = log.within?;
+            let faults = match log.after {
+                Some(_) => {
+                    let named = faults_of(report, self.path, self.draft, self.experiment, self.occurrences)?;
+                    named.into_iter().map(Some).collect()
+                }
+                None => vec![None],
+            };
+            faults.into_iter().map(|after| Some(Seen { within, after })).collect()
+        };
+        let of = of?;
+        let valid = |seen| ValidCheck::Log(ValidLog { pattern: pattern.to_owned(), of: of.clone(), seen });
+        Some(all.into_iter().map(valid).collect())
+    }
+
+    fn metric(&self, report: &mut Report, metric: &MetricCheck) -> Option<ValidCheck> {
+        let MetricCheck { at_least, at_most, when, .. } = *metric;
+        if let Some(lack) = self.context.and_then(|context| context.chain.lack_of(Feature::Metrics)) {
+            report.problem(self.path, lack);
+        }
+        if self.is_absent(report, "atLeast", at_least.as_ref())
+            && self.is_absent(report, "atMost", at_most.as_ref())
+        {
+            report.problem(self.path, "has no bound: write for example `atMost: 0`");
+        }
+        if let Some((least, most)) = at_least.zip(at_most).filter(|(least, most)| least > most) {
+            report.problem(&self.field("atLeast"), format!("{least} is more than `atMost`, {most}"));
+        }
+        let of = self.nodes(report, metric.of.as_deref());
+        let path = self.field("series");
+        is_source(report, &path, &metric.series).then_some(())?;
+        let series = metric.series.parse().map_err(|why: String| report.problem(&path, why)).ok()?;
+        Some(ValidCheck::Metric(ValidMetric { series, at_least, at_most, when, of: of? }))
+    }
+
+    fn query(&self, report: &mut Report, query: &QueryCheck) -> Option<ValidCheck> {
+        if query.within.is_some_and(|within| within < Duration::from_secs(1)) {
+            report.problem(&self.field("within"), "is too short to ask the nodes: the minimum is 1s");
+        }
+        let expression =
+            self.either(report, ["holds", "equal"], [query.holds.as_ref(), query.equal.as_ref()]);
+        let of = self.nodes(report, query.of.as_deref())?;
+        let is_compared = query.equal.is_some();
+        if is_compared && of.len() < 2 {
+            report.problem(self.path, "`equal` needs two nodes or more: a single one agrees with itself");
+        }
+        Some(ValidCheck::Query(ValidQuery {
+            expression: expression?.trim().to_owned(),
+            is_compared,
+            within: query.within.unwrap_or(QUERY_WITHIN),
+            of,
+        }))
+    }
+
+    fn script(&self, report: &mut Report, check: &ScriptCheck) -> ValidCheck {
+        script(report, self.path, &check.script);
+        bounded(report, &self.field("at"), check.at, (self.experiment.experiment.baseline(), LATEST_START));
+        ValidCheck::Script(ValidScript {
+            script: check.script.clone(),
+            folder: self.experiment.experiment.folder.clone(),
+            within: check.within.unwrap_or(SCRIPT_WITHIN),
+            at: check.at,
+        })
+    }
+
+    fn durability(&self, report: &mut Report) -> Option<ValidCheck> {
+        let context = self.context?;
+        if let Some(lack) = context.chain.lack_of(Feature::Load) {
+            report.problem(self.path, format!("{lack}, with `block.transactions`"));
+            return None;
+        }
+        let Some(rate) = context.load else {
+            report.problem(self.path, "`durability` needs a load: add `load` to the testnet");
+            return None;
+        };
+        let experiment = &self.experiment.experiment;
+        let heal = |one: &Occurrence| Some(one.at?.saturating_add(self.experiment.faults[one.fault].lasts?));
+        let healed = self.occurrences.iter().filter_map(heal).max().unwrap_or(experiment.baseline());
+        let sent = healed.saturating_add(experiment.settle()).as_secs().saturating_mul(rate.into());
+        if sent > MAX_DURABLE as u64 {
+            let message = format!(
+                "the run sends {sent} transactions, and at most {MAX_DURABLE} are kept: shorten it, or lower `load.transfersPerSecond`"
+            );
+            report.problem(self.path, message);
+        }
+        Some(ValidCheck::Durability)
+    }
+}
+
+fn is_source(report: &mut Report, path: &str, text: &str) -> bool {
+    if text.trim().is_empty() {
+        report.problem(path, "is empty");
+    } else if text.len() > MAX_SOURCE {
+        report.problem(path, format!("has {} bytes: at most {MAX_SOURCE} are allowed", text.len()));
+    } else {
+        return true;
+    }
+    false
+}
+
+/// `path` is that of the map with its fields.
+pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
+    if let Some(image) = &script.image {
+        is_source(report, &format!("{path}.image"), image);
+    }
+    if let Some(user) = script.user {
+        super::testnet::between(
+            report,
+            &format!("{path}.user"),
+            user.into(),
+            0,
+            i32::MAX.unsigned_abs().into(),
+        );
+    }
+    let path = format!("{path}.run");
+    if !is_source(report, &path, &script.run) {
+        return;
+    }
+    let words = script.words();
+    if words.first().is_none_or(String::is_empty) {
+        report.problem(&path, "names no program, or has a quote that is not closed");
+    } else if let Some(word) = words.iter().find(|word| SHELL_WORDS.contains(&word.as_str())) {
+        report.problem(
+            &path,
+            format!("no shell runs it, so `{word}` would be an argument: write `sh -c '...'`"),
+        );
+    }
+}
