@@ -1,6 +1,7 @@
 //! Scenarios that run both on this machine and on a cluster, each written once against a [`Place`].
 
 pub mod by_hand;
+pub mod checks;
 pub mod clocks;
 pub mod consensus;
 pub mod discovery;

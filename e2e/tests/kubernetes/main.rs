@@ -5,6 +5,7 @@ mod blocked;
 mod chains;
 mod changes;
 mod chart;
+mod checks;
 mod clocks;
 mod command_line;
 mod consensus;

@@ -4,6 +4,7 @@
 
 mod by_hand;
 mod chains;
+mod checks;
 mod clocks;
 mod cometbft;
 mod consensus;

@@ -1,0 +1,75 @@
+//! Checks of a user's own on the built-in chain, in one run: some are met, some missed, some cannot be judged.
+
+use netsplit_e2e::exit;
+
+use super::Place;
+
+/// An expectation, its outcome, and words of its detail.
+pub type Case<'a> = [&'a str; 3];
+
+const CASES: [Case<'static>; 11] = [
+    ["log: {never: panicked}", "Passed", "no such line on 3 nodes"],
+    // Each node logs it when it starts: only that after the kill is a line of the run.
+    ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
+    ["log: {never: node starts}", "Failed", "full-0 logged at"],
+    ["log: {seen: node starts, within: 10s, after: crash, of: [full]}", "Passed", "full-0 logged at"],
+    ["metric: {series: process_resident_memory_bytes, atLeast: 1e6, when: always}", "Passed", "on 3 nodes"],
+    [
+        "metric: {series: process_resident_memory_bytes, atMost: 0}",
+        "Failed",
+        "process_resident_memory_bytes was",
+    ],
+    [
+        "query: {holds: \"rpc('GetStatus').attackActs == 0 and metric('process_resident_memory_bytes') > 0\"}",
+        "Passed",
+        "true on 3",
+    ],
+    ["query: {equal: \"rpc('GetBlock', height=2).block.id\"}", "Passed", "on 3 nodes"],
+    ["query: {equal: \"rpc('GetStatus').name\", within: 1s}", "Failed", "validator-1 gives \"validator-1\""],
+    ["query: {equal: \"rpc('GetStatus').nmae\", within: 1s}", "Invalid", "it gives nothing"],
+    ["durability: {}", "Passed", "each once on 3 nodes"],
+];
+
+/// `load_script` has the fields of the testnet's own; `scripts` are further cases.
+pub fn each_check_gets_its_result(place: &impl Place, load_script: &str, scripts: &[Case<'_>]) {
+    let lab = place.lab();
+    let cases: Vec<&Case<'_>> = CASES.iter().chain(scripts).collect();
+    let expect: Vec<&str> = cases.iter().map(|[check, ..]| *check).collect();
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {{name: checks}}
+spec:
+  consensus: {{bft: {{blockTime: 200ms}}}}
+  nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: full}}]
+  load: {{transfersPerSecond: 20, accounts: 10}}
+  loadScript: {{{load_script}}}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {{name: checks}}
+spec:
+  testnet: checks
+  settle: 0s
+  faults:
+    - {{name: crash, at: 1s, for: 2s, kill: [full-0]}}
+    - {{name: split, at: 1s, for: 3s, partition: [[validator], [full]]}}
+  expect:
+    - {}
+",
+        expect.join("\n    - ")
+    );
+    let (code, outcome) = lab.decided(&lab.write("checks.yaml", &text));
+    assert_eq!(
+        (code, outcome.verdict.expectations.len()),
+        (exit::FAILED, cases.len()),
+        "{}",
+        outcome.words()
+    );
+    for (result, [check, expected, words]) in outcome.verdict.expectations.iter().zip(cases) {
+        let is_excused = *expected == "Failed" && result.detail.contains("host overloaded");
+        let is_right = (result.outcome == *expected || is_excused) && result.detail.contains(words);
+        assert!(is_right, "{check}:\n{}", outcome.words());
+    }
+    place.nothing_left();
+}
