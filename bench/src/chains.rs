@@ -19,6 +19,9 @@ use crate::{
 pub const NODE_COMMAND: &str = "__clock-node";
 /// No multiple of the observer's pause, so that blocks come at any time between two of its questions.
 const BLOCK_MS: u64 = 473;
+/// Tells a node how many lines to log a second.
+const LINES_VARIABLE: &str = "LINES_A_SECOND";
+const LINES_A_SECOND: u32 = 1_000;
 const WATCHED: Duration = Duration::from_secs(10);
 
 pub fn rows(lab: &Lab) -> Vec<Row> {
@@ -73,15 +76,47 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
     rows
 }
 
+/// A run that expects of 50 talkative nodes that they never log a pattern. It has to pass, so no line is lost.
+pub fn log_rows(lab: &Lab) -> Vec<Row> {
+    progress("logs");
+    let followed =
+        clocks_with(lab, 50, &format!("{{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}")).and_then(|testnet| {
+            let before = cost(&testnet, || {
+                sleep(WATCHED);
+                Ok(())
+            })?;
+            let expect = r"[log: {never: '(?i)panic|\bERROR\b|fatal'}]";
+            let during = cost(&testnet, || {
+                testnet.experiment(&format!("baseline: 1s, settle: 30s, expect: {expect}"))
+            })?;
+            Ok(Cost { percent: during.percent - before.percent, mib: during.mib - before.mib })
+        });
+    let measure = "a run with `log` on 50 nodes at 1,000 lines/s each, beyond observing them";
+    vec![
+        Row::once(measure, "% of a core", Goal::AtMost, 20.0, followed.as_ref().map(|cost| cost.percent)),
+        Row::once(
+            "that run: further memory (PSS)",
+            "MiB",
+            Goal::AtMost,
+            50.0,
+            followed.as_ref().map(|cost| cost.mib),
+        ),
+    ]
+}
+
 fn group(nodes: usize) -> String {
     format!("{{name: n, role: validator, count: {nodes}}}")
 }
 
 fn clocks(lab: &Lab, nodes: usize) -> Result<Testnet<'_>> {
+    clocks_with(lab, nodes, "{}")
+}
+
+fn clocks_with<'a>(lab: &'a Lab, nodes: usize, environment: &str) -> Result<Testnet<'a>> {
     let program = std::env::current_exe()?;
     let rest = format!(
         "chain: {{name: clock}}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: clock}}\nspec:\n  \
-         command: \"'{}' {NODE_COMMAND} {}\"\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
+         command: \"'{}' {NODE_COMMAND} {}\"\n  env: {environment}\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
         program.display(),
         unix_ms() - BLOCK_MS
     );
@@ -118,10 +153,34 @@ fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Co
 /// Block 0 is at `genesis_ms`. The node runs in a network of its own.
 pub fn run_node(genesis_ms: &str) -> Result<()> {
     let genesis_ms = genesis_ms.parse()?;
+    if let Ok(rate) = std::env::var(LINES_VARIABLE) {
+        let rate = rate.parse()?;
+        thread::spawn(move || talk(rate).inspect_err(|error| eprintln!("{error:#}")));
+    }
     let listener = TcpListener::bind("0.0.0.0:26601")?;
     loop {
         let (stream, _) = listener.accept()?;
         thread::spawn(move || serve(&stream, genesis_ms).inspect_err(|error| eprintln!("{error:#}")));
+    }
+}
+
+/// Logs lines of some 120 bytes, by the clock.
+fn talk(lines_a_second: u128) -> Result<()> {
+    let began = Instant::now();
+    let mut written = 0;
+    loop {
+        sleep(Duration::from_millis(20));
+        let due = began.elapsed().as_millis() * lines_a_second / 1_000;
+        let mut lines = Vec::new();
+        for line in written..due {
+            writeln!(
+                lines,
+                "{} INFO consensus: received a vote number={line} round=0 block={line:048x}",
+                unix_ms()
+            )?;
+        }
+        std::io::stdout().write_all(&lines)?;
+        written = due;
     }
 }
 

@@ -142,6 +142,17 @@ impl Testnet<'_> {
         self.lab.run(&all)
     }
 
+    /// Runs an experiment with these fields, which has to pass.
+    pub fn experiment(&self, fields: &str) -> Result<()> {
+        let text = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: bench}}\nspec: {{testnet: {}, {fields}}}\n",
+            self.name
+        );
+        let file = self.lab.folder.path().join("experiment.yaml");
+        fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
+        self.lab.run(&["run", file.to_str().context("the temporary folder's name is not UTF-8")?]).map(drop)
+    }
+
     fn nodes(&self) -> Result<Vec<Node>> {
         let output = self.run(&["status", "--json"])?;
         let status: Status = serde_json::from_slice(&output.stdout).context("the status cannot be read")?;

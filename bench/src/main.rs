@@ -48,7 +48,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, logs, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

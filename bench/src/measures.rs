@@ -33,6 +33,7 @@ pub enum Part {
     Ledger,
     Files,
     Chains,
+    Logs,
     Links,
     Kubernetes,
 }
@@ -108,6 +109,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Files) {
         rows.extend(crate::files::rows(lab));
+    }
+    if wanted(Part::Logs) {
+        rows.extend(crate::chains::log_rows(lab));
     }
     if wanted(Part::Chains) {
         rows.extend(crate::chains::rows(lab));
