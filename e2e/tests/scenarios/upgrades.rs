@@ -5,6 +5,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use netsplit_e2e::{Lab, exit, programs};
+use serde_json::Value;
 
 const TESTNET: &str = "
 apiVersion: netsplit.dev/v1alpha1
@@ -89,5 +90,40 @@ fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
         lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
     assert_eq!(outcome.faults[0].evidence, "`app` of validator-0: no process");
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_page_about_releases_works_as_it_is_written() {
+    let lab = Lab::new();
+    for version in ["old", "new"] {
+        fs::create_dir(lab.work().join(version)).unwrap();
+        let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
+        script(&lab, &format!("{version}/netsplit-node"), &node);
+    }
+    let page = include_str!("../../../docs/releases.md");
+    let mut printed = String::new();
+    for line in page.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
+        let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
+        if words[0] != "run" {
+            printed = lab.ok(&words);
+            continue;
+        }
+        let (code, outcome) = Lab::decided_by(|| {
+            let ended = lab.run(&[words.as_slice(), &["--json"]].concat());
+            let told: Value = serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:#?}"));
+            let runs = told["experiments"][0]["runs"].as_array().into_iter().flatten();
+            let worst = runs.min_by_key(|run| run["phase"] == "Passed").map_or(&told, |run| &run["outcome"]);
+            (ended.code.unwrap(), serde_json::from_value(worst.clone()).unwrap())
+        });
+        assert_eq!(code, exit::PASSED, "{line}: {}", outcome.words());
+    }
+    assert!(
+        ["recovery", "latency", "throughput", "memory"].iter().all(|it| printed.contains(it)),
+        "{printed}"
+    );
+    let page_of = |folder: &str| fs::read_to_string(lab.work().join(folder).join("report.html")).unwrap();
+    assert!(page_of("after/runs/crash/1").contains("/new/netsplit-node"));
+    assert!(!page_of("before/runs/crash/1").contains("/new/netsplit-node"));
     lab.assert_nothing_left();
 }

@@ -51,6 +51,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "market.yaml", "sends transfers, calls and trades while a validator crashes"),
     example!("examples", "files.yaml", "shares a file among ten nodes, three of which give nothing"),
     example!("examples", "cometbft.yaml", "splits four validators of CometBFT"),
+    example!("examples", "release.yaml", "gates a release: mixed versions, an upgrade, and runs to compare"),
     example!("examples", "sidecar.yaml", "runs the application of CometBFT beside it, and kills and pauses that"),
     example!("examples", "litecoin.yaml", "splits four nodes of Litecoin Core, so that its chain forks"),
     example!("examples", "etcd.yaml", "cuts off each member of etcd in turn, and so its leader"),
