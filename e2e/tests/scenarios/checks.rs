@@ -115,7 +115,7 @@ fn a_wrong_expression_or_program_is_found_before_the_start() {
         for words in [
             "[0].query.holds: asks no node",
             "[1].query.holds: `gte` is not known here",
-            "[2].script.run: ./node.py may not be run",
+            &format!("[2].script.run: {}/node.py may not be run", lab.work().display()),
             "[3].script.run: there is no program",
         ] {
             assert!(

@@ -62,7 +62,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
 
     lab.ok(&["stop", "mixed"]);
-    lab.ok(&["start", "mixed", "--detach"]);
+    lab.ok(&["start", "mixed"]);
     assert_eq!(["v-0", "v-2", "f-0"].map(runs), ["new", "old", "new"]);
 
     // The second one finds `v-2` as it asks for.
