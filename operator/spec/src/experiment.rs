@@ -104,11 +104,11 @@ impl Experiment {
         has_script || self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
     }
 
-    /// As configured; by default 2 s, or zero for a plain fault.
+    /// As configured; by default 2 s, or zero for a plain fault. A new version needs the time to exit.
     pub fn settle(&self) -> Duration {
         match self.settle {
             Some(given) => given,
-            None if self.expect.is_empty() => Duration::ZERO,
+            None if self.expect.is_empty() && self.upgrades().next().is_none() => Duration::ZERO,
             None => Self::DEFAULT_SETTLE,
         }
     }

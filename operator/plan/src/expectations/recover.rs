@@ -87,7 +87,13 @@ impl Recover {
     }
 
     pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
-        let Some(heal_ms) = record.faults[self.fault].heal_requested_at_ms else { return };
+        let fault = &record.faults[self.fault];
+        let Some(mut heal_ms) = fault.heal_requested_at_ms else { return };
+        // An old version that is slow to end goes on finalizing: nothing counts before the new one has started.
+        if fault.plan.effect.upgrade().is_some() {
+            let Some(started_ms) = fault.healed_at_ms else { return self.see_blocks(fresh, u64::MAX) };
+            heal_ms = started_ms;
+        }
         self.see_blocks(fresh, heal_ms);
         let is_excused = record.excused(self.fault);
         let now = || record.honest().map(|(node, _)| node).filter(|node| is_excused[*node]);

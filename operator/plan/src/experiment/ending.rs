@@ -111,7 +111,9 @@ impl State {
 
     /// The exits that fail the run.
     pub(super) fn exits(&self) -> impl Iterator<Item = (&NodeState, &Exit)> {
-        let counts = !(self.allow_exits || self.is_plain() || self.phase == Phase::Pending);
+        // An upgrade into a program that dies has not worked, whatever is expected of the chain.
+        let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
+        let counts = !self.allow_exits && self.phase != Phase::Pending && (!self.is_plain() || upgrades());
         let honest = self.nodes.list.iter().filter(move |node| counts && node.is_honest());
         honest.filter_map(|node| Some((node, node.exit.as_ref()?)))
     }

@@ -133,7 +133,7 @@ impl State {
     /// Whether the record has all that it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
         if self.is_plain() {
-            return self.without_effect().is_none();
+            return self.without_effect().is_none() && self.exits().next().is_none();
         }
         // These end the run at a later step.
         if self.exits().next().is_some() || !self.falls.is_empty() || self.without_effect().is_some() {

@@ -2,7 +2,7 @@
 
 use netsplit_plan::experiment::{Observed, Phase, Reason};
 
-use crate::world::{Run, World, after, experiment};
+use crate::world::{EPOCH, Run, World, after, experiment};
 
 const UPGRADE: &str = "faults: [{name: up, at: 5s, for: 2s, upgrade: [validator-1], to: {program: new}}]";
 
@@ -32,6 +32,18 @@ fn only_the_proof_at_its_end_counts_for_an_upgrade() {
 }
 
 #[test]
+fn blocks_from_before_the_start_of_the_new_version_are_no_recovery() {
+    let starts_late = |now: u64, observed: &mut Observed| {
+        for fault in observed.faults.iter_mut().filter(|fault| fault.healed_at_ms.is_some()) {
+            fault.healed_at_ms = (now >= 12_000).then_some(EPOCH + 12_000);
+        }
+    };
+    let mut world = World { edit: Box::new(starts_late), dead: after(11_000), ..World::default() };
+    let run = run(&mut world, &format!("{UPGRADE}\n  expect: [{{recover: {{within: 5s}}}}]"));
+    ends(&run, Phase::Failed, &Reason::NotRecovered, "no new final block within 5");
+}
+
+#[test]
 fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
     let faults = [UPGRADE, "faults: [{at: 5s, for: 2s, kill: [validator-1]}]"];
     for (faults, runs_for) in faults.into_iter().flat_map(|faults| [(faults, 0), (faults, 200)]) {
@@ -44,9 +56,11 @@ fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
                 node.ending = (!node.up).then(|| "exited (1)".to_owned());
             }
         };
-        let mut world = World { edit: Box::new(crashes), confirms_after: 1_000, ..World::default() };
-        let run = run(&mut world, &format!("{faults}\n  expect: [agreement]"));
-        ends(&run, Phase::Failed, &Reason::NodeExited, "exited (1) at its start");
+        for expect in ["agreement"].into_iter().chain((faults == UPGRADE).then_some("")) {
+            let mut world = World { edit: Box::new(crashes), confirms_after: 1_000, ..World::default() };
+            let run = run(&mut world, &format!("{faults}\n  expect: [{expect}]"));
+            ends(&run, Phase::Failed, &Reason::NodeExited, "exited (1) at its start");
+        }
     }
 }
 
