@@ -22,7 +22,7 @@ pub(super) fn add_to(environment: &mut Environment<'static>) {
         bytes(value).map(|bytes| hex::encode(Keccak256::digest(bytes)))
     });
     environment.add_filter("fromjson", |value: &Value| {
-        serde_json::from_slice::<Value>(&bytes(value)?).map_err(|_| not_a("JSON", value))
+        super::json::parse(&bytes(value)?).map_err(|_| not_a("JSON", value))
     });
     environment.add_filter("join", join);
     environment.add_filter("at", |host: &str, port: u16| netsplit_chains::launch::at_port(host, port));

@@ -2,6 +2,7 @@
 
 mod calls;
 mod filters;
+pub(crate) mod json;
 mod templates;
 
 use std::sync::LazyLock;

@@ -1,6 +1,6 @@
 //! The `metric` and `query` of an experiment: scrapes, and expressions that no Chain declares.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -101,10 +101,23 @@ fn answer(value: &Value) -> Result<Answer, &'static str> {
     if has_content(value) != Some(true) {
         return Err(WANTED);
     }
-    let mut json = serde_json::to_value(value).map_err(|_| WANTED)?;
-    json.sort_all_objects();
-    let text = json.to_string();
+    let text = serde_json::to_string(&sorted(value)).map_err(|_| WANTED)?;
     Ok(Answer::Value { shown: super::shorten(&text), digest: blake3::hash(text.as_bytes()).to_string() })
+}
+
+/// With the keys of each map in their order.
+fn sorted(value: &Value) -> Value {
+    let items = || value.try_iter().into_iter().flatten();
+    match value.kind() {
+        ValueKind::Seq | ValueKind::Iterable => {
+            Value::from(items().map(|item| sorted(&item)).collect::<Vec<_>>())
+        }
+        ValueKind::Map => {
+            let field = |key: Value| (key.to_string(), sorted(&value.get_item(&key).unwrap_or_default()));
+            Value::from(items().map(field).collect::<BTreeMap<_, _>>())
+        }
+        _ => value.clone(),
+    }
 }
 
 /// Whether any part of it says something; `None` if a part is undefined, as a misspelled field is.
@@ -128,7 +141,7 @@ mod tests {
     use super::*;
 
     fn of(json: &str) -> Result<Answer, &'static str> {
-        answer(&serde_json::from_str(json).unwrap())
+        answer(&crate::language::json::parse(json.as_bytes()).unwrap())
     }
 
     #[test]
@@ -146,6 +159,10 @@ mod tests {
     fn values_are_compared_whole() {
         let long = |last| of(&format!("\"{}{last}\"", "a".repeat(1_000)));
         assert_ne!(long('b'), long('c'));
+        for zeros in [21, 60] {
+            let balance = |last| of(&format!("{{\"a\": [-1, 0.5, \"x\", 1{}{last}]}}", "0".repeat(zeros)));
+            assert_ne!(balance(1).unwrap(), balance(2).unwrap());
+        }
         assert_eq!(of("{\"a\": 1, \"b\": 2}"), of("{\"b\": 2, \"a\": 1}"));
     }
 }

@@ -273,7 +273,7 @@ fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Valu
     let refused = |why: &str| {
         Failure::Refused(format!("`{}` was answered with {}", shorten(&request.to_string()), shorten(why)))
     };
-    let json = serde_json::from_slice::<Value>(body).ok();
+    let json = crate::language::json::parse(body).ok();
     let field = |name| json.as_ref()?.get_attr(name).ok().filter(|value| !value.is_undefined());
     // Some servers send an error of JSON-RPC with status 200, others with 500.
     if let (Request::Rpc { .. }, Some(error)) = (request, field("error").filter(|error| !error.is_none())) {
