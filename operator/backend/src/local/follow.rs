@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Read as _, Seek as _, SeekFrom},
+    os::unix::fs::FileExt as _,
     path::Path,
     time::{Duration, SystemTime},
 };
@@ -15,6 +16,8 @@ use crate::{BackendError, LogAsks, LogSink};
 /// A line is timed when it is read, so up to this much late.
 const EVERY: Duration = Duration::from_millis(50);
 const PIECE_BYTES: usize = 64 << 10;
+/// Of the bytes that were read last. Some lines with their times fit.
+const TAIL_BYTES: u64 = 1 << 10;
 
 pub(super) async fn follow(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
     read(log, asks, sink).await.map_err(io_error(format!("read {}", log.display())))
@@ -34,13 +37,16 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     let mut rotated = changed_at(&aside)?;
     let mut offset = file.seek(SeekFrom::End(0))?;
     let mut piece = vec![0; PIECE_BYTES];
+    let mut tail = before(&file, offset)?;
     sink.opened(offset > 0 || rotated.is_some());
     while asks.has_changed().is_ok() {
         let asked = *asks.borrow();
         let length = file.metadata()?.len();
-        if length < offset {
+        // A shell's `>/dev/stderr` empties the file, which may have grown past the offset again.
+        if length < offset || before(&file, offset)? != tail {
             sink.lost("its log was rotated or cut short".to_owned());
             offset = file.seek(SeekFrom::Start(0))?;
+            tail.clear();
         }
         // Reads of what was just written come from memory, and do not hold up the thread.
         while offset < length {
@@ -50,10 +56,12 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
                 break;
             }
             offset += read as u64;
+            tail.extend_from_slice(&piece[read.saturating_sub(TAIL_BYTES as usize)..read]);
+            tail.drain(..tail.len().saturating_sub(TAIL_BYTES as usize));
             sink.text(&piece[..read]);
             tokio::task::coop::consume_budget().await;
         }
-        // It may have grown past the offset again.
+        // At an offset of 0 nothing else shows a rotation.
         let newest = changed_at(&aside)?;
         if std::mem::replace(&mut rotated, newest) != newest {
             sink.lost("its log was rotated".to_owned());
@@ -62,6 +70,15 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
         sleep(EVERY).await;
     }
     Ok(())
+}
+
+/// What the file has just before the offset, as far as it is there.
+fn before(file: &File, offset: u64) -> io::Result<Vec<u8>> {
+    let length = offset.min(TAIL_BYTES);
+    let mut bytes = vec![0; length as usize];
+    let read = file.read_at(&mut bytes, offset - length)?;
+    bytes.truncate(read);
+    Ok(bytes)
 }
 
 fn changed_at(file: &Path) -> io::Result<Option<SystemTime>> {
@@ -129,7 +146,12 @@ mod tests {
             assert!(rotate(&log, 10).unwrap());
             node.write_all(&[b'y'; 100]).unwrap();
             read(3).await;
-            assert_eq!(*heard.lost.lock().unwrap(), ["its log was rotated"]);
+            assert!(heard.lost.lock().unwrap().drain(..).any(|why| why == "its log was rotated"));
+
+            fs::write(&log, [b'z'; 200]).unwrap();
+            read(4).await;
+            assert_eq!(*heard.lost.lock().unwrap(), ["its log was rotated or cut short"]);
+            assert!(heard.text.lock().unwrap().ends_with(&[b'z'; 200]));
         };
         tokio::select! {
             ended = follow(&log, asks, &heard) => panic!("{ended:?}"),
