@@ -109,7 +109,10 @@ impl Finding {
         let fails_more_often = new.failed * old.judged() > old.failed * new.judged();
         if new.failed > 0 && old.failed == 0 && old.passed > 0 {
             Self::Regression
-        } else if old.judged().min(new.judged()) < LEAST_RUNS || fails_more_often {
+        } else if old.judged().min(new.judged()) < LEAST_RUNS
+            || fails_more_often
+            || is_judged_less_often(old, new)
+        {
             Self::TooFewRuns
         } else if new.failed == 0 && old.passed == 0 {
             Self::Better
@@ -117,4 +120,9 @@ impl Finding {
             Self::NoChangeSeen
         }
     }
+}
+
+/// A run without a verdict may be the worst one: a node that never answers again makes its run Invalid.
+pub(super) fn is_judged_less_often(old: &Tally, new: &Tally) -> bool {
+    new.judged() * old.runs < old.judged() * new.runs
 }

@@ -150,6 +150,9 @@ impl Decision {
         for experiment in experiments {
             let name = &experiment.name;
             let verdicts = (experiment.finding, format!("{name}: {}", experiment.why()));
+            if let Some(new) = experiment.new.filter(|new| experiment.old.is_none() && new.failed > 0) {
+                open.push(format!("{name}: it fails in NEW ({new}), and OLD has no run of it"));
+            }
             // Where its verdicts tell nothing, each of its figures would say the same.
             let is_news =
                 |one: &&Compared| one.finding == Finding::Regression || experiment.has_enough_runs();

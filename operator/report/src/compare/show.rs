@@ -93,6 +93,8 @@ impl Experiment {
         let (Some(old), Some(new)) = (self.old, self.new) else { return self.finding.words().to_owned() };
         if self.finding == Finding::Regression {
             format!("it fails in NEW ({new}), and never did in OLD")
+        } else if self.has_enough_runs() && super::gate::is_judged_less_often(&old, &new) {
+            format!("more of its runs prove nothing in NEW ({new}) than in OLD ({old})")
         } else if self.has_enough_runs() {
             format!("it fails more often in NEW ({new}) than in OLD ({old}), which may be chance")
         } else {

@@ -36,11 +36,14 @@ fn a_gate_passes_only_what_is_shown_to_be_within_its_threshold() {
     let all = |one: Value| vec![one; 3];
     let mut renamed = run("Passed", Some(100.0), 100.0);
     renamed["experiment"] = "other".into();
+    let mut failing = run("Failed", None, 100.0);
+    failing["experiment"] = "other".into();
     for (what, new, code) in [
         ("the same", old.clone(), ExitCode::Passed),
         ("at the threshold", passed(&[110.0; 3]), ExitCode::Passed),
         ("better", all(run("Passed", Some(10.0), 900.0)), ExitCode::Passed),
-        ("an invalid run is left out", and(run("Invalid", Some(9e3), 1.0)), ExitCode::Passed),
+        ("an invalid run may hide one", and(run("Invalid", Some(9e3), 1.0)), ExitCode::Invalid),
+        ("a further one that fails", and(failing), ExitCode::Invalid),
         ("a further experiment", and(renamed.clone()), ExitCode::Passed),
         ("slower", passed(&[120.0, 125.0, 130.0]), ExitCode::Failed),
         ("less throughput", all(run("Passed", Some(100.0), 80.0)), ExitCode::Failed),
