@@ -1,7 +1,7 @@
 //! What a report needs to stand alone: when the run was, by which program, of which spec, and how it is
 //! repeated.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, path::PathBuf};
 
 use anyhow::{Context as _, Result};
 use jiff::Timestamp;
@@ -53,9 +53,16 @@ impl About {
         let mut testnet = testnet.cloned();
         let table = testnet.as_mut().and_then(take_long_matrix);
         let mut spec = String::new();
+        let mut repeat = format!("{program} run {FOLDER}/{SPEC}");
+        // The paths of a spec on standard input begin at the working directory.
+        if let Some(folder) = programs_folder(experiment, testnet.as_ref()) {
+            repeat =
+                format!("(cd {} && {program} run -) < {FOLDER}/{SPEC}", quoted(&folder.to_string_lossy()));
+            spec = format!("# Its programs are not in this folder. In the report's:\n#   {repeat}\n");
+        }
         if let Some(testnet) = &testnet {
             if let Some(chain) = &testnet.declaration {
-                spec = document("Chain", &chain.name, chain)? + "---\n";
+                spec += &(document("Chain", &chain.name, chain)? + "---\n");
             }
             spec += &(document("Testnet", &testnet.name, testnet)? + "---\n");
         }
@@ -66,11 +73,17 @@ impl About {
             started_at: (started_ms > 0).then(|| instant(started_ms)),
             seed: testnet.map(|testnet| testnet.seed().to_string()),
             command: ["netsplit".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" "),
-            repeat: format!("{program} run {FOLDER}/{SPEC}"),
+            repeat,
             spec,
             table,
         })
     }
+}
+
+/// Where relative paths of programs and scripts begin, if there are any.
+fn programs_folder<'a>(experiment: &'a Experiment, testnet: Option<&'a Testnet>) -> Option<&'a PathBuf> {
+    let of_testnet = testnet.and_then(|testnet| testnet.folder.as_ref());
+    of_testnet.or(experiment.folder.as_ref()).or_else(|| testnet?.declaration.as_ref()?.folder.as_ref())
 }
 
 fn timestamp(unix_ms: u64) -> Timestamp {
