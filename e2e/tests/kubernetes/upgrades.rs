@@ -33,7 +33,10 @@ fn an_upgrade_keeps_pod_and_data_and_outlasts_both_operator_and_pod() {
     let faults = format!(
         "{{name: up, at: 0, upgrade: [v], to: {{image: '{image}'}}}}, {{at: 0, for: 2s, kill: [f], process: helper}}"
     );
-    let (code, outcome) = run("up", &faults, "{recover: {within: 30s, after: up}}, agreement");
+    // The log is followed into the new container.
+    let expect = "{recover: {within: 30s, after: up}}, agreement, {log: {never: panicked}}, \
+                  {log: {seen: node starts, within: 30s, after: up, of: [v]}}";
+    let (code, outcome) = run("up", &faults, expect);
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
     assert!(
         outcome

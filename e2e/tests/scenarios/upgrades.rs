@@ -54,10 +54,16 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         "{missing:#?}"
     );
 
-    let faults = "{name: up, at: 0, upgrade: [v-0, v-1, f], to: {program: ./new, env: {WORD: upgrade}}}";
-    let (code, outcome) = lab.experiment(&experiment(&lab, faults, "{recover: {within: 20s}}, agreement"));
+    let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}, \
+                  {name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
+    // Each logs it in its own turn only.
+    let expect = "{recover: {within: 20s, after: up}}, agreement, \
+                  {log: {seen: ^new, within: 20s, after: turns, of: [v-3, f]}}";
+    let (code, outcome) = lab.experiment(&experiment(&lab, faults, expect));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    assert!(outcome.faults[0].evidence.starts_with("v-0, v-1: from old (sha256:"), "{:?}", outcome.faults);
+    let is_told =
+        outcome.faults.iter().any(|fault| fault.evidence.starts_with("v-0, v-1: from old (sha256:"));
+    assert!(is_told, "{:?}", outcome.faults);
     assert!(lab.report("report.html").contains("What the nodes ran"));
     assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
 
@@ -124,6 +130,8 @@ fn the_page_about_releases_works_as_it_is_written() {
     );
     let page_of = |folder: &str| fs::read_to_string(lab.work().join(folder).join("report.html")).unwrap();
     assert!(page_of("after/runs/crash/1").contains("/new/netsplit-node"));
+    let repeat = format!("(cd {} &amp;&amp; netsplit run -) &lt; repeat/spec.yaml", lab.work().display());
+    assert!(page_of("upgrade").contains(&repeat));
     assert!(!page_of("before/runs/crash/1").contains("/new/netsplit-node"));
     lab.assert_nothing_left();
 }

@@ -1,5 +1,7 @@
 //! What a node runs: its program and image, their upgrade, and its single processes.
 
+use std::path::Path;
+
 use netsplit_node_shim::{processes, upgrade};
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +56,15 @@ impl Runs {
         self.digest == other.digest
             && self.options == other.options
             && (self.image.is_empty() || self.program == other.program)
+    }
+
+    /// Whether it is the same program or image under another name.
+    pub fn is_copy_of(&self, other: &Self) -> bool {
+        let is_renamed = match self.image.as_str() {
+            "" => Path::new(&self.program) != Path::new(&other.program),
+            image => image != other.image && self.program == other.program,
+        };
+        is_renamed && self.digest == other.digest
     }
 }
 

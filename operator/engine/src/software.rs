@@ -29,7 +29,7 @@ pub struct Ran {
 }
 
 impl Ran {
-    pub const COLUMNS: [&str; 5] = ["NODES", ">FROM", "VERSION", "RAN", "DIGEST"];
+    pub const COLUMNS: [&str; 5] = ["NODES", ">FIRST AT", "VERSION", "RAN", "DIGEST"];
 
     fn texts(&self) -> [&String; 5] {
         [&self.version, &self.program, &self.image, &self.options, &self.digest]

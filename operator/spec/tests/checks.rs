@@ -19,6 +19,7 @@ fn each_mistake_is_named_with_its_line() {
         ("", "log: {never: 'a('}", "log.never: is not a regular expression: unclosed group"),
         ("", "log: {seen: 'a|', within: 1s}", "log.seen: matches every line"),
         ("", r#"log: {never: "a\n"}"#, "has a line break"),
+        ("", r"log: {never: 'a[^\n]\nb'}", "each line is matched alone"),
         ("", "log: {never: a, seen: b}", "needs either `never` or `seen`"),
         ("", "log: {never: a, within: 1s}", "is about the whole run"),
         ("", "log: {seen: a}", "log.within: is missing"),

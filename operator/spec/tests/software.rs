@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
-use netsplit_spec::{Document, Experiment, Place, Testnet, fits, parse};
+use netsplit_spec::{Document, Experiment, FaultKind, Place, Testnet, fits, parse, validate};
 
 /// `groups` are the further fields of the groups `a` and `b`.
 fn read([a, b]: [&str; 2], more: &str, spec: &str) -> Result<(Testnet, Experiment), String> {
@@ -73,4 +73,13 @@ fn faults_are_stored_as_what_they_are() {
     let (testnet, experiment) = read([SIDECAR, "args: [-v]"], "", spec).unwrap();
     let stored = serde_json::to_string(&(&testnet, &experiment)).unwrap();
     assert_eq!(serde_json::from_str::<(Testnet, Experiment)>(&stored).unwrap(), (testnet, experiment));
+}
+
+#[test]
+fn a_variable_that_the_nodes_have_is_no_part_of_an_upgrade() {
+    let spec = "faults: [{at: 1s, upgrade: [a], to: {env: {SAME: x, OTHER: y}}}]";
+    let (testnet, experiment) = read(["env: {SAME: x, OTHER: x}", ""], "", spec).unwrap();
+    let valid = validate(&experiment, &testnet).unwrap();
+    let FaultKind::Upgrade { to, .. } = &valid.faults[0].kind else { unreachable!() };
+    assert_eq!(to.env.keys().collect::<Vec<_>>(), ["OTHER"]);
 }

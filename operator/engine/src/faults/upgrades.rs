@@ -66,6 +66,11 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus]) -> Result<Str
     if before.is_same(runs) {
         return Err(Proof::Violated(format!("it had no effect: {node} ran {} before, too", describe(runs))));
     }
+    // Who names another file means another version: new options must not hide a build that was not replaced.
+    if runs.is_copy_of(before) {
+        let [new, old] = [runs, before].map(|it| if it.image.is_empty() { &it.program } else { &it.image });
+        return Err(Proof::Violated(format!("{node} has no new version: {new} is the same as {old}")));
+    }
     Ok(format!("from {} to {}", describe(before), describe(runs)))
 }
 
@@ -129,5 +134,7 @@ mod tests {
             (true, false, "it had no effect: a-0 ran node (old) before, too".to_owned())
         );
         assert!(seen(Runs { options: "--fast".to_owned(), ..runs("old", id) }).1);
+        let copy = Runs { options: "--fast".to_owned(), program: "/new".to_owned(), ..runs("old", id) };
+        assert_eq!(seen(copy).2, "a-0 has no new version: /new is the same as /bin/node");
     }
 }

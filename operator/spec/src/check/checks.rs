@@ -103,6 +103,9 @@ impl Place<'_> {
             Ok(compiled) if compiled.is_match(b"") && compiled.is_match(b"\0") => {
                 report.problem(&path, "matches every line: look for a `|` at an end, or a `*`");
             }
+            Ok(_) if escapes_line_break(pattern) => {
+                report.problem(&path, "has `\\n`, but each line is matched alone: look for one of the lines");
+            }
             Ok(_) if pattern.contains('\n') => {
                 report.problem(&path, "has a line break, which no line has: in YAML write `|-` or `>-`");
             }
@@ -134,8 +137,15 @@ impl Place<'_> {
             faults.into_iter().map(|after| Some(Seen { within, after })).collect()
         };
         let of = of?;
-        let valid = |seen| ValidCheck::Log(ValidLog { pattern: pattern.to_owned(), of: of.clone(), seen });
-        Some(all.into_iter().map(valid).collect())
+        let turn_of = |seen: &Option<Seen>| self.occurrences[seen.as_ref()?.after?].node;
+        let in_turn: Vec<NodeIndex> = all.iter().filter_map(turn_of).collect();
+        // A node that is upgraded in turn owes the line in its own turn only.
+        let valid = |seen: Option<Seen>| {
+            let owes = |node: &NodeIndex| turn_of(&seen) == Some(*node) || !in_turn.contains(node);
+            let of: Vec<NodeIndex> = of.iter().copied().filter(owes).collect();
+            (!of.is_empty()).then(|| ValidCheck::Log(ValidLog { pattern: pattern.to_owned(), of, seen }))
+        };
+        Some(all.into_iter().filter_map(valid).collect())
     }
 
     fn metric(&self, report: &mut Report, metric: &MetricCheck) -> Option<ValidCheck> {
@@ -250,4 +260,19 @@ pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
             format!("no shell runs it, so `{word}` would be an argument: write `sh -c '...'`"),
         );
     }
+}
+
+/// Whether it has `\n` outside of a class: `[^\n]` is fine.
+fn escapes_line_break(pattern: &str) -> bool {
+    let mut is_in_class = false;
+    let mut rest = pattern.chars();
+    while let Some(next) = rest.next() {
+        match next {
+            '\\' if rest.next() == Some('n') && !is_in_class => return true,
+            '[' => is_in_class = true,
+            ']' => is_in_class = false,
+            _ => {}
+        }
+    }
+    false
 }

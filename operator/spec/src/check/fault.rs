@@ -60,8 +60,13 @@ pub(crate) fn check(
         }
         FaultKind::Upgrade { upgrade, to, .. } => {
             software::upgrade(report, &format!("{path}.to"), to);
-            selected(report, &format!("{path}.upgrade"), upgrade, selection)
-                .map(|upgrade| FaultKind::Upgrade { upgrade, to: to.clone(), in_turn: None })
+            let upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
+            let mut to = to.clone();
+            // A value that the nodes have already would count as a change, and prove the upgrade.
+            let table = selection.table;
+            to.env
+                .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
+            Some(FaultKind::Upgrade { upgrade, to, in_turn: None })
         }
         FaultKind::Kill { kill } => {
             selected(report, &format!("{path}.kill"), kill, selection).map(|kill| FaultKind::Kill { kill })

@@ -18,8 +18,8 @@ pub(crate) struct NodeTable {
     /// By index.
     roles: Vec<Role>,
     attacks: Vec<Option<Attack>>,
-    /// By group, its nodes and the names of their sidecars.
-    sidecars: Vec<(std::ops::Range<NodeIndex>, Vec<String>)>,
+    /// By group.
+    software: Vec<GroupSoftware>,
     /// Includes regions without a node.
     regions: BTreeMap<String, Vec<NodeIndex>>,
     /// The testnet's.
@@ -28,6 +28,15 @@ pub(crate) struct NodeTable {
     pub finality: Finality,
     /// Whatever lists nodes pays for them here.
     pub allowance: Allowance,
+}
+
+/// What faults must know of what a group runs.
+struct GroupSoftware {
+    /// The index after its last node.
+    end: NodeIndex,
+    /// Their names, with those of the chain.
+    sidecars: Vec<String>,
+    env: BTreeMap<String, String>,
 }
 
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
@@ -66,7 +75,7 @@ impl NodeTable {
         let (mut roles, mut attacks) = (Vec::new(), Vec::new());
         let mut regions: BTreeMap<String, Vec<NodeIndex>> = BTreeMap::new();
         let chain = testnet.declared();
-        let mut sidecars = Vec::new();
+        let mut software = Vec::new();
         for group in &testnet.nodes {
             let first = roles.len();
             for region in &group.regions {
@@ -81,7 +90,10 @@ impl NodeTable {
             }
             groups.insert(group.name.clone(), first..roles.len());
             let all = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
-            sidecars.push((first..roles.len(), all.map(|sidecar| sidecar.name.clone()).collect()));
+            let sidecars = all.map(|sidecar| sidecar.name.clone()).collect();
+            let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
+            let env = of_chain.chain(group.software.env.clone()).collect();
+            software.push(GroupSoftware { end: roles.len(), sidecars, env });
         }
         Self {
             finality: finality(testnet, &roles),
@@ -90,7 +102,7 @@ impl NodeTable {
             groups,
             roles,
             attacks,
-            sidecars,
+            software,
             regions,
             seed: testnet.seed(),
             standing: Standing::assumed(testnet),
@@ -115,8 +127,16 @@ impl NodeTable {
     }
 
     pub fn sidecars(&self, index: NodeIndex) -> &[String] {
-        let group = self.sidecars.partition_point(|(nodes, _)| nodes.end <= index);
-        &self.sidecars[group].1
+        &self.software_of(index).sidecars
+    }
+
+    /// The value that the node's chain or group gives to a variable, as it is written.
+    pub fn variable(&self, index: NodeIndex, name: &str) -> Option<&String> {
+        self.software_of(index).env.get(name)
+    }
+
+    fn software_of(&self, index: NodeIndex) -> &GroupSoftware {
+        &self.software[self.software.partition_point(|group| group.end <= index)]
     }
 
     /// A node by its name.

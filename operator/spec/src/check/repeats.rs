@@ -23,12 +23,14 @@ pub(super) struct Occurrence {
     /// With a trigger it is a guess.
     pub at: Option<Duration>,
     pub trigger: Option<Trigger>,
+    /// Whose turn it is, in an upgrade that takes turns.
+    pub node: Option<NodeIndex>,
 }
 
 /// How often a fault runs.
-#[derive(Clone, Copy)]
 struct Series {
-    count: u32,
+    /// For each time, whose turn it is.
+    nodes: Vec<Option<NodeIndex>>,
     /// From the heal of one occurrence to the next.
     pause: Duration,
 }
@@ -55,7 +57,7 @@ fn turns(
     let mut selection = NodeSelector::new(table, scope).with(&table.standing);
     let nodes =
         fault::selected(&mut Report::reading(""), &format!("{path}.upgrade"), upgrade, &mut selection)?;
-    Some(Series { count: nodes.len() as u32, pause: *pause })
+    Some(Series { nodes: nodes.into_iter().map(Some).collect(), pause: *pause })
 }
 
 /// The occurrences of a fault whose times are not known beforehand: each begins after the one before.
@@ -70,12 +72,13 @@ fn chained(
     let first = fault.height.map(|height| Trigger::Height { height, earliest_ms });
     let reached = fault.height.map(|height| block_time.saturating_mul(height.try_into().unwrap_or(u32::MAX)));
     let at = fault.at.map(|at| at.max(reached.unwrap_or_default().min(LATEST_START)));
-    let Some(Series { count, pause }) = series else {
-        return vec![Occurrence { fault: n, id: id.to_owned(), at, trigger: first }];
+    let Some(Series { nodes, pause }) = series else {
+        return vec![Occurrence { fault: n, id: id.to_owned(), at, trigger: first, node: None }];
     };
     let every = fault.lasts.unwrap_or_default().saturating_add(pause);
-    let occurrence = |time: u32| Occurrence {
+    let occurrence = |(time, node): (u32, Option<NodeIndex>)| Occurrence {
         fault: n,
+        node,
         id: format!("{id}/{}", time + 1),
         at: at.map(|at| at.saturating_add(every.saturating_mul(time))),
         trigger: if time == 0 {
@@ -84,7 +87,7 @@ fn chained(
             Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64 })
         },
     };
-    (0..count).map(occurrence).collect()
+    (0..).zip(nodes).map(occurrence).collect()
 }
 
 /// In the order of the spec. Expectations refer to a fault by its index in this list.
@@ -129,11 +132,14 @@ pub(super) fn occurrences(
             id: format!("{}/{}", ids[n], time + 1),
             at: start(time),
             trigger: None,
+            node: None,
         };
         let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
         if fault.height.is_some() {
-            let series =
-                Series { count: listed, pause: every.saturating_sub(fault.lasts.unwrap_or_default()) };
+            let series = Series {
+                nodes: vec![None; listed as usize],
+                pause: every.saturating_sub(fault.lasts.unwrap_or_default()),
+            };
             all.extend(chained(n, &ids[n], fault, Some(series), block_time));
         } else {
             all.extend((0..listed).map(occurrence));

@@ -8,7 +8,7 @@ use crate::experiment::Experiment;
 use crate::problem::Problems;
 use crate::report::Report;
 use crate::software::{MAIN_PROCESS, Sidecar, Upgrade, is_relative};
-use crate::testnet::{Chain, NodeGroup, Testnet};
+use crate::testnet::{NodeGroup, Testnet};
 use crate::units::clip;
 
 /// The folder in which a node's launcher keeps its records.
@@ -24,7 +24,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
         sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
-        if testnet.chain != Chain::Netsplit {
+        if chain.is_some() || testnet.lacks_declaration() {
             continue;
         }
         let why = "the built-in chain has no templates";
