@@ -48,7 +48,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     );
 
     let missing =
-        lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v], to: {program: ./nwe}}", "agreement")]);
+        lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v], to: {program: ./absent}}", "agreement")]);
     assert!(
         missing.code == Some(exit::USAGE) && missing.stderr.contains("there is no program"),
         "{missing:#?}"
