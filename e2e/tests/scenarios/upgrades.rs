@@ -57,7 +57,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}, \
                   {name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
     // Each logs it in its own turn only.
-    let expect = "{recover: {within: 20s, after: up}}, agreement, \
+    let expect = "{recover: {within: 20s, after: turns/2}}, agreement, \
                   {log: {seen: ^new, within: 20s, after: turns, of: [v-3, f]}}";
     let (code, outcome) = lab.experiment(&experiment(&lab, faults, expect));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
