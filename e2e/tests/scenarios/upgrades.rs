@@ -54,12 +54,14 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         "{missing:#?}"
     );
 
-    let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}, \
-                  {name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
     // Each logs it in its own turn only.
-    let expect = "{recover: {within: 20s, after: turns/2}}, agreement, \
-                  {log: {seen: ^new, within: 20s, after: turns, of: [v-3, f]}}";
+    let faults = "{name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
+    let expect = "{log: {seen: ^new, within: 20s, after: turns, of: [v-3, f]}}, agreement";
     let (code, outcome) = lab.experiment(&experiment(&lab, faults, expect));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+
+    let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}";
+    let (code, outcome) = lab.experiment(&experiment(&lab, faults, "{recover: {within: 20s}}, agreement"));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
     let is_told =
         outcome.faults.iter().any(|fault| fault.evidence.starts_with("v-0, v-1: from old (sha256:"));
