@@ -43,8 +43,13 @@ pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String
 /// The fields in which a wanted testnet differs from the current one. Names are not compared, and one that names
 /// no rules takes the current ones.
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
-    let old = fields(current);
-    let new = fields(&wanted.clone().or_rules(current.rules));
+    let mut old = fields(current);
+    let mut new = fields(&wanted.clone().or_rules(current.rules));
+    // In another folder the same relative path is another program. An object of a cluster has no folder.
+    if current.folder.is_none() || wanted.folder.is_none() {
+        old.remove("folder");
+        new.remove("folder");
+    }
     // Every node has taken part in it.
     let has_ceremony = current.declared().is_some_and(|chain| chain.setup.is_some());
     let validates = |group: &str| {
@@ -123,7 +128,6 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         }
     }
     fields.remove("name");
-    fields.remove("folder");
     if testnet.topology() == Topology::Mesh {
         fields.insert("topology".to_owned(), "mesh".into());
     }
@@ -205,6 +209,14 @@ mod tests {
         assert_eq!(changes(PLAIN, &spelled), []);
         let written = serde_json::to_vec(&testnet(PLAIN)).unwrap();
         assert_eq!(between(&testnet(PLAIN), &serde_json::from_slice(&written).unwrap()), []);
+    }
+
+    #[test]
+    fn the_same_programs_in_another_folder_take_a_restart() {
+        let within = |folder: &str| Testnet { folder: Some(folder.into()), ..testnet(PLAIN) };
+        let takes: Vec<Takes> = between(&within("/a"), &within("/b")).iter().map(|one| one.takes).collect();
+        assert_eq!(takes, [Takes::Restart]);
+        assert!(between(&testnet(PLAIN), &within("/b")).is_empty());
     }
 
     #[test]
