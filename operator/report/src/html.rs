@@ -24,58 +24,69 @@ pub const SOFT: &str = "#5d6b7d";
 
 pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let phase = outcome.verdict.phase.as_str();
+    let note = html! {
+        p.note {
+            "on " (outcome.testnet) ", "
+            @if !outcome.nodes.is_empty() { (outcome.nodes.len()) " nodes, " }
+            (format!("{:.1}", outcome.verdict.lasted_ms as f64 / 1_000.0)) " s"
+            @if let Some(time) = &about.started_at { ", started " time { (time) } }
+            br;
+            (about.version)
+            @if let Some(seed) = &about.seed { ", seed " (seed) }
+        }
+        @for reason in &outcome.verdict.reasons { p.reason { (reason) } }
+    };
+    let sections = html! {
+        (expectations(outcome))
+        (faults(outcome))
+        (charts(outcome))
+        @if !outcome.kinds().is_empty() {
+            section { h2 { "From submit to final, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
+        }
+        @if let Some(cost) = outcome.cost { p.note { (cost) } }
+        @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
+        @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
+        @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
+        @if !outcome.links.is_empty() {
+            section {
+                h2 { "Links" }
+                @for snapshot in &outcome.links { (links::render(snapshot)) }
+            }
+        }
+        (timeline(outcome))
+        (nodes(outcome))
+        @if !outcome.software.is_empty() {
+            section {
+                h2 { "What the nodes ran" }
+                (table(&Ran::COLUMNS, &outcome.software.iter().map(Ran::row).collect::<Vec<_>>()))
+            }
+        }
+        (scripts(outcome))
+        (logs(outcome))
+        (repeat(about))
+    };
+    page(phase, &outcome.experiment, &note, &sections)
+}
+
+/// The frame of a run's page and of a suite's. `note` stands below the title.
+pub(crate) fn page(phase: &str, title: &str, note: &Markup, sections: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (phase) ": " (outcome.experiment) }
+                title { (phase) ": " (title) }
                 style { (PreEscaped(STYLE)) }
                 link rel="stylesheet" href=(STYLES);
             }
             body {
                 header {
                     span class={ "verdict " (phase.to_lowercase()) } { (phase.to_uppercase()) }
-                    h1 { (outcome.experiment) }
-                    p.note {
-                        "on " (outcome.testnet) ", "
-                        @if !outcome.nodes.is_empty() { (outcome.nodes.len()) " nodes, " }
-                        (format!("{:.1}", outcome.verdict.lasted_ms as f64 / 1_000.0)) " s"
-                        @if let Some(time) = &about.started_at { ", started " time { (time) } }
-                        br;
-                        (about.version)
-                        @if let Some(seed) = &about.seed { ", seed " (seed) }
-                    }
-                    @for reason in &outcome.verdict.reasons { p.reason { (reason) } }
+                    h1 { (title) }
+                    (note)
                 }
-                (expectations(outcome))
-                (faults(outcome))
-                (charts(outcome))
-                @if !outcome.kinds().is_empty() {
-                    section { h2 { "From submit to final, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
-                }
-                @if let Some(cost) = outcome.cost { p.note { (cost) } }
-                @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
-                @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
-                @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
-                @if !outcome.links.is_empty() {
-                    section {
-                        h2 { "Links" }
-                        @for snapshot in &outcome.links { (links::render(snapshot)) }
-                    }
-                }
-                (timeline(outcome))
-                (nodes(outcome))
-                @if !outcome.software.is_empty() {
-                    section {
-                        h2 { "What the nodes ran" }
-                        (table(&Ran::COLUMNS, &outcome.software.iter().map(Ran::row).collect::<Vec<_>>()))
-                    }
-                }
-                (scripts(outcome))
-                (logs(outcome))
-                (repeat(about))
+                (sections)
             }
         }
     };

@@ -1,11 +1,11 @@
 //! The page of a suite, with a link to the report of each run. Like that report, it has no script.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{Markup, html};
 
 use super::{Entry, Run, Suite, seconds, summary::FIGURE_COLUMNS, version};
 use crate::{
-    HTML, STYLES, about,
-    html::{STYLE, table},
+    HTML, about,
+    html::{page, table},
     tally::Ending,
 };
 
@@ -13,37 +13,23 @@ pub(super) fn render(suite: &Suite) -> String {
     let tally = suite.tally();
     let phase = tally.phase.as_str();
     let figures = suite.figure_rows();
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (phase) ": " (tally) }
-                style { (PreEscaped(STYLE)) }
-                link rel="stylesheet" href=(STYLES);
-            }
-            body {
-                header {
-                    span class={ "verdict " (phase.to_lowercase()) } { (phase.to_uppercase()) }
-                    h1 { (tally) }
-                    p.note { (version()) ", started " time { (about::instant(suite.started_ms)) } }
-                }
-                section {
-                    h2 { "Experiments" }
-                    table { @for entry in &suite.entries { (experiment(entry)) } }
-                }
-                @if !figures.is_empty() {
-                    section {
-                        h2 { "Figures" }
-                        p.note { "Of the runs that passed or failed." }
-                        div.wide { (table(&FIGURE_COLUMNS, &figures)) }
-                    }
-                }
+    let note = html! {
+        p.note { (version()) ", started " time { (about::instant(suite.started_ms)) } }
+    };
+    let sections = html! {
+        section {
+            h2 { "Experiments" }
+            table { @for entry in &suite.entries { (experiment(entry)) } }
+        }
+        @if !figures.is_empty() {
+            section {
+                h2 { "Figures" }
+                p.note { "Of the runs that passed or failed." }
+                div.wide { (table(&FIGURE_COLUMNS, &figures)) }
             }
         }
     };
-    page.into_string()
+    page(phase, &tally.to_string(), &note, &sections)
 }
 
 fn experiment(entry: &Entry) -> Markup {
