@@ -19,7 +19,7 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// The part that whoever starts the process applies.
+    /// The part that the sandbox, the shim or the launcher applies when it starts the process.
     pub(crate) fn of_command(&self) -> upgrade::Upgrade {
         let Self { id, program, args, environment, .. } = self.clone();
         upgrade::Upgrade { id, program, args, environment }

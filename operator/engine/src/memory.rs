@@ -32,7 +32,7 @@ pub(crate) struct PeakMemory(Option<watch::Receiver<Bytes>>);
 
 impl Collector for PeakMemory {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
-        // Any number of plain faults may be in force, and nobody compares their figures.
+        // Any number of plain faults may be in force, and `compare` has no use for their figures.
         if !look.valid.expect.is_empty() {
             self.0.get_or_insert_with(|| start(Arc::clone(look.session)));
         }

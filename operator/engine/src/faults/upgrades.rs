@@ -66,7 +66,7 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus]) -> Result<Str
     if before.is_same(runs) {
         return Err(Proof::Violated(format!("it had no effect: {node} ran {} before, too", describe(runs))));
     }
-    // Who names another file means another version: new options must not hide a build that was not replaced.
+    // Another file is meant as another version: new options must not hide a build that was not replaced.
     if runs.is_copy_of(before) {
         let [new, old] = [runs, before].map(|it| if it.image.is_empty() { &it.program } else { &it.image });
         return Err(Proof::Violated(format!("{node} has no new version: {new} is the same as {old}")));

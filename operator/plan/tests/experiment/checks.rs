@@ -267,7 +267,7 @@ fn a_script_with_a_time_runs_then_or_not_at_all() {
 }
 
 #[test]
-fn a_check_that_nobody_works_for_is_invalid() {
+fn a_check_that_the_engine_never_works_on_is_invalid() {
     for check in [
         "log: {never: a}",
         "query: {holds: a}",

@@ -1,6 +1,6 @@
 //! Follows the log of a node's container through the API server, and that of each container that replaces it.
 //!
-//! The kubelet rotates a log without telling its readers, who may lose lines then. It serves only the newest file,
+//! The kubelet rotates a log without telling its readers, which may lose lines then. It serves only the newest file,
 //! so a first line that has changed shows a rotation.
 
 use std::time::Duration;

@@ -68,7 +68,7 @@ pub(super) async fn run(
     ended
 }
 
-/// Makes the pod, and deletes it when it is over. A task does both, so that a caller who gives up leaves none.
+/// Makes the pod, and deletes it when it is over. A task does both, so that a caller that gives up leaves none.
 fn keep(
     api: Api<Pod>,
     pod: Pod,

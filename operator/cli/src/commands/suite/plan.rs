@@ -164,7 +164,7 @@ impl Job {
         [vec![&self.request.asked.experiment.origin], overrides::origins(&self.testnet)].concat()
     }
 
-    /// An override may be for some experiments of a suite only, but nobody should take it to be for all.
+    /// An override may be for some experiments of a suite only, so each of the others gets a note.
     fn note_missed_overrides(&mut self) {
         let missed = self.request.overrides.missed(&self.origins());
         let notes =
