@@ -249,6 +249,7 @@ impl Lab {
                 break;
             }
             summary::repeated(&format!("attempt {attempt} proved nothing:\n{}", last.1.words()));
+            wait_for_quiet_host();
             last = run();
         }
         last
@@ -430,6 +431,13 @@ impl Drop for Background {
             self.child.wait().ok();
         }
     }
+}
+
+/// A repeat at once would meet the same overload.
+fn wait_for_quiet_host() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/quiet-host.py");
+    let status = Command::new(&script).status().expect("the tests have Python");
+    assert!(status.success(), "{} ended with {status}", script.display());
 }
 
 fn read(file: &Path) -> String {
