@@ -165,7 +165,7 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; upgrades of real releases; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|upgrades|dist|install|machines|kubernetes, SEED=2)
+soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; upgrades of real releases; searches for planted defects; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|upgrades|explore|dist|install|machines|kubernetes, SEED=2)
 	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
 	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
 ifeq ($(filter-out examples,$(SOAK_ONLY)),)
@@ -174,6 +174,9 @@ endif
 ifeq ($(filter-out upgrades,$(SOAK_ONLY)),)
 	scripts/soak-upgrades.sh $(BIN)
 endif
+ifeq ($(filter-out explore,$(SOAK_ONLY)),)
+	scripts/soak-explore.sh $(BIN)
+endif
 ifeq ($(filter-out dist,$(SOAK_ONLY)),)
 	$(MAKE) --no-print-directory dist
 	$(MAKE) --no-print-directory dist-try
@@ -181,7 +184,7 @@ endif
 ifeq ($(filter-out install,$(SOAK_ONLY)),)
 	scripts/soak-install.sh
 endif
-ifeq ($(filter examples upgrades dist install machines kubernetes,$(SOAK_ONLY)),)
+ifeq ($(filter examples upgrades explore dist install machines kubernetes,$(SOAK_ONLY)),)
 	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif

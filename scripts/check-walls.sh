@@ -31,10 +31,11 @@ for package in netsplit-node-{runtime,peers,relay,sync}; do
 done
 forbid netsplit-spec tokio kube-client tonic
 forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
+forbid netsplit-explore tokio kube-client tonic
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,chains,builtin,declared,links,observe,node-shim,backend,engine,monitor,web,controller,host,supervisor,report} netsplit; do
+for package in netsplit-{spec,plan,explore,chains,builtin,declared,links,observe,node-shim,backend,engine,monitor,web,controller,host,supervisor,report} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -52,14 +53,14 @@ forbid_in() { # FOLDER NAME...
     done
 }
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,chains,observe,backend,engine,monitor,web,controller,host,supervisor,report}; do
+for package in netsplit-{spec,plan,explore,chains,observe,backend,engine,monitor,web,controller,host,supervisor,report}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
 # Only the built-in chain may use its node's configuration.
 forbid_in operator/cli netsplit-config
 # What a chain can do is asked of its capabilities, never of its name.
-if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,observe,backend,engine,monitor,web,controller,host,supervisor,report}/src} >&2; then
+if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend,engine,monitor,web,controller,host,supervisor,report}/src} >&2; then
     echo "wall broken: these lines branch on a chain's name" >&2
     failed=1
 fi

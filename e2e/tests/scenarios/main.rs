@@ -13,6 +13,7 @@ mod disks;
 mod endings;
 #[path = "../everywhere/mod.rs"]
 mod everywhere;
+mod explore;
 mod files;
 mod fork;
 mod here;

@@ -5,13 +5,14 @@ mod faults;
 mod lifecycle;
 mod looking;
 mod nodes;
+mod searches;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use netsplit_controller::OperatorArgs;
 
-pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*};
+pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*, searches::*};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -115,6 +116,33 @@ pub enum Command {
                             netsplit run split-brain.yaml --set spec.links.latency=83ms --set 'spec.faults[0].for=30s'"
     )]
     Run(RunArgs),
+    /// Draw experiments at random to find failures, and shrink each one
+    ///
+    /// Each run has a new testnet, and expects no fork, no crash, nothing final lost, recovery after the last
+    /// heal, and the `log`, `metric`, `query` and `script` checks of the experiments in the file.
+    #[command(
+        after_help = "Exit codes: 0 nothing was found, 1 a finding, 2 a mistake or something missing, 3 most runs \
+                      were invalid, or it was ended early.\n\n\
+                      Ctrl-C keeps all that was found, and the same command goes on.\n\n\
+                      Examples:\n  netsplit explore quickstart.yaml --for 30m --report out\n  \
+                      netsplit explore quickstart.yaml --kinds kill,halves --lengths 2s..10s --recover 30s\n  \
+                      netsplit explore quickstart.yaml --dry-run"
+    )]
+    Explore(ExploreArgs),
+    /// Repeat a failing experiment, and find a smaller one that fails in the same way
+    #[command(
+        after_help = "Exit codes: 0 it passed five times, 1 it fails, 2 a mistake or something missing, 3 most runs \
+                      were invalid, or it was ended early.\n\n\
+                      Example:\n  netsplit shrink failing.yaml --report out"
+    )]
+    Shrink(ShrinkArgs),
+    /// Find the value of a field at which the verdict of an experiment turns
+    #[command(
+        after_help = "Exit codes: 0 it has an answer, also if that is no single edge; 2 a mistake or something \
+                      missing, 3 some values had no verdict, or it was ended early.\n\n\
+                      Example:\n  netsplit sweep split-brain.yaml --vary spec.links.latency=10ms..2s --report out"
+    )]
+    Sweep(SweepArgs),
     /// Put two reports side by side: verdicts, recovery, latency, throughput, memory
     ///
     /// It takes three runs on each side to tell a change from chance: `netsplit run --repeat`.

@@ -109,7 +109,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Chain(ChainCommand::Show { name }) => commands::chain::show(&name)?,
         Command::Validate(args) => commands::validate::run(&args, place.on)?,
         Command::Compare(args) => {
-            return commands::compare::run(&args).map(|code| ExitCode::from(code as u8));
+            return commands::compare::run(&args).map(of_verdict);
         }
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
@@ -118,6 +118,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
             let target = matches!(place.on, Place::Machine).then_some(&Local as &dyn Target);
             runtime()?.block_on(commands::dry_run::run(target, &args))?;
         }
+        Command::Explore(args) if args.dry_run.is_some() => commands::search::dry_run(&args)?,
         command => return runtime()?.block_on(dispatch_async(place, command)),
     }
     Ok(ExitCode::SUCCESS)
@@ -138,10 +139,13 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
     let target = &*target;
     match command {
         Command::Run(args) => {
-            return commands::run::run(target, &args).await.map(|verdict| ExitCode::from(verdict as u8));
+            return commands::run::run(target, &args).await.map(of_verdict);
         }
+        Command::Explore(args) => return commands::search::explore(target, &args).await.map(of_verdict),
+        Command::Shrink(args) => return commands::search::shrink(target, &args).await.map(of_verdict),
+        Command::Sweep(args) => return commands::sweep::run(target, &args).await.map(of_verdict),
         Command::Doctor(args) => {
-            return commands::doctor::run(target, &args).await.map(|verdict| ExitCode::from(verdict as u8));
+            return commands::doctor::run(target, &args).await.map(of_verdict);
         }
         Command::Exec(args) => return commands::exec::run(target, &args).await,
         Command::Chain(ChainCommand::Check(args)) => commands::chain::check(target, &args).await?,
@@ -191,6 +195,10 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn of_verdict(code: netsplit_plan::experiment::ExitCode) -> ExitCode {
+    ExitCode::from(code as u8)
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime> {

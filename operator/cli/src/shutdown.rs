@@ -111,6 +111,15 @@ impl Interrupt {
         }
     }
 
+    /// Whether a signal has come.
+    pub fn is_asked(&self) -> bool {
+        let is_asked = STATE.borrow().first.is_some();
+        if is_asked {
+            self.ends_anyway();
+        }
+        is_asked
+    }
+
     /// Does the work unless a signal comes first, which drops it. After a signal no work begins.
     pub async fn unless_asked<T>(&self, work: impl Future<Output = T>) -> Result<T, Interrupted> {
         tokio::select! {

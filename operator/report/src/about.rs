@@ -60,13 +60,7 @@ impl About {
                 format!("(cd {} && {program} run -) < {FOLDER}/{SPEC}", quoted(&folder.to_string_lossy()));
             spec = format!("# Its programs are not in this folder. In the report's:\n#   {repeat}\n");
         }
-        if let Some(testnet) = &testnet {
-            if let Some(chain) = &testnet.declaration {
-                spec += &(document("Chain", &chain.name, chain)? + "---\n");
-            }
-            spec += &(document("Testnet", &testnet.name, testnet)? + "---\n");
-        }
-        spec += &document("Experiment", &experiment.name, experiment)?;
+        spec += &yaml_of(testnet.as_ref(), std::slice::from_ref(experiment))?;
         let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
         Ok(Self {
             version: format!("netsplit {}", netsplit_version::TEXT),
@@ -78,6 +72,18 @@ impl About {
             table,
         })
     }
+}
+
+/// A file with these experiments, their testnet and its chain.
+pub fn yaml_of(testnet: Option<&Testnet>, experiments: &[Experiment]) -> Result<String> {
+    let chain = testnet.and_then(|testnet| testnet.declaration.as_ref());
+    let chain = chain.map(|chain| document("Chain", &chain.name, chain));
+    let testnet = testnet.map(|testnet| document("Testnet", &testnet.name, testnet));
+    let experiments =
+        experiments.iter().map(|experiment| document("Experiment", &experiment.name, experiment));
+    let documents: Vec<String> =
+        chain.into_iter().chain(testnet).chain(experiments).collect::<Result<_>>()?;
+    Ok(documents.join("---\n"))
 }
 
 /// Where relative paths of programs and scripts begin, if there are any.

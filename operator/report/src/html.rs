@@ -68,7 +68,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
     page(phase, &outcome.experiment, &note, &sections)
 }
 
-/// The frame of a run's page and of a suite's. `note` stands below the title.
+/// The frame of each page. `note` stands below the title.
 pub(crate) fn page(phase: &str, title: &str, note: &Markup, sections: &Markup) -> String {
     let page = html! {
         (DOCTYPE)

@@ -55,6 +55,31 @@ pub fn not_run(name: &str, why: &str) -> Part {
     Part { xml: xml.into_string(), tests: 1, failures: 0, errors: 1, lasted_ms: 0 }
 }
 
+/// A case of a command that makes many runs.
+pub struct Plain {
+    pub name: String,
+    pub outcome: Outcome,
+    pub reason: Option<Reason>,
+    pub detail: String,
+}
+
+/// The `testsuite` of such cases. `context` goes with each one that has not passed.
+pub fn plain(name: &str, cases: &[Plain], context: &str, lasted_ms: u64) -> Part {
+    let count = |wanted| cases.iter().filter(|case| case.outcome == wanted).count();
+    let failures = count(Outcome::Failed);
+    let errors = count(Outcome::Invalid);
+    let xml = html! {
+        testsuite name=(name) tests=(cases.len()) failures=(failures) errors=(errors)
+            skipped=(count(Outcome::NotJudged)) time=(seconds(lasted_ms)) {
+            @for Plain { name: own, outcome, reason, detail } in cases {
+                @let case = Case { name: own.clone(), outcome: *outcome, reason: reason.as_ref(), detail: detail.clone() };
+                testcase classname=(name) name=(own) { (result(&case, context)) }
+            }
+        }
+    };
+    Part { xml: xml.into_string(), tests: cases.len(), failures, errors, lasted_ms }
+}
+
 pub fn part(outcome: &RunOutcome, about: &About, names: &Names<'_>) -> Part {
     let cases = cases(outcome);
     let lasted_ms = outcome.verdict.lasted_ms;

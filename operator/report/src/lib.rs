@@ -1,6 +1,6 @@
 //! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
 //! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs, and [`compare`] sets two reports
-//! side by side.
+//! side by side. A [`search`] and a [`sweep`] have a page each, above the reports of their runs.
 
 mod about;
 mod chart;
@@ -13,7 +13,9 @@ mod junit;
 mod links;
 pub mod logs;
 mod markdown;
+pub mod search;
 pub mod suite;
+pub mod sweep;
 mod tally;
 
 use std::{
@@ -27,7 +29,7 @@ use netsplit_engine::outcome::RunOutcome;
 use netsplit_host::{Usage, disk};
 use serde::Serialize;
 
-pub use self::about::About;
+pub use self::about::{About, yaml_of};
 use self::logs::Log;
 
 const HTML: &str = "report.html";
@@ -80,6 +82,36 @@ fn remove(files: impl IntoIterator<Item = PathBuf>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Writes each of these into the folder. A reader finds each file whole, also if the process is killed.
+fn replace_all<const N: usize>(dir: &Path, files: [(&str, String); N]) -> Result<()> {
+    for (name, text) in files {
+        let path = dir.join(name);
+        disk::replace(&path, text.as_bytes()).map_err(|error| anyhow!(disk::cannot_write(&path, &error)))?;
+    }
+    Ok(())
+}
+
+/// Refuses a folder in which one of these names is taken. They are common ones, and may be a user's.
+fn ensure_free(dir: &Path, names: &[&str]) -> Result<(), Usage> {
+    match names.iter().map(|name| dir.join(name)).find(|file| file.exists()) {
+        None => Ok(()),
+        Some(file) => Err(Usage(format!(
+            "the report would replace {}, which is not part of an earlier one: remove it, or name another folder",
+            file.display()
+        ))),
+    }
+}
+
+/// Removes a folder of netsplit's own with all that it holds. One that is not there is no error.
+fn remove_folder(dir: &Path) -> Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("cannot remove {}", dir.display()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Writes the report into a new temporary folder, for when its own takes none; returns that folder.

@@ -19,6 +19,11 @@ impl SetArgs {
     pub fn overrides(&self) -> Overrides {
         self.set.iter().cloned().collect()
     }
+
+    /// With one more, which comes last.
+    pub fn and(&self, further: Override) -> Overrides {
+        self.set.iter().cloned().chain([further]).collect()
+    }
 }
 
 #[derive(Debug, Args)]

@@ -6,7 +6,12 @@ use anyhow::{Context as _, Result};
 use netsplit_spec::{API_VERSION, Document, Experiment, Overrides, Testnet};
 use serde_json::json;
 
-use crate::{cli::RunArgs, documents, folders, overrides, problem::Usage, targets::RequestedExperiment};
+use crate::{
+    cli::{ExperimentArgs, RunArgs},
+    documents, folders, overrides,
+    problem::Usage,
+    targets::RequestedExperiment,
+};
 
 /// One experiment, with all that says on which testnet it runs.
 pub struct Request {
@@ -61,6 +66,7 @@ pub struct Named {
 struct File<'a> {
     path: &'a Path,
     text: String,
+    overrides: Overrides,
     documents: Vec<Document>,
 }
 
@@ -71,11 +77,11 @@ pub fn select(args: &RunArgs) -> Result<Selection> {
         && args.repeat.is_none()
         && !documents::is_folder(path)
     {
-        let file = File::read(path, args)?;
+        let file = File::read(path, &args.set.overrides())?;
         if args.name.is_some() || file.experiments().count() < 2 {
             let one =
                 documents::experiment(file.documents.clone(), &documents::name(path), args.name.as_deref())?;
-            return Ok(Selection::One(Box::new(file.request(one, args)?)));
+            return Ok(Selection::One(Box::new(file.request(one, args.file.as_deref())?)));
         }
         files.add(&file, args)?;
         return Ok(Selection::Suite(files));
@@ -83,7 +89,7 @@ pub fn select(args: &RunArgs) -> Result<Selection> {
     let expanded = folders::expand(&args.paths);
     files.problems.extend(expanded.problems.into_iter().map(|Usage(text)| text));
     for path in &expanded.files {
-        if let Err(error) = File::read(path, args).and_then(|file| files.add(&file, args)) {
+        if let Err(error) = File::read(path, &args.set.overrides()).and_then(|file| files.add(&file, args)) {
             files.problems.push(format!("{error:#}"));
         }
     }
@@ -91,10 +97,23 @@ pub fn select(args: &RunArgs) -> Result<Selection> {
     Ok(Selection::Suite(files))
 }
 
+/// Reads the one experiment of a command that runs it many times.
+pub fn one(args: &ExperimentArgs, overrides: &Overrides) -> Result<Request> {
+    let file = File::read(&args.path, overrides)?;
+    let experiment =
+        documents::experiment(file.documents.clone(), &documents::name(&args.path), args.name.as_deref())?;
+    file.request(experiment, args.file.as_deref())
+}
+
+/// An experiment that no file holds as it is; `file` is what messages call its source.
+pub fn made(experiment: Experiment, file: &str) -> Result<RequestedExperiment> {
+    Ok(RequestedExperiment { document: document_of(&experiment)?, experiment, file: file.to_owned() })
+}
+
 impl Files {
     fn add(&mut self, file: &File<'_>, args: &RunArgs) -> Result<()> {
         for experiment in file.experiments() {
-            self.requests.push(file.request(experiment.clone(), args)?);
+            self.requests.push(file.request(experiment.clone(), args.file.as_deref())?);
         }
         let is_shared = file.experiments().next().is_none();
         let named =
@@ -122,9 +141,10 @@ impl Files {
 }
 
 impl<'a> File<'a> {
-    fn read(path: &'a Path, args: &RunArgs) -> Result<Self> {
+    fn read(path: &'a Path, overrides: &Overrides) -> Result<Self> {
         let text = documents::text(path)?;
-        Ok(Self { documents: documents::parse_at(&text, path, &args.set.overrides())?, path, text })
+        let documents = documents::parse_at(&text, path, overrides)?;
+        Ok(Self { path, text, overrides: overrides.clone(), documents })
     }
 
     fn experiments(&self) -> impl Iterator<Item = &Experiment> {
@@ -141,15 +161,15 @@ impl<'a> File<'a> {
         })
     }
 
-    fn request(&self, experiment: Experiment, args: &RunArgs) -> Result<Request> {
-        let overrides = args.set.overrides();
+    fn request(&self, experiment: Experiment, testnet_file: Option<&Path>) -> Result<Request> {
+        let overrides = self.overrides.clone();
         // A supervisor reads this text, and knows nothing of overrides.
         let document = if overrides.is_empty() { self.text.clone() } else { document_of(&experiment)? };
         Ok(Request {
             own: self.testnets().find(|testnet| testnet.name == experiment.testnet).cloned(),
             asked: RequestedExperiment { experiment, document, file: documents::name(self.path) },
             path: self.path.to_owned(),
-            testnet_file: args.file.clone(),
+            testnet_file: testnet_file.map(Path::to_owned),
             overrides,
         })
     }

@@ -92,6 +92,8 @@ pub(super) enum Output {
     Json,
     /// Both to standard error.
     Aside,
+    /// Nowhere, for a command that prints a line for each of its runs. Errors still go to standard error.
+    Quiet,
 }
 
 /// A run that has its verdict.
@@ -164,7 +166,7 @@ impl<'a> Run<'a> {
         self.prepare()?;
         self.testnet = Some(testnet.clone());
         let nodes = netsplit_spec::node_names(testnet);
-        say(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
+        self.tell(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
         let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
             Ok(launched) => launched,
             // A testnet of that name may belong to another user: its logs are not read.
@@ -204,6 +206,12 @@ impl<'a> Run<'a> {
         self.conclude(ended, &nodes).await
     }
 
+    fn tell(&self, line: &str) {
+        if self.options.output != Output::Quiet {
+            say(line);
+        }
+    }
+
     fn prepare(&self) -> Result<(), Usage> {
         self.options.report.map_or(Ok(()), report::prepare)
     }
@@ -211,9 +219,9 @@ impl<'a> Run<'a> {
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
         let patience = self.options.timeout.unwrap_or_else(|| start::patience(self.target, testnet)).0;
         tokio::select! {
-            state = start::first_final(launched, patience) => {
+            state = start::wait_for_first_final(launched, patience, self.options.output == Output::Quiet) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
-                say(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
+                self.tell(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
             }
             signal = self.interrupt.asked() => return Ok(Ended::before_up(signal)),
         }
@@ -224,7 +232,7 @@ impl<'a> Run<'a> {
     async fn follow(&mut self, handle: &dyn Handle) -> Result<Ended> {
         self.is_up = true;
         match self.interrupt.unless_asked(page::for_run(handle)).await {
-            Ok(address) => say(&address),
+            Ok(address) => self.tell(&address),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }
         // A signal waits for this: an experiment that was made without our knowing could not be aborted.
@@ -306,9 +314,9 @@ impl<'a> Run<'a> {
             match about.and_then(|about| self.keep_report(wanted, &outcome, &about, &written)) {
                 Ok(dir) => {
                     has_report = dir == wanted;
-                    say(&format!("report: {}", dir.join("report.html").display()));
+                    self.tell(&format!("report: {}", dir.join("report.html").display()));
                     if !written.is_empty() {
-                        say(&format!(
+                        self.tell(&format!(
                             "logs of the nodes: {}",
                             dir.join(logs::FOLDER).join("*.log").display()
                         ));
@@ -317,7 +325,7 @@ impl<'a> Run<'a> {
                 Err(error) => say(&format!("error: cannot write the report: {error:#}")),
             }
         } else if !written.is_empty() {
-            say("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
+            self.tell("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
         }
         match self.options.output {
             Output::Text => print_verdict(&format!("\n{}", outcome.summary())),
@@ -326,6 +334,7 @@ impl<'a> Run<'a> {
                     .context("cannot write the verdict as JSON")?,
             ),
             Output::Aside => say(&format!("\n{}", outcome.summary())),
+            Output::Quiet => {}
         }
         Ok(Finished { outcome, has_report })
     }
@@ -387,7 +396,8 @@ async fn print_events(
         }
         story.see(&event);
         let line = format!("{:>7.1}s  {:<18} {}", event.at_ms as f64 / 1000.0, event.kind, event.text);
-        if output != Output::Text || print(&line).is_err() {
+        let is_done = output == Output::Quiet || (output == Output::Text && print(&line).is_ok());
+        if !is_done {
             say(&line);
         }
     }
@@ -400,6 +410,11 @@ pub(super) fn print_verdict(text: &str) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => say(text),
         Err(error) => say(&format!("error: cannot write to standard output: {error}\n{text}")),
     }
+}
+
+/// The same for a command that ends with JSON or with a summary.
+pub(super) fn print_result(is_json: bool, json: &serde_json::Value, summary: &str) {
+    print_verdict(&if is_json { format!("{json:#}") } else { format!("\n{}", summary.trim_end()) });
 }
 
 /// A full or closed standard output must not cost the verdict, so the caller gets the error.

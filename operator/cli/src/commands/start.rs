@@ -55,7 +55,16 @@ fn narrow_links(testnet: &Testnet) -> String {
 /// Waits until every node holds a final block, a new one where it had some already. Shows progress on
 /// standard error.
 pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<State> {
-    let spinner = spinner();
+    wait_for_first_final(launched, timeout, false).await
+}
+
+/// The same, and `is_quiet` shows no progress.
+pub async fn wait_for_first_final(
+    launched: &mut Launched,
+    timeout: Duration,
+    is_quiet: bool,
+) -> Result<State> {
+    let spinner = if is_quiet { ProgressBar::hidden() } else { spinner() };
     let deadline = tokio::time::Instant::now() + timeout;
     let mut last = String::from("no state was received");
     let mut problem = String::new();
@@ -86,7 +95,7 @@ pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<S
         problem.clone_from(&state.problem);
         if problem != printed && tokio::time::Instant::now() >= quiet_until {
             printed.clone_from(&problem);
-            if !printed.is_empty() {
+            if !printed.is_empty() && !is_quiet {
                 quiet_until = tokio::time::Instant::now() + BETWEEN_PROBLEMS;
                 spinner.suspend(|| eprintln!("{} waits: {printed}", state.name));
             }

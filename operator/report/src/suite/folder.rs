@@ -5,8 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, Result, anyhow};
-use netsplit_host::{Usage, disk};
+use anyhow::{Context as _, Result};
+use netsplit_host::Usage;
 use serde_json::Value;
 
 use super::{Suite, index};
@@ -23,13 +23,7 @@ pub(super) const RUNS: &str = "runs";
 /// As [`crate::prepare`]. The names of a suite's files are common ones, so those of others are not replaced.
 pub fn prepare(dir: &Path) -> Result<(), Usage> {
     crate::prepare(dir)?;
-    match [JSON, INDEX, MARKDOWN].map(|name| dir.join(name)).iter().find(|file| file.exists()) {
-        None => Ok(()),
-        Some(file) => Err(Usage(format!(
-            "the report would replace {}, which is not part of an earlier one: remove it, or name another folder",
-            file.display()
-        ))),
-    }
+    crate::ensure_free(dir, &[JSON, INDEX, MARKDOWN])
 }
 
 impl Suite {
@@ -43,12 +37,7 @@ impl Suite {
             (STYLES, html::STYLE.to_owned()),
             (INDEX, index::render(self)),
         ];
-        for (name, text) in files {
-            let path = dir.join(name);
-            disk::replace(&path, text.as_bytes())
-                .map_err(|error| anyhow!(disk::cannot_write(&path, &error)))?;
-        }
-        Ok(())
+        crate::replace_all(dir, files)
     }
 }
 

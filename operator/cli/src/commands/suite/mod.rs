@@ -4,7 +4,7 @@ pub mod plan;
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use netsplit_plan::experiment::ExitCode;
 use netsplit_report::{
     About,
@@ -37,7 +37,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Ex
     }
     runner.run_all(&jobs).await;
     interrupt.ends_anyway();
-    runner.conclude()
+    Ok(runner.conclude())
 }
 
 /// The jobs, if none has a problem.
@@ -137,16 +137,11 @@ impl Runner<'_> {
             .map(|()| dir)
     }
 
-    fn conclude(&self) -> Result<ExitCode> {
+    fn conclude(&self) -> ExitCode {
         if let Some(dir) = self.write_report() {
             eprintln!("\nreport of the suite: {}", dir.join(suite::INDEX).display());
         }
-        let text = if self.args.json {
-            serde_json::to_string_pretty(&self.suite.json()).context("cannot write the verdict as JSON")?
-        } else {
-            format!("\n{}", self.suite.summary().trim_end())
-        };
-        run::print_verdict(&text);
-        Ok(self.suite.tally().exit_code())
+        run::print_result(self.args.json, &self.suite.json(), &self.suite.summary());
+        self.suite.tally().exit_code()
     }
 }

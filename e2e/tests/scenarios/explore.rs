@@ -1,0 +1,56 @@
+//! Short real searches on a node with a planted defect. `make soak` has the long ones.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+use std::time::Duration;
+
+use netsplit_e2e::{Lab, exit};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+const LIMIT: Duration = Duration::from_mins(4);
+
+/// Its nodes fork when one but the first is killed.
+fn torn(lab: &Lab) -> String {
+    lab.write("flawed.py", include_str!("../../chains/flawed.py"));
+    include_str!("../../chains/flawed.yaml").replace("--defect=none", "--defect=torn")
+}
+
+#[test]
+fn a_search_goes_on_after_ctrl_c_and_leaves_a_file_that_fails_by_its_one_fault() {
+    let lab = Lab::new();
+    lab.write("flawed.yaml", &torn(&lab));
+    let explore_until = |text: &str| {
+        let options =
+            "explore flawed.yaml --seed 1 --kinds kill,pause --lengths 1s --for 1h --json --report out";
+        let mut search = lab.start(&options.split(' ').collect::<Vec<_>>());
+        search.wait_for(text, LIMIT);
+        search.signal(Signal::SIGINT);
+        let ended = search.wait(LIMIT);
+        assert_eq!(ended.code, Some(exit::FAILED), "{ended:#?}");
+        lab.assert_nothing_left();
+        serde_json::from_str::<Value>(&ended.stdout).unwrap()
+    };
+    let first = explore_until("finding 1: ");
+    let second = explore_until("finding 1 failed in ");
+    assert!(second["lastedMs"].as_u64() > first["lastedMs"].as_u64(), "{first:#}{second:#}");
+    let [finding] = second["findings"].as_array().unwrap().as_slice() else { panic!("{second:#}") };
+    assert_eq!((&finding["reason"], &finding["stage"]), (&json!("Fork"), &json!("done")), "{finding:#}");
+    let [fault] = finding["faults"].as_array().unwrap().as_slice() else { panic!("{finding:#}") };
+    assert_eq!(fault["kill"].as_array().map(Vec::len), Some(1), "{finding:#}");
+    assert!(lab.work().join("out/findings/1/report/node-logs/n-1.log").exists());
+
+    std::fs::remove_file(lab.work().join("flawed.py")).unwrap();
+    let (code, outcome) = lab.experiment("out/findings/1/experiment.yaml");
+    assert!(code == exit::FAILED && outcome.words().contains("agreement: Failed"), "{}", outcome.words());
+}
+
+#[test]
+fn a_sweep_gives_each_run_its_value() {
+    let lab = Lab::new();
+    let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: crash}\n\
+                      spec: {testnet: flawed, faults: [{at: 1s, for: 1s, kill: [n]}], expect: [{recover: {within: 30s}}]}\n";
+    lab.write("crash.yaml", &(torn(&lab) + experiment));
+    let swept = lab.json(&["sweep", "crash.yaml", "--vary", "spec.nodes[n].count=1..2", "--repeat", "1"]);
+    assert_eq!(swept["shape"], json!({ "kind": "edge", "below": "1", "above": "2", "passesBelow": true }));
+}

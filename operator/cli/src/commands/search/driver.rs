@@ -1,0 +1,213 @@
+//! Runs what a [`Search`] asks for, each on a new testnet, and keeps the files of its findings.
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, Result};
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use netsplit_explore::{Event, Generator, Job, Limits, Purpose, Search, Style, Trial};
+use netsplit_plan::experiment::{ExitCode, Phase};
+use netsplit_report::search::{Folder, View};
+use netsplit_spec::{Experiment, Testnet};
+
+use crate::{
+    cli::SearchArgs,
+    commands::{
+        request,
+        run::{self, Finished, Options, Output, Run},
+    },
+    output,
+    shutdown::{Interrupt, Signal},
+    targets::Target,
+};
+
+pub struct Driver<'a> {
+    pub target: &'a dyn Target,
+    pub args: &'a SearchArgs,
+    pub title: String,
+    /// What messages call the source of its experiments.
+    pub file: String,
+    pub testnet: Testnet,
+    /// Absent if an experiment was given.
+    pub generator: Option<&'a Generator>,
+    pub seed: Option<u64>,
+    pub limits: Limits,
+    pub folder: Folder,
+}
+
+/// A job whose testnet is gone.
+struct Done {
+    job: Job,
+    /// Where its report is.
+    slot: usize,
+    lasted: Duration,
+    finished: Result<Finished>,
+}
+
+impl Driver<'_> {
+    pub async fn run(&self, mut search: Search) -> Result<ExitCode> {
+        output::outlive_reader();
+        let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+        if search.counts.runs() > 0 {
+            let place = self.folder.path().display();
+            let found = search.found().count();
+            eprintln!("going on after run {} in {place}; findings so far: {found}", search.counts.runs());
+        }
+        self.folder.write(&self.view(&search))?;
+        let ended = self.run_all(&mut search, &interrupt).await;
+        interrupt.ends_anyway();
+        let view = self.view(&search);
+        let written = self.folder.write(&view).and_then(|()| self.folder.remove_running());
+        if let Err(error) = ended.and(written) {
+            if search.counts.runs() == 0 {
+                return Err(error);
+            }
+            // What was found stands.
+            eprintln!("error: {error:#}");
+        }
+        eprintln!("\nreport: {}", self.folder.page().display());
+        run::print_result(self.args.json, &view.json(), &view.summary(&self.folder));
+        Ok(search.exit_code())
+    }
+
+    /// After a signal or an error no run begins, and those under way end in order.
+    async fn run_all(&self, search: &mut Search, interrupt: &Interrupt) -> Result<()> {
+        let mut running = FuturesUnordered::new();
+        let mut free: BTreeSet<usize> = (1..=self.limits.jobs).collect();
+        let mut clock = Instant::now();
+        let mut ended = Ok(());
+        loop {
+            while ended.is_ok()
+                && !interrupt.is_asked()
+                && let Some(job) = search.next(self.generator, self.limits)
+            {
+                let slot = free.pop_first().context("the search wants more testnets than it may have")?;
+                running.push(self.run_one(job, slot, interrupt));
+            }
+            let Some(done) = running.next().await else { return ended };
+            search.pass(std::mem::replace(&mut clock, Instant::now()).elapsed());
+            free.insert(done.slot);
+            ended = ended.and(self.take(search, done, interrupt.is_asked()));
+        }
+    }
+
+    async fn run_one(&self, job: Job, slot: usize, interrupt: &Interrupt) -> Done {
+        let since = Instant::now();
+        let report = self.folder.running(slot);
+        let options = Options {
+            report: Some(&report),
+            is_in_suite: true,
+            timeout: self.args.timeout,
+            keep: false,
+            output: Output::Quiet,
+        };
+        let finished = async {
+            let testnet = renamed(job.case.testnet(&self.testnet));
+            let experiment = Experiment { testnet: testnet.name.clone(), ..job.case.experiment.clone() };
+            let asked = request::made(experiment, &self.file)?;
+            Run::new(self.target, &asked, options, interrupt).on_new(&testnet).await
+        };
+        let finished = finished.await;
+        Done { job, slot, lasted: since.elapsed(), finished }
+    }
+
+    fn take(&self, search: &mut Search, done: Done, is_interrupted: bool) -> Result<()> {
+        let Done { job, slot, lasted, finished } = done;
+        let Finished { outcome, has_report } = finished?;
+        if is_interrupted && outcome.verdict.phase != Phase::Failed {
+            return Ok(());
+        }
+        let trial = Trial::of(&outcome.verdict);
+        let why = match &trial {
+            Trial::Passed => String::new(),
+            Trial::Failed(failures) => {
+                failures.first().map(|first| format!(": {}", first.title())).unwrap_or_default()
+            }
+            Trial::Invalid(reason) => format!(": {reason}"),
+        };
+        let seconds = search.round_lasted().as_secs();
+        eprintln!("{:>3}:{:02}  {}{why}  {}", seconds / 60, seconds % 60, outcome.verdict.phase, label(&job));
+        let events = search.record(job, &trial, lasted, &self.testnet);
+        anyhow::ensure!(
+            has_report,
+            "the search ends, since {} takes no report",
+            self.folder.path().display()
+        );
+        if let Trial::Invalid(reason) = &trial {
+            self.folder.keep_invalid(&reason.to_string(), slot)?;
+        }
+        for event in events {
+            eprintln!("        {}", self.apply(search, &event, slot)?);
+        }
+        // A pipeline may kill the command at any time.
+        self.folder.write(&self.view(search))
+    }
+
+    /// Returns the event in words.
+    fn apply(&self, search: &Search, event: &Event, slot: usize) -> Result<String> {
+        Ok(match *event {
+            Event::Found(number) => {
+                self.folder.add_finding(number, slot)?;
+                let detail = search.finding(number).map(|finding| finding.failure.detail.as_str());
+                format!("finding {number}: {}", detail.unwrap_or_default())
+            }
+            Event::Shrunk(number) => {
+                self.folder.shrink_finding(number, slot)?;
+                format!("finding {number} is smaller now")
+            }
+            Event::SeenAgain(number) => format!("finding {number} again"),
+            Event::Settled(number) => {
+                let words = search.finding(number).map(|one| format!("{}; {}", one.rate, one.progress()));
+                format!("finding {number} {}", words.unwrap_or_default())
+            }
+            Event::Merged { finding, into } => {
+                self.folder.remove_finding(finding)?;
+                format!("finding {finding} is the same as finding {into}")
+            }
+            Event::Jobs(count) => format!("testnets at a time, by the host's load: {count}"),
+        })
+    }
+
+    fn view<'a>(&'a self, search: &'a Search) -> View<'a> {
+        let kinds = self.generator.map(Generator::kinds).unwrap_or_default();
+        View { title: &self.title, search, seed: self.seed, kinds }
+    }
+}
+
+/// With the same seed, and a name of its own: other runs and the user's testnet may be up beside it.
+fn renamed(testnet: Testnet) -> Testnet {
+    let suffix = format!("-{:05x}", rand::random_range(0..1_u32 << 20));
+    let name = testnet.name.clone();
+    let mut renamed = Testnet { name: format!("{name}{suffix}"), seed: Some(testnet.seed()), ..testnet };
+    if netsplit_spec::validate_testnet(&renamed).is_err() {
+        // The name has become too long. It is ASCII.
+        renamed.name = format!("{}{suffix}", &name[..name.len().saturating_sub(suffix.len()).max(1)]);
+    }
+    renamed
+}
+
+/// What a job is, in one line.
+fn label(job: &Job) -> String {
+    /// Further faults are counted.
+    const NAMED: usize = 3;
+    let name = &job.case.experiment.name;
+    match &job.purpose {
+        Purpose::Explore { style: Style::Storm, .. } => {
+            format!("{name}, a storm: {}", job.case.lines().join("; "))
+        }
+        Purpose::Explore { style: Style::Mix, kinds } => {
+            format!("{name}: {}", kinds.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", "))
+        }
+        Purpose::Reproduce => name.clone(),
+        Purpose::Probe => format!("measuring {} for storms", job.case.lines().concat()),
+        Purpose::Finding(number) => match job.case.lines() {
+            lines if lines.is_empty() => format!("finding {number} without a fault"),
+            lines if lines.len() > NAMED => {
+                format!("finding {number} with {} faults", job.case.experiment.faults.len())
+            }
+            lines => format!("finding {number} with {}", lines.join("; ")),
+        },
+    }
+}

@@ -1,0 +1,164 @@
+//! `netsplit explore` and `netsplit shrink`: from the command line to a [`Search`].
+
+mod driver;
+
+use anyhow::{Context as _, Result};
+use netsplit_explore::{Case, Generator, Limits, Search, Settings};
+use netsplit_plan::experiment::ExitCode;
+use netsplit_report::search::{Earlier, Folder};
+use netsplit_spec::{Document, Experiment, Testnet, format_duration};
+use serde_json::json;
+
+use self::driver::Driver;
+use super::request;
+use crate::{
+    checks,
+    cli::{ExploreArgs, ShrinkArgs},
+    documents, overrides,
+    problem::Usage,
+    targets::Target,
+};
+
+/// The highest rate of a testnet's `load`.
+const MOST_LOAD: u64 = 1_000_000;
+
+pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
+    let Subject { testnet, settings, generator, experiments } = Subject::read(args)?;
+    // Their mistakes have a line in the user's file, unlike those of a generated experiment.
+    for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
+        checks::ensure(experiment, &testnet, target.kind())?;
+    }
+    target.check(&testnet).await?;
+    let folder = Folder::open(&args.report, json!({ "testnet": testnet, "settings": settings }))?;
+    let mut search = resumed(&folder)?.unwrap_or_default();
+    if search.is_over() {
+        search.go_on();
+    }
+    let kinds: Vec<&str> = generator.kinds().iter().map(|kind| kind.as_str()).collect();
+    eprintln!(
+        "exploring {} for {} with seed {}: {}\neach run expects agreement, no exit, recovery within {}{}",
+        testnet.name,
+        format_duration(args.lasts.0),
+        settings.seed,
+        kinds.join(", "),
+        format_duration(generator.recover()),
+        match settings.checks.len() {
+            0 => String::new(),
+            count => format!(", and the checks in {} ({count})", documents::name(&args.path)),
+        }
+    );
+    let driver = Driver {
+        target,
+        args: &args.common,
+        title: format!("explore {}", testnet.name),
+        file: documents::name(&args.path),
+        testnet,
+        generator: Some(&generator),
+        seed: Some(settings.seed),
+        limits: Limits { time: args.lasts.0, jobs: args.jobs.into() },
+        folder,
+    };
+    driver.run(search).await
+}
+
+pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> {
+    let request = request::one(&args.experiment, &args.common.set.overrides())?;
+    let testnet = request.find_testnet()?;
+    request.validate(&testnet)?;
+    let experiment = request.asked.experiment;
+    checks::ensure(&experiment, &testnet, target.kind())?;
+    target.check(&testnet).await?;
+    let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }))?;
+    let title = format!("shrink {}", experiment.name);
+    // The nodes' program may have been mended since a search that is over.
+    let search = if let Some(search) = resumed(&folder)?.filter(|search| !search.is_over()) {
+        search
+    } else {
+        folder.clear()?;
+        Search::shrinking(Case { experiment, load: None })
+    };
+    let driver = Driver {
+        target,
+        args: &args.common,
+        title,
+        file: request.asked.file,
+        testnet,
+        generator: None,
+        seed: None,
+        limits: Limits { time: args.lasts.0, jobs: 1 },
+        folder,
+    };
+    driver.run(search).await
+}
+
+/// Prints a file that `netsplit run` takes as a suite. Its storms have the load of all other runs.
+pub fn dry_run(args: &ExploreArgs) -> Result<()> {
+    let Subject { testnet, generator, .. } = Subject::read(args)?;
+    let cases: Vec<Case> =
+        (1..=args.dry_run.unwrap_or(1)).map(|number| generator.draw(number, None).case).collect();
+    let testnet = cases.first().map(|case| case.testnet(&testnet));
+    let experiments: Vec<Experiment> = cases.into_iter().map(|case| case.experiment).collect();
+    print!("{}", netsplit_report::yaml_of(testnet.as_ref(), &experiments)?);
+    Ok(())
+}
+
+/// The search that the folder holds. Another one is refused: its findings would be lost.
+fn resumed(folder: &Folder) -> Result<Option<Search>, Usage> {
+    match folder.earlier()? {
+        Earlier::None => Ok(None),
+        Earlier::Same(search) => Ok(Some(*search)),
+        Earlier::Other => Err(Usage(format!(
+            "{} holds a search with another file or other options: remove it, or name another folder with --report",
+            folder.path().display()
+        ))),
+    }
+}
+
+/// What `explore` is asked to search.
+struct Subject {
+    testnet: Testnet,
+    settings: Settings,
+    generator: Generator,
+    /// Those of the file that run on the testnet.
+    experiments: Vec<Experiment>,
+}
+
+impl Subject {
+    fn read(args: &ExploreArgs) -> Result<Self> {
+        let set = args.common.set.overrides();
+        let all = documents::read(&args.path, &set)?;
+        let testnet = documents::testnet(all.clone(), &documents::name(&args.path), args.name.as_deref())?;
+        let own = |document| match document {
+            Document::Experiment(experiment) if experiment.testnet == testnet.name => Some(experiment),
+            _ => None,
+        };
+        let experiments: Vec<Experiment> = all.into_iter().filter_map(own).collect();
+        overrides::ensure_used(&set, &overrides::origins(&testnet))?;
+        let mut checks = Vec::new();
+        for check in experiments.iter().flat_map(Generator::checks_in) {
+            if !checks.contains(check) {
+                checks.push(check.clone());
+            }
+        }
+        if args.load.is_some_and(|rate| !(1..=MOST_LOAD).contains(&rate.0)) {
+            return Err(Usage(format!("--load must be from 1/s to {MOST_LOAD}/s")).into());
+        }
+        let mut kinds = args.kinds.clone();
+        kinds.sort();
+        kinds.dedup();
+        let settings = Settings {
+            seed: args.seed.unwrap_or_else(|| testnet.seed()),
+            kinds,
+            shortest: args.lengths.map(|lengths| lengths.shortest.0),
+            longest: args.lengths.map(|lengths| lengths.longest.0),
+            recover: args.recover.map(|recover| recover.0),
+            storm_load: args.load.map(|rate| rate.0 as u32),
+            checks,
+            folder: experiments.iter().find_map(|experiment| experiment.folder.clone()),
+        };
+        let generator =
+            Generator::new(&testnet, settings.clone()).map_err(|refusal| Usage(refusal.to_string()));
+        let generator = generator.with_context(|| format!("cannot explore {}", testnet.name))?;
+        Ok(Self { testnet, settings, generator, experiments })
+    }
+}

@@ -1,0 +1,118 @@
+//! `netsplit sweep`: one experiment with many values of one field, each on a new testnet.
+
+use anyhow::{Context as _, Result};
+use netsplit_explore::{Trial, sweep::Sweep};
+use netsplit_plan::experiment::ExitCode;
+use netsplit_report::sweep::{self as report, View};
+use netsplit_spec::{Override, Testnet};
+
+use super::{
+    request::{self, Request},
+    run::{self, Options, Output, Run},
+};
+use crate::{
+    checks,
+    cli::SweepArgs,
+    output,
+    problem::Usage,
+    shutdown::{Interrupt, Signal},
+    targets::Target,
+};
+
+pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
+    let lowest = Variant::at(args, args.vary.low)?;
+    for variant in [&lowest, &Variant::at(args, args.vary.high)?] {
+        checks::ensure(&variant.request.asked.experiment, &variant.testnet, target.kind())?;
+        target.check(&variant.testnet).await?;
+    }
+    args.report.as_deref().map_or(Ok(()), report::prepare)?;
+    output::outlive_reader();
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    let mut sweeper = Sweeper {
+        target,
+        args,
+        experiment: lowest.request.asked.experiment.name,
+        sweep: Sweep::new(args.vary.clone(), args.repeat),
+        runs: Vec::new(),
+    };
+    let ended = sweeper.run_all(&interrupt).await;
+    interrupt.ends_anyway();
+    if let Err(error) = ended {
+        if sweeper.runs.is_empty() {
+            return Err(error);
+        }
+        // The runs so far stand.
+        eprintln!("error: {error:#}");
+    }
+    let view = sweeper.view();
+    match args.report.as_deref().map(|dir| view.write(dir)) {
+        Some(Ok(page)) => eprintln!("\nreport: {}", page.display()),
+        Some(Err(error)) => eprintln!("error: cannot write the report: {error:#}"),
+        None => {}
+    }
+    run::print_result(args.common.json, &view.json(), &view.summary());
+    Ok(if sweeper.sweep.is_conclusive() { ExitCode::Passed } else { ExitCode::Invalid })
+}
+
+/// The files with one value in the field.
+struct Variant {
+    request: Request,
+    testnet: Testnet,
+}
+
+impl Variant {
+    fn at(args: &SweepArgs, value: u64) -> Result<Self> {
+        let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
+        let read = || {
+            let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;
+            let request = request::one(&args.experiment, &args.common.set.and(varied))?;
+            let testnet = request.locate(&[])?.testnet;
+            request.ensure_overrides_used(Some(&testnet))?;
+            request.validate(&testnet)?;
+            anyhow::Ok(Self { request, testnet })
+        };
+        read().with_context(|| format!("with {assignment}"))
+    }
+}
+
+struct Sweeper<'a> {
+    target: &'a dyn Target,
+    args: &'a SweepArgs,
+    experiment: String,
+    sweep: Sweep,
+    runs: Vec<report::Run>,
+}
+
+impl Sweeper<'_> {
+    async fn run_all(&mut self, interrupt: &Interrupt) -> Result<()> {
+        let args = self.args;
+        while let Some(value) = self.sweep.next() {
+            // A pipeline may kill the command at any time.
+            args.report.as_deref().map(|dir| self.view().write(dir)).transpose()?;
+            let Variant { request, testnet } = Variant::at(args, value)?;
+            let folder = args.report.as_deref().map(|dir| report::folder_of(dir, self.runs.len() + 1));
+            let options = Options {
+                report: folder.as_deref(),
+                is_in_suite: true,
+                timeout: args.common.timeout,
+                keep: false,
+                output: Output::Quiet,
+            };
+            eprintln!("[{}] {}={}", self.runs.len() + 1, args.vary.path, args.vary.text(value));
+            let finished = Run::new(self.target, &request.asked, options, interrupt).on_new(&testnet).await?;
+            if interrupt.is_asked() {
+                break;
+            }
+            let verdict = finished.outcome.verdict;
+            let why = verdict.reasons.first().map(|reason| format!(": {reason}"));
+            eprintln!("    {}{}", verdict.phase, why.unwrap_or_default());
+            self.sweep.record(value, &Trial::of(&verdict));
+            self.runs.push(report::Run { value, verdict });
+        }
+        Ok(())
+    }
+
+    fn view(&self) -> View<'_> {
+        View { experiment: &self.experiment, sweep: &self.sweep, runs: &self.runs }
+    }
+}

@@ -1,0 +1,117 @@
+//! An experiment with the load that it runs under.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use netsplit_spec::{Experiment, Fault, FaultKind, Load, Testnet, format_duration};
+use serde::{Deserialize, Serialize};
+
+use crate::Family;
+
+/// All that a search varies. The rest of the testnet stays as its user wrote it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Case {
+    pub experiment: Experiment,
+    /// Transfers a second, in place of the testnet's own rate.
+    pub load: Option<u32>,
+}
+
+impl Case {
+    /// The testnet that it runs on.
+    pub fn testnet(&self, own: &Testnet) -> Testnet {
+        let mut testnet = own.clone();
+        if let Some(transfers_per_second) = self.load {
+            let plain =
+                Load { transfers_per_second, accounts: Load::DEFAULT_ACCOUNTS, mix: None, offers: None };
+            testnet.load = Some(Load { transfers_per_second, ..own.load.unwrap_or(plain) });
+        }
+        testnet
+    }
+
+    /// How long it takes if the chain recovers at once.
+    pub fn planned(&self) -> Duration {
+        let healed = self.experiment.faults.iter().map(last_heal).max();
+        healed.unwrap_or(self.experiment.baseline()) + self.experiment.settle()
+    }
+
+    pub fn families(&self) -> BTreeSet<Family> {
+        self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).collect()
+    }
+
+    /// One line for each fault, and one for the load.
+    pub fn lines(&self) -> Vec<String> {
+        let load = self.load.map(|rate| format!("a load of {rate}/s"));
+        self.experiment.faults.iter().map(describe).chain(load).collect()
+    }
+
+    pub(crate) fn is_valid(&self, own: &Testnet) -> bool {
+        netsplit_spec::validate(&self.experiment, &self.testnet(own)).is_ok()
+    }
+
+    /// Without the expectations that need a fault, a load or a feature which is not there.
+    pub(crate) fn with_fitting_expectations(mut self, own: &Testnet) -> Self {
+        let mut alone = self.clone();
+        self.experiment.expect.retain(|expectation| {
+            alone.experiment.expect = vec![expectation.clone()];
+            alone.is_valid(own)
+        });
+        self
+    }
+}
+
+/// When its last occurrence ends.
+pub(crate) fn last_heal(fault: &Fault) -> Duration {
+    let further = fault.repeat.map_or(0, |repeat| repeat.saturating_sub(1));
+    fault.at + fault.every.unwrap_or_default() * further + fault.lasts
+}
+
+/// The lists of nodes in a fault, in the order in which they are written.
+pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
+    match kind {
+        FaultKind::Partition { partition, .. } => partition.iter_mut().collect(),
+        FaultKind::Cut { cut } => vec![&mut cut.from, &mut cut.to],
+        FaultKind::Link { link } => vec![&mut link.from, &mut link.to],
+        FaultKind::Kill { kill: nodes }
+        | FaultKind::KillOne { kill: nodes, .. }
+        | FaultKind::Pause { pause: nodes }
+        | FaultKind::PauseOne { pause: nodes, .. }
+        | FaultKind::Restart { restart: nodes }
+        | FaultKind::Leave { leave: nodes }
+        | FaultKind::Join { join: nodes }
+        | FaultKind::Upgrade { upgrade: nodes, .. }
+        | FaultKind::Clock { clock: nodes, .. }
+        | FaultKind::SlowDisk { disk: nodes, .. }
+        | FaultKind::FullDisk { disk: nodes, .. } => vec![nodes],
+    }
+}
+
+/// `kill member-0 at 1s for 2s, 10 times`.
+fn describe(fault: &Fault) -> String {
+    /// Further nodes of a list are counted.
+    const NAMED: usize = 4;
+    let names = |nodes: &mut Vec<String>| match nodes.split_at_checked(NAMED) {
+        Some((named, others)) if !others.is_empty() => {
+            format!("{} and {} more", named.join(","), others.len())
+        }
+        _ => nodes.join(","),
+    };
+    let lists: Vec<String> = lists_of(&mut fault.kind.clone()).into_iter().map(names).collect();
+    let between = |is_one_way| lists.join(if is_one_way { " -> " } else { " <-> " });
+    let nodes = lists.join(" | ");
+    let what = match &fault.kind {
+        FaultKind::Partition { .. } => format!("partition {nodes}"),
+        FaultKind::Cut { cut } => format!("cut {}", between(cut.one_way)),
+        FaultKind::Link { link } => {
+            let fields: Vec<String> =
+                link.links.fields().map(|(name, value)| format!("{name} {value}")).collect();
+            format!("{} on {}", fields.join(", "), between(link.one_way))
+        }
+        FaultKind::KillOne { process, .. } => format!("kill {process} of {nodes}"),
+        FaultKind::PauseOne { process, .. } => format!("pause {process} of {nodes}"),
+        FaultKind::Clock { offset, .. } => format!("clock of {nodes} off by {offset}"),
+        FaultKind::SlowDisk { delay, .. } => format!("disk of {nodes} slower by {}", format_duration(*delay)),
+        other => format!("{} {nodes}", other.of_nodes().map_or("fault", |(fault, _)| fault.as_str())),
+    };
+    let start = fault.height.map_or_else(|| format_duration(fault.at), |height| format!("height {height}"));
+    let times = fault.repeat.map(|repeat| format!(", {repeat} times")).unwrap_or_default();
+    format!("{what} at {start} for {}{times}", format_duration(fault.lasts))
+}

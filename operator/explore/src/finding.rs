@@ -1,0 +1,234 @@
+//! One failure, from the run that showed it to its smallest case.
+//!
+//! A case replaces a larger one only after it was seen to fail in the same way. So too few tries can leave a
+//! finding larger than it has to be, and never leave one that does not fail.
+
+use std::{fmt, time::Duration};
+
+use netsplit_plan::experiment::Reason;
+use netsplit_spec::Testnet;
+use serde::{Deserialize, Serialize};
+
+use crate::{Case, Failure, Trial, smaller::Pass};
+
+/// The judged runs that a rate is told from.
+pub(crate) const RUNS: u32 = 5;
+/// A case that has failed so often in a row is shrunk without further repeats.
+const RELIABLE: u32 = 3;
+/// A case is given up after so many runs that prove nothing.
+pub(crate) const MOST_INVALID: u32 = 3;
+/// The chance that a candidate which fails as often as the first case passes all its tries.
+const MISS_CHANCE: f64 = 0.2;
+
+/// How often one case has failed with a finding's symptom.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rate {
+    pub failed: u32,
+    /// Those that passed or failed.
+    pub runs: u32,
+    pub invalid: u32,
+}
+
+impl Rate {
+    pub(crate) fn count(&mut self, trial: &Trial, has_failed: bool) {
+        self.failed += u32::from(has_failed);
+        self.runs += u32::from(trial.is_judged());
+        self.invalid += u32::from(!trial.is_judged());
+    }
+
+    pub(crate) fn is_complete(self) -> bool {
+        self.runs >= RUNS || self.invalid >= MOST_INVALID
+    }
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "failed in {} of {} run{}", self.failed, self.runs, if self.runs == 1 { "" } else { "s" })
+    }
+}
+
+/// What is done with a finding next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Stage {
+    /// Its first case runs again.
+    Repeating,
+    Shrinking,
+    /// Its smallest case runs again.
+    Confirming,
+    Done,
+    /// A slow recovery that did not come again. It does not count.
+    Dismissed,
+}
+
+/// A failure that a search has seen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// From 1; the name of its folder.
+    pub number: u32,
+    /// As the last failing run of `case` showed it.
+    pub failure: Failure,
+    pub stage: Stage,
+    /// The smallest case that has failed.
+    pub case: Case,
+    pub rate: Rate,
+    /// The first case and its rate, once a smaller one has replaced it.
+    pub original: Option<Original>,
+    /// The generated runs that showed it.
+    pub seen: u32,
+    /// How long its last failing run took.
+    pub(crate) lasted: Duration,
+    /// For its repeats and its shrinking.
+    pub(crate) spent: Duration,
+    pass: Pass,
+    /// The candidates of the pass that were rejected.
+    rejected: usize,
+    candidate: Option<Case>,
+    candidate_rate: Rate,
+}
+
+/// The case that showed a failure first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Original {
+    pub case: Case,
+    pub rate: Rate,
+}
+
+impl Finding {
+    /// `rate` includes the run that has failed.
+    pub(crate) fn new(number: u32, failure: Failure, case: Case, rate: Rate, lasted: Duration) -> Self {
+        Self {
+            number,
+            failure,
+            stage: Stage::Repeating,
+            case,
+            rate,
+            original: None,
+            seen: 1,
+            lasted,
+            spent: Duration::ZERO,
+            pass: Pass::FIRST,
+            rejected: 0,
+            candidate: None,
+            candidate_rate: Rate::default(),
+        }
+    }
+
+    /// Whether it fails the search. A slow recovery does until repeats have cleared it.
+    pub fn counts(&self) -> bool {
+        self.stage != Stage::Dismissed
+    }
+
+    /// How far it has come, in words.
+    pub fn progress(&self) -> String {
+        match (self.stage, &self.original) {
+            (Stage::Dismissed, _) => "it did not come again, and does not count".to_owned(),
+            (Stage::Done, None) if self.rate.failed == 1 => "too rare to be shrunk".to_owned(),
+            (Stage::Done, None) if self.needs_its_faults() => {
+                "not shrunk: it expects an effect of its faults".to_owned()
+            }
+            (Stage::Done, None) => "no smaller experiment failed".to_owned(),
+            (Stage::Done | Stage::Confirming, Some(first)) => {
+                let count = first.case.experiment.faults.len();
+                format!(
+                    "shrunk from {count} fault{}, which {}",
+                    if count == 1 { "" } else { "s" },
+                    first.rate
+                )
+            }
+            (_, Some(_)) => "shrunk in part: the time ended".to_owned(),
+            (_, None) => "not shrunk: the time ended".to_owned(),
+        }
+    }
+
+    /// The case that it wants to run next.
+    pub(crate) fn wanted(&self) -> Option<&Case> {
+        match self.stage {
+            Stage::Repeating | Stage::Confirming => Some(&self.case),
+            Stage::Shrinking => self.candidate.as_ref(),
+            Stage::Done | Stage::Dismissed => None,
+        }
+    }
+
+    /// Takes in a run of the [wanted](Self::wanted) case. Returns whether that has replaced a larger one.
+    pub(crate) fn record(&mut self, trial: &Trial, lasted: Duration, testnet: &Testnet) -> bool {
+        let failure = trial.shows(&self.failure.symptom);
+        self.spent += lasted;
+        if self.stage != Stage::Shrinking {
+            self.rate.count(trial, failure.is_some());
+            self.advance(testnet);
+            return false;
+        }
+        self.candidate_rate.count(trial, failure.is_some());
+        let first = self.original.as_ref().map_or(self.rate, |original| original.rate);
+        // One failure of a rare case may be luck, and would trade a file that often fails for one that seldom does.
+        let needed = if first.failed == first.runs { 1 } else { 2 };
+        let accepted = failure.filter(|_| self.candidate_rate.failed >= needed);
+        if let Some(failure) = accepted
+            && let Some(candidate) = self.candidate.take()
+        {
+            let case = std::mem::replace(&mut self.case, candidate);
+            self.original.get_or_insert(Original { case, rate: self.rate });
+            self.rate = self.candidate_rate;
+            self.failure = failure.clone();
+            self.lasted = lasted;
+            self.choose_candidate(testnet);
+            return true;
+        }
+        let allowed = tries(first) * (self.candidate_rate.failed + 1);
+        if self.candidate_rate.runs >= allowed || self.candidate_rate.invalid >= MOST_INVALID - 1 {
+            self.rejected += 1;
+            self.choose_candidate(testnet);
+        }
+        false
+    }
+
+    /// Ends the repeats when they have told enough.
+    pub(crate) fn advance(&mut self, testnet: &Testnet) {
+        let rate = self.rate;
+        let is_reliable = self.stage == Stage::Repeating && rate.failed == rate.runs && rate.runs >= RELIABLE;
+        if !rate.is_complete() && !is_reliable {
+            return;
+        }
+        if self.stage == Stage::Confirming {
+            self.stage = Stage::Done;
+        } else if rate.failed == 1 {
+            let is_cleared = self.failure.is_slow_recovery && rate.runs >= RUNS;
+            self.stage = if is_cleared { Stage::Dismissed } else { Stage::Done };
+        } else if self.needs_its_faults() {
+            self.confirm();
+        } else {
+            self.stage = Stage::Shrinking;
+            self.choose_candidate(testnet);
+        }
+    }
+
+    /// Any chain would miss such an expectation once its fault is weak enough.
+    fn needs_its_faults(&self) -> bool {
+        matches!(self.failure.symptom.reason, Reason::NotStalled | Reason::LineNotLogged)
+    }
+
+    fn choose_candidate(&mut self, testnet: &Testnet) {
+        self.candidate_rate = Rate::default();
+        loop {
+            self.candidate = self.pass.candidates(&self.case, testnet).nth(self.rejected);
+            if self.candidate.is_some() {
+                return;
+            }
+            let Some(next) = self.pass.next() else { return self.confirm() };
+            self.pass = next;
+            self.rejected = 0;
+        }
+    }
+
+    fn confirm(&mut self) {
+        self.stage = if self.rate.is_complete() { Stage::Done } else { Stage::Confirming };
+    }
+}
+
+/// The passing runs after which a candidate is rejected.
+fn tries(first: Rate) -> u32 {
+    let pass_chance = 1.0 - f64::from(first.failed) / f64::from(first.runs);
+    let tries = (MISS_CHANCE.ln() / pass_chance.ln()).ceil();
+    (tries as u32).clamp(1, RUNS)
+}

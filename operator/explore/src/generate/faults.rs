@@ -1,0 +1,207 @@
+//! Places faults in time and on nodes, so that each of them can be proven.
+
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
+
+use netsplit_spec::{Cut, Fault, FaultKind, LinkChange, Links, Offset, Rest, Share};
+use rand::{
+    RngExt as _,
+    seq::{IndexedRandom as _, SliceRandom as _},
+};
+use rand_chacha::ChaCha8Rng;
+
+use super::limits::Limits;
+use crate::{
+    Family, Kind,
+    case::{last_heal, lists_of},
+};
+
+/// Times are whole multiples of this, so that a person can read them.
+const STEP_MS: u64 = 100;
+/// A heal is proven by a node that runs, or by an open link. So long after it, no other fault takes either.
+const HEAL_PROOF: Duration = Duration::from_millis(700);
+/// A fault that fits nowhere after so many draws is left out.
+const DRAWS: usize = 8;
+const STORM_REPEATS: RangeInclusive<u32> = 4..=16;
+const LEADER: &str = "leader:next";
+
+/// The faults of one run.
+pub(super) struct Schedule<'a> {
+    limits: &'a Limits,
+    placed: Vec<Placed>,
+}
+
+struct Placed {
+    kind: Kind,
+    fault: Fault,
+    /// The nodes that it is aimed at: all of a fault of nodes, the smaller side of one of links.
+    targets: Vec<String>,
+    /// For so long from its start, no other fault may change its links.
+    proof: Duration,
+}
+
+impl<'a> Schedule<'a> {
+    pub fn new(limits: &'a Limits) -> Self {
+        Self { limits, placed: Vec::new() }
+    }
+
+    pub fn faults(&self) -> Vec<Fault> {
+        self.placed.iter().map(|one| one.fault.clone()).collect()
+    }
+
+    pub fn kinds(&self) -> BTreeSet<Kind> {
+        self.placed.iter().map(|one| one.kind).collect()
+    }
+
+    /// Adds a fault during the last one or just after it. The first fault always fits.
+    pub fn add(&mut self, kind: Kind, random: &mut ChaCha8Rng) {
+        let mut drawn = std::iter::repeat_with(|| self.draw(kind, random)).take(DRAWS);
+        let fitting = drawn.find(|new| self.fits(new));
+        self.placed.extend(fitting);
+    }
+
+    /// Adds one short fault that comes many times.
+    pub fn storm(&mut self, kind: Kind, random: &mut ChaCha8Rng) {
+        let mut placed = self.draw(kind, random);
+        let rest = Duration::from_secs(1)..=Duration::from_secs(2);
+        placed.fault.lasts = self.limits.shortest;
+        placed.fault.every =
+            Some(self.limits.shortest + time(rest, random) + self.limits.window.unwrap_or_default());
+        placed.fault.repeat = Some(random.random_range(STORM_REPEATS));
+        self.placed.push(placed);
+    }
+
+    fn draw(&self, kind: Kind, random: &mut ChaCha8Rng) -> Placed {
+        let limits = self.limits;
+        let last = self.placed.last();
+        let at = match last {
+            None => limits.baseline,
+            Some(last) if random.random_bool(0.5) => time(last.fault.at..=last_heal(&last.fault), random),
+            Some(last) => last_heal(&last.fault) + time(HEAL_PROOF..=HEAL_PROOF * 2, random),
+        };
+        // Two in three aim at a node that the last fault still has, or that is just recovering from it.
+        let aim = last.filter(|_| random.random_ratio(2, 3)).and_then(|last| last.targets.first());
+        let mut what = self.action(kind, aim, random);
+        let targets = lists_of(&mut what).swap_remove(0).clone();
+        let lasts = time(limits.shortest..=limits.longest, random);
+        let mut fault =
+            Fault { name: None, at, height: None, lasts, every: None, repeat: None, ramp: None, kind: what };
+        let proof = limits.time_to_measure(kind);
+        match kind {
+            Kind::Flap => {
+                fault.lasts = limits.shortest;
+                fault.every = Some(limits.shortest + Duration::from_secs(1));
+                fault.repeat = Some(random.random_range(2..=4));
+            }
+            Kind::Loss | Kind::Latency => fault.lasts = lasts.max(proof),
+            _ => {}
+        }
+        Placed { kind, fault, targets, proof }
+    }
+
+    fn action(&self, kind: Kind, aim: Option<&String>, random: &mut ChaCha8Rng) -> FaultKind {
+        let limits = self.limits;
+        let count = limits.nodes.len();
+        let mut nodes = shuffled(&limits.nodes, aim, random);
+        let minority = random.random_range(1..=((count - 1) / 2).max(1));
+        let mut link = |links, one_way| {
+            let to = nodes.split_off(minority);
+            FaultKind::Link { link: LinkChange { from: sorted(&nodes), to: sorted(&to), one_way, links } }
+        };
+        match kind {
+            Kind::Halves => partition(&nodes, count / 2, None),
+            Kind::Minority | Kind::Flap => partition(&nodes, minority, None),
+            Kind::Bridge => {
+                partition(&nodes[..count - 1], (count - 1) / 2, Some(Rest::Word("bridge".to_owned())))
+            }
+            Kind::OneWay => {
+                let (from, to) = nodes.split_at(random.random_range(1..count));
+                FaultKind::Cut { cut: Cut { from: sorted(from), to: sorted(to), one_way: true } }
+            }
+            Kind::Loss => {
+                let loss = Share::millionths(random.random_range(1..=6) * 50_000);
+                link(Links { loss: Some(loss), ..Links::default() }, random.random_bool(0.3))
+            }
+            Kind::Latency => {
+                let tenth = (limits.longest_latency.as_millis() as u64 / 10).clamp(1, 200);
+                let latency = Duration::from_millis(tenth * random.random_range(1..=10));
+                link(Links { latency: Some(latency), ..Links::default() }, random.random_bool(0.3))
+            }
+            Kind::Kill => FaultKind::Kill { kill: self.victims(aim, random) },
+            Kind::Pause => FaultKind::Pause { pause: self.victims(aim, random) },
+            Kind::Restart => FaultKind::Restart { restart: self.victims(aim, random) },
+            Kind::Join => FaultKind::Join { join: one_of(&limits.followers, aim, random) },
+            Kind::Clock => {
+                let ahead_ms = 500 << random.random_range(0..8);
+                let offset = Offset::millis(if random.random_bool(0.5) { ahead_ms } else { -ahead_ms });
+                FaultKind::Clock { clock: one_of(&limits.honest, aim, random), offset }
+            }
+            Kind::SlowDisk => {
+                let delay = Duration::from_millis(25 << random.random_range(0..4));
+                FaultKind::SlowDisk { disk: one_of(&limits.with_disk, aim, random), delay }
+            }
+            Kind::FullDisk => {
+                FaultKind::FullDisk { disk: one_of(&limits.with_disk, aim, random), full: true }
+            }
+        }
+    }
+
+    /// Mostly one node, at times the leader, and at times any number up to all.
+    fn victims(&self, aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
+        let honest = &self.limits.honest;
+        match random.random_range(0..4) {
+            0 if self.limits.knows_leader && aim.is_none() => vec![LEADER.to_owned()],
+            1 => sorted(&shuffled(honest, aim, random)[..random.random_range(1..=honest.len())]),
+            _ => one_of(honest, aim, random),
+        }
+    }
+
+    fn fits(&self, new: &Placed) -> bool {
+        let is_in_window =
+            self.limits.window.is_none_or(|window| last_heal(&new.fault) <= self.limits.baseline + window);
+        self.placed.is_empty()
+            || (is_in_window && !self.placed.iter().any(|old| old.hides(new) || new.hides(old)))
+    }
+}
+
+impl Placed {
+    /// Whether it can keep the other one, or its heal, from being proven.
+    fn hides(&self, other: &Self) -> bool {
+        let is_near = self.fault.at < last_heal(&other.fault) + HEAL_PROOF
+            && other.fault.at < last_heal(&self.fault) + HEAL_PROOF;
+        let is_of_nodes = |one: &Self| !matches!(Family::of(&one.fault.kind), Family::Cut | Family::Link);
+        if is_of_nodes(self) && is_of_nodes(other) {
+            return is_near && self.targets.iter().any(|node| node == LEADER || other.targets.contains(node));
+        }
+        let is_measured = !other.proof.is_zero() && self.fault.at < other.fault.at + other.proof;
+        is_near && is_measured && !is_of_nodes(self)
+    }
+}
+
+fn time(range: RangeInclusive<Duration>, random: &mut ChaCha8Rng) -> Duration {
+    let steps = range.end().saturating_sub(*range.start()).as_millis() as u64 / STEP_MS;
+    *range.start() + Duration::from_millis(random.random_range(0..=steps) * STEP_MS)
+}
+
+/// `aim` comes first, if it is one of them.
+fn shuffled(nodes: &[String], aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
+    let mut nodes = nodes.to_vec();
+    nodes.shuffle(random);
+    nodes.sort_by_key(|node| Some(node) != aim);
+    nodes
+}
+
+fn one_of(nodes: &[String], aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
+    aim.filter(|aim| nodes.contains(aim)).or(nodes.choose(random)).cloned().into_iter().collect()
+}
+
+fn sorted(nodes: &[String]) -> Vec<String> {
+    let mut nodes = nodes.to_vec();
+    nodes.sort();
+    nodes
+}
+
+/// The first `smaller` nodes against the others.
+fn partition(nodes: &[String], smaller: usize, rest: Option<Rest>) -> FaultKind {
+    let (one, other) = nodes.split_at(smaller);
+    FaultKind::Partition { partition: vec![sorted(one), sorted(other)], rest }
+}

@@ -1,0 +1,163 @@
+//! Which faults a testnet bears, and for how long.
+
+use std::time::Duration;
+
+use netsplit_spec::{Fault, Feature, Role, Testnet, format_duration};
+
+use super::{PATIENCE, Settings};
+use crate::Kind;
+
+/// The longest `within` of an expectation.
+const LONGEST_WATCH: Duration = Duration::from_hours(1);
+/// What measuring a link takes, on the slower of the two backends (docs/links.md).
+const PROBES_FOR_LATENCY: u64 = 30;
+const PROBES_FOR_LOSS: u64 = 70;
+const PROBE_GAP_MS: u64 = 50;
+const PROBES_A_SECOND: u64 = 2_000;
+
+/// Why no experiments can be generated, and what to do.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("testnet `{0}` has `faults: off`: remove that line to explore it")]
+    FaultsOff(String),
+    #[error("--kinds {kind} {why}: leave it out")]
+    Kind { kind: Kind, why: &'static str },
+    #[error("--lengths must be from 1s to 1h, the shorter one first: write such as `1s..5s`")]
+    Lengths,
+    #[error(
+        "--lengths begins at {shortest}, but a split of more than {window} can pass the depth of finality, and \
+         would fork any such chain: shorten it, or raise the depth"
+    )]
+    BeyondDepth { shortest: String, window: String },
+    #[error("--recover must be longer than the testnet's blockTime ({0}), and at most 20m")]
+    Recover(String),
+    #[error("--load needs `send` in the Chain: add it there")]
+    NoLoad,
+}
+
+/// The settings with their defaults, and the nodes that faults can name.
+#[derive(Debug)]
+pub(super) struct Limits {
+    /// Never empty.
+    pub kinds: Vec<Kind>,
+    pub nodes: Vec<String>,
+    /// Only these are held or changed: nothing is expected of an attacker.
+    pub honest: Vec<String>,
+    /// Those that keep a log of votes or blocks.
+    pub with_disk: Vec<String>,
+    /// Those that can lose their data without harm to the chain.
+    pub followers: Vec<String>,
+    pub knows_leader: bool,
+    pub baseline: Duration,
+    pub shortest: Duration,
+    pub longest: Duration,
+    pub longest_latency: Duration,
+    /// With finality by depth: the time in which all faults of a run begin and end.
+    pub window: Option<Duration>,
+    pub recover: Duration,
+}
+
+impl Limits {
+    pub fn of(testnet: &Testnet, settings: &Settings) -> Result<Self, Refusal> {
+        if !testnet.faults {
+            return Err(Refusal::FaultsOff(testnet.name.clone()));
+        }
+        let chain = testnet.capabilities();
+        if settings.storm_load.is_some() && !chain.has(Feature::Load) {
+            return Err(Refusal::NoLoad);
+        }
+        let block_time = testnet.consensus.block_time();
+        let depth = testnet.final_depth();
+        // The sides share the blocks of this time, and about as long again passes until they have met.
+        let window = (depth > 0).then(|| block_time * depth / 3);
+        let most = window.map_or(LONGEST_WATCH, |window| window.max(Fault::SHORTEST));
+        let shortest = settings.shortest.unwrap_or((block_time * 2).clamp(Fault::SHORTEST, most));
+        let longest = settings.longest.unwrap_or((shortest * 3).min(LONGEST_WATCH));
+        if shortest < Fault::SHORTEST || longest < shortest || longest > LONGEST_WATCH {
+            return Err(Refusal::Lengths);
+        }
+        if shortest > most {
+            return Err(Refusal::BeyondDepth {
+                shortest: format_duration(shortest),
+                window: format_duration(most),
+            });
+        }
+        // A sender that was cut off waits about as long again before it tries anew.
+        let usual = (block_time * 20).max(longest * 2).max(Duration::from_secs(10)) + testnet.first_final();
+        let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / PATIENCE));
+        if recover <= block_time || recover * PATIENCE > LONGEST_WATCH {
+            return Err(Refusal::Recover(format_duration(block_time)));
+        }
+        let honest = |roles: &[Role]| {
+            let groups = testnet.nodes.iter();
+            let groups =
+                groups.filter(|group| group.conduct.byzantine.is_none() && roles.contains(&group.role));
+            groups.flat_map(|group| (0..group.count).map(|n| format!("{}-{n}", group.name))).collect()
+        };
+        let has_attackers = testnet.nodes.iter().any(|group| group.conduct.byzantine.is_some());
+        let mut limits = Self {
+            kinds: Vec::new(),
+            nodes: netsplit_spec::node_names(testnet),
+            honest: honest(&Role::ALL),
+            with_disk: honest(&[Role::Validator]),
+            followers: honest(&[Role::Full]),
+            knows_leader: chain.has(Feature::Validators) && depth == 0 && !has_attackers,
+            baseline: (block_time * 2).clamp(Duration::from_secs(1), LONGEST_WATCH),
+            shortest,
+            longest: longest.min(most),
+            longest_latency: if depth == 0 { Duration::from_millis(400) } else { block_time / 4 },
+            window,
+            recover,
+        };
+        for kind in
+            Kind::ALL.into_iter().filter(|kind| settings.kinds.is_empty() || settings.kinds.contains(kind))
+        {
+            match limits.obstacle(kind, chain.has(Feature::Admin)) {
+                None => limits.kinds.push(kind),
+                Some(_) if settings.kinds.is_empty() && kind != Kind::Kill => {}
+                Some(why) => return Err(Refusal::Kind { kind, why }),
+            }
+        }
+        Ok(limits)
+    }
+
+    /// The least length of a fault that is proven by measuring its links; zero for any other.
+    pub fn time_to_measure(&self, kind: Kind) -> Duration {
+        let probes = match kind {
+            Kind::Loss => PROBES_FOR_LOSS,
+            Kind::Latency => PROBES_FOR_LATENCY,
+            _ => return Duration::ZERO,
+        };
+        let links = (self.nodes.len() * self.nodes.len()) as u64;
+        let each_ms = PROBE_GAP_MS.max(links * 1_000 / PROBES_A_SECOND);
+        Duration::from_secs(1 + (probes * each_ms).div_ceil(1_000))
+    }
+
+    fn obstacle(&self, kind: Kind, has_admin: bool) -> Option<&'static str> {
+        let is_of_links = kind < Kind::Kill;
+        let rules = [
+            (self.honest.is_empty(), "needs an honest node"),
+            (is_of_links && self.nodes.len() < 2, "needs two nodes"),
+            (matches!(kind, Kind::Bridge | Kind::Minority) && self.nodes.len() < 3, "needs three nodes"),
+            (
+                is_of_links && self.window.is_some_and(|window| window < Fault::SHORTEST),
+                "could pass the depth of finality within a second",
+            ),
+            (
+                kind == Kind::Loss && self.window.is_some_and(|window| window < self.time_to_measure(kind)),
+                "could pass the depth of finality before it is proven",
+            ),
+            (kind == Kind::Flap && self.window.is_some(), "could pass the depth of finality"),
+            (kind == Kind::Join && self.followers.is_empty(), "needs a node with `role: full`"),
+            (
+                matches!(kind, Kind::Clock | Kind::SlowDisk | Kind::FullDisk) && !has_admin,
+                "works only on the built-in chain",
+            ),
+            (
+                matches!(kind, Kind::SlowDisk | Kind::FullDisk) && self.with_disk.is_empty(),
+                "needs a validator",
+            ),
+        ];
+        rules.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
+    }
+}

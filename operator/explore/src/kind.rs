@@ -1,0 +1,115 @@
+//! The kinds of faults that a search draws, and the families by which it tells failures apart.
+
+use std::{fmt, str::FromStr};
+
+use netsplit_spec::FaultKind;
+use serde::{Deserialize, Serialize};
+
+/// A shape of fault that the generator draws. docs/explore.md describes each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    Halves,
+    Minority,
+    Bridge,
+    OneWay,
+    Flap,
+    Loss,
+    Latency,
+    Kill,
+    Pause,
+    Restart,
+    Join,
+    Clock,
+    SlowDisk,
+    FullDisk,
+}
+
+impl Kind {
+    pub const ALL: [Self; 14] = [
+        Self::Halves,
+        Self::Minority,
+        Self::Bridge,
+        Self::OneWay,
+        Self::Flap,
+        Self::Loss,
+        Self::Latency,
+        Self::Kill,
+        Self::Pause,
+        Self::Restart,
+        Self::Join,
+        Self::Clock,
+        Self::SlowDisk,
+        Self::FullDisk,
+    ];
+
+    /// Its name on the command line.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Halves => "halves",
+            Self::Minority => "minority",
+            Self::Bridge => "bridge",
+            Self::OneWay => "one-way",
+            Self::Flap => "flap",
+            Self::Loss => "loss",
+            Self::Latency => "latency",
+            Self::Kill => "kill",
+            Self::Pause => "pause",
+            Self::Restart => "restart",
+            Self::Join => "join",
+            Self::Clock => "clock",
+            Self::SlowDisk => "slow-disk",
+            Self::FullDisk => "full-disk",
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl FromStr for Kind {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = Self::ALL.into_iter().find(|kind| kind.as_str() == text.trim());
+        found.ok_or_else(|| format!("write one of {}", Self::ALL.map(Self::as_str).join(", ")))
+    }
+}
+
+/// Faults that a node can hardly tell apart. A defect that needs one of them mostly shows with the others, too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Family {
+    /// Packets are lost: all, or some.
+    Cut,
+    /// Packets come late, or changed.
+    Link,
+    /// A process ends and starts again.
+    Down,
+    Pause,
+    Clock,
+    SlowDisk,
+}
+
+impl Family {
+    pub fn of(fault: &FaultKind) -> Self {
+        match fault {
+            FaultKind::Partition { .. } | FaultKind::Cut { .. } => Self::Cut,
+            FaultKind::Link { link } if link.links.loss.is_some() => Self::Cut,
+            FaultKind::Link { .. } => Self::Link,
+            FaultKind::Pause { .. } | FaultKind::PauseOne { .. } => Self::Pause,
+            FaultKind::Clock { .. } => Self::Clock,
+            FaultKind::SlowDisk { .. } => Self::SlowDisk,
+            FaultKind::Kill { .. }
+            | FaultKind::KillOne { .. }
+            | FaultKind::Restart { .. }
+            | FaultKind::Leave { .. }
+            | FaultKind::Join { .. }
+            | FaultKind::Upgrade { .. }
+            | FaultKind::FullDisk { .. } => Self::Down,
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Decides which experiment runs next, from the verdicts so far.
+//!
+//! A [`Generator`] draws experiments from a seed. A [`Search`] hands them out, and repeats and shrinks those
+//! that fail. A [`sweep`] bisects one field. This crate is pure: the caller runs each experiment and tells
+//! how long it took.
+
+mod case;
+mod finding;
+mod generate;
+mod kind;
+mod search;
+mod smaller;
+pub mod sweep;
+mod trial;
+
+pub use case::Case;
+pub use finding::{Finding, Original, Rate, Stage};
+pub use generate::{Drawn, Generator, Refusal, Settings, Style};
+pub use kind::{Family, Kind};
+pub use search::{Counts, Event, Job, Limits, Pair, Purpose, Search};
+pub use trial::{Failure, Symptom, Trial};

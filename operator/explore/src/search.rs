@@ -1,0 +1,428 @@
+//! Shares the time between new experiments and the findings so far. Its whole state can be stored, so that a
+//! search goes on after its process has ended.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use netsplit_plan::experiment::{ExitCode, Reason};
+use netsplit_spec::Testnet;
+use serde::{Deserialize, Serialize};
+
+use crate::{Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial};
+
+/// Further failures are counted, and get no folder.
+const MOST_FINDINGS: usize = 50;
+/// The loads that are tried for storms, in transfers a second.
+const LOADS: [u32; 5] = [250, 500, 1_000, 2_000, 4_000];
+/// One more testnet runs at a time after so many runs without an overload.
+const CALM_RUNS: u32 = 10;
+/// A round ends when its first so many runs have all proven nothing: the testnet or the machine is at fault.
+const HOPELESS_RUNS: u32 = 10;
+/// So many experiments in a row may be too long for the time that is left.
+const MOST_SKIPPED: u32 = 3;
+
+/// What a search may use.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The whole time. Repeats and shrinking of generated experiments take at most half of it.
+    pub time: Duration,
+    /// The most testnets at a time.
+    pub jobs: usize,
+}
+
+/// One run that a search wants.
+#[derive(Clone, Debug)]
+pub struct Job {
+    pub case: Case,
+    pub purpose: Purpose,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A generated experiment.
+    Explore { style: Style, kinds: BTreeSet<Kind> },
+    /// The experiment that is to be shrunk, until it fails.
+    Reproduce,
+    /// Measures whether the chain bears a load.
+    Probe,
+    /// A repeat of this finding, or a smaller case.
+    Finding(u32),
+}
+
+/// What a run has changed. The caller keeps the files of the findings by these.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// The run shows this new finding.
+    Found(u32),
+    /// The run shows a smaller case of it.
+    Shrunk(u32),
+    SeenAgain(u32),
+    /// Its repeats and its shrinking are over.
+    Settled(u32),
+    /// Once shrunk it was the same as an earlier one, and is gone.
+    Merged {
+        finding: u32,
+        into: u32,
+    },
+    /// From now on so many testnets run at a time.
+    Jobs(usize),
+}
+
+/// How runs have ended, without repeats and shrinking.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    pub passed: u32,
+    pub failed: u32,
+    /// By reason code.
+    pub invalid: BTreeMap<String, u32>,
+}
+
+impl Counts {
+    pub fn invalid(&self) -> u32 {
+        self.invalid.values().sum()
+    }
+
+    pub fn runs(&self) -> u32 {
+        self.passed + self.failed + self.invalid()
+    }
+
+    fn count(&mut self, trial: &Trial) {
+        match trial {
+            Trial::Passed => self.passed += 1,
+            Trial::Failed(_) => self.failed += 1,
+            Trial::Invalid(reason) => *self.invalid.entry(reason.to_string()).or_default() += 1,
+        }
+    }
+
+    fn proves_little(&self) -> bool {
+        self.runs() == 0 || 2 * self.invalid() > self.runs()
+    }
+}
+
+/// How many judged runs had faults of two kinds; of one kind, if both are the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pair {
+    pub kinds: [Kind; 2],
+    pub runs: u32,
+}
+
+/// The state of `netsplit explore` or `netsplit shrink`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Search {
+    /// Also those that were dismissed.
+    pub findings: Vec<Finding>,
+    pub counts: Counts,
+    pub pairs: Vec<Pair>,
+    /// The highest load that the chain has borne, in transfers a second.
+    pub borne_load: Option<u32>,
+    /// Failures beyond the most findings.
+    pub unlisted: u32,
+    /// Runs for repeats, shrinking and probes.
+    pub further_runs: u32,
+    /// Of all rounds.
+    pub lasted: Duration,
+    round: Round,
+    /// What is shrunk, in place of generated experiments.
+    given: Option<Case>,
+    drawn: u32,
+    numbered: u32,
+    is_load_known: bool,
+    #[serde(skip)]
+    live: Live,
+}
+
+/// One stretch of [`Limits::time`]. A command that was interrupted goes on with its round.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Round {
+    lasted: Duration,
+    /// By all testnets together, for repeats and shrinking.
+    on_findings: Duration,
+    counts: Counts,
+    excused_twice: u32,
+    is_over: bool,
+}
+
+/// What ends with the process.
+#[derive(Debug, Default)]
+struct Live {
+    running: Vec<Purpose>,
+    /// [`Limits::jobs`].
+    jobs: usize,
+    /// By so many the testnets at a time are fewer than that.
+    backed_off: usize,
+    calm_runs: u32,
+    /// The experiments whose miss an overload has excused. Each runs once more, alone.
+    excused: Vec<Job>,
+    is_retrying: bool,
+}
+
+impl Search {
+    /// A search that only repeats and shrinks this case.
+    pub fn shrinking(case: Case) -> Self {
+        Self { given: Some(case), ..Self::default() }
+    }
+
+    /// Of the current round.
+    pub fn round_lasted(&self) -> Duration {
+        self.round.lasted
+    }
+
+    /// Whether the last round has used its time, or has nothing left to do.
+    pub fn is_over(&self) -> bool {
+        self.round.is_over
+    }
+
+    /// Begins another round with new experiments. The findings stay.
+    pub fn go_on(&mut self) {
+        self.round = Round::default();
+    }
+
+    /// Adds time that has passed.
+    pub fn pass(&mut self, time: Duration) {
+        self.lasted += time;
+        self.round.lasted += time;
+    }
+
+    /// The findings that count.
+    pub fn found(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|finding| finding.counts())
+    }
+
+    pub fn finding(&self, number: u32) -> Option<&Finding> {
+        self.findings.iter().find(|finding| finding.number == number)
+    }
+
+    /// The experiments of this round that missed an expectation twice, each time on an overloaded host.
+    pub fn excused_twice(&self) -> u32 {
+        self.round.excused_twice
+    }
+
+    /// A search that was ended early, or most of whose runs prove nothing, has not passed. Nor has one in
+    /// which an overload may hide a failure that comes each time.
+    pub fn exit_code(&self) -> ExitCode {
+        if self.found().next().is_some() || self.unlisted > 0 {
+            ExitCode::Failed
+        } else if !self.round.is_over || self.round.counts.proves_little() || self.excused_twice() > 0 {
+            ExitCode::Invalid
+        } else {
+            ExitCode::Passed
+        }
+    }
+
+    /// The run to start now. With none while nothing runs, the round is over.
+    pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
+        self.live.jobs = limits.jobs;
+        if self.live.running.len() + self.live.backed_off >= limits.jobs || self.live.is_retrying {
+            return None;
+        }
+        let left = limits.time.saturating_sub(self.round.lasted);
+        self.live.excused.retain(|job| job.case.planned() <= left);
+        if !self.live.excused.is_empty() && !self.live.running.is_empty() {
+            return None;
+        }
+        let retry = self.live.excused.pop();
+        self.live.is_retrying = retry.is_some();
+        let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
+            Some(generator) => self.generated(generator, left),
+            None => self.reproduction(left),
+        });
+        self.live.running.extend(job.iter().map(|job| job.purpose.clone()));
+        self.round.is_over = self.live.running.is_empty();
+        job
+    }
+
+    /// Takes in the end of a run. One that was interrupted is left out.
+    pub fn record(&mut self, job: Job, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
+        let side_by_side = self.live.running.len();
+        if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
+            self.live.running.swap_remove(place);
+        }
+        let mut events = Vec::new();
+        let mut failures = match trial {
+            Trial::Failed(failures) => failures.as_slice(),
+            Trial::Passed | Trial::Invalid(_) => &[],
+        };
+        let mut rate = Rate { failed: 1, runs: 1, invalid: 0 };
+        match &job.purpose {
+            Purpose::Explore { kinds, .. } => self.count(trial, kinds),
+            Purpose::Reproduce => {
+                self.count(trial, &BTreeSet::new());
+                rate.runs += self.counts.passed;
+            }
+            Purpose::Probe => {
+                self.further_runs += 1;
+                self.borne_load = if *trial == Trial::Passed { job.case.load } else { self.borne_load };
+                self.is_load_known = *trial != Trial::Passed || job.case.load == LOADS.last().copied();
+                let is_about_load = |failure: &Failure| {
+                    matches!(failure.symptom.reason, Reason::ThroughputTooLow | Reason::NoTransferFinalized)
+                };
+                failures = if failures.first().is_some_and(is_about_load) { &[] } else { failures };
+            }
+            Purpose::Finding(number) => {
+                self.further_runs += 1;
+                self.round.on_findings += lasted;
+                // Another failure of a repeat is as real as that of a new experiment.
+                let is_own = |first: &Failure| {
+                    self.finding(*number).is_some_and(|finding| finding.failure.symptom == first.symptom)
+                };
+                if self.given.is_some() || failures.first().is_some_and(is_own) {
+                    failures = &[];
+                }
+                events.extend(self.advance(*number, trial, lasted, testnet));
+            }
+        }
+        if job.purpose != Purpose::Probe {
+            events.extend(self.adapt(&job, trial, side_by_side));
+        }
+        if let Some(failure) = failures.first() {
+            events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
+        }
+        events
+    }
+
+    /// Repeats come before shrinking, and then the finding that has had the least time.
+    fn for_finding(&self, limits: Limits, left: Duration) -> Option<Job> {
+        let share = if self.given.is_some() { Duration::MAX } else { limits.time / 2 };
+        let is_running = |finding: &Finding| self.live.running.contains(&Purpose::Finding(finding.number));
+        let promised: Duration =
+            self.findings.iter().filter(|one| is_running(one)).map(|one| one.lasted).sum();
+        let used = self.round.on_findings + promised;
+        let has_time = |finding: &&Finding| finding.lasted <= left && used + finding.lasted <= share;
+        let waiting =
+            self.findings.iter().filter(|finding| finding.wanted().is_some() && !is_running(finding));
+        let finding = waiting
+            .filter(has_time)
+            .min_by_key(|finding| (finding.stage != Stage::Repeating, finding.spent))?;
+        Some(Job { case: finding.wanted()?.clone(), purpose: Purpose::Finding(finding.number) })
+    }
+
+    fn reproduction(&self, left: Duration) -> Option<Job> {
+        let tried = Rate { failed: 0, runs: self.counts.passed, invalid: self.counts.invalid() };
+        let is_wanted = self.counts.failed == 0 && !tried.is_complete() && self.live.running.is_empty();
+        let case = self.given.as_ref().filter(|case| is_wanted && self.has_time(case, left))?;
+        Some(Job { case: case.clone(), purpose: Purpose::Reproduce })
+    }
+
+    fn generated(&mut self, generator: &Generator, left: Duration) -> Option<Job> {
+        let counts = &self.round.counts;
+        if counts.invalid() >= HOPELESS_RUNS && counts.invalid() == counts.runs() {
+            return None;
+        }
+        // A probe after each experiment: a short search then spends its time on faults, too.
+        let tried = LOADS.iter().take_while(|load| Some(**load) <= self.borne_load).count();
+        let is_due = generator.needs_probes() && !self.is_load_known && self.drawn as usize > tried;
+        if is_due && !self.live.running.contains(&Purpose::Probe) {
+            let probe = LOADS.get(tried).map(|load| generator.probe(*load));
+            if let Some(case) = probe.filter(|case| case.planned() <= left) {
+                return Some(Job { case, purpose: Purpose::Probe });
+            }
+        }
+        let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
+        let (number, drawn) = numbers
+            .map(|number| (number, generator.draw(number, self.borne_load)))
+            .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
+        self.drawn = number;
+        Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
+    }
+
+    /// Each round has one run at least.
+    fn has_time(&self, case: &Case, left: Duration) -> bool {
+        case.planned() <= left || (self.round.counts.runs() == 0 && self.live.running.is_empty())
+    }
+
+    fn count(&mut self, trial: &Trial, kinds: &BTreeSet<Kind>) {
+        self.counts.count(trial);
+        self.round.counts.count(trial);
+        if !trial.is_judged() {
+            return;
+        }
+        for kinds in kinds.iter().flat_map(|first| kinds.range(first..).map(|second| [*first, *second])) {
+            match self.pairs.binary_search_by_key(&kinds, |pair| pair.kinds) {
+                Ok(place) => self.pairs[place].runs += 1,
+                Err(place) => self.pairs.insert(place, Pair { kinds, runs: 1 }),
+            }
+        }
+    }
+
+    /// Runs one testnet less after an overload, and one more after a calm time.
+    fn adapt(&mut self, job: &Job, trial: &Trial, side_by_side: usize) -> Option<Event> {
+        let live = &mut self.live;
+        let was_retry = std::mem::take(&mut live.is_retrying);
+        let overloads = [Reason::HostOverloaded, Reason::HostOutOfMemory, Reason::LinkEmulationFailed];
+        if !matches!(trial, Trial::Invalid(reason) if overloads.contains(reason)) {
+            live.calm_runs += 1;
+            if live.calm_runs < CALM_RUNS || live.backed_off == 0 {
+                return None;
+            }
+            live.calm_runs = 0;
+            live.backed_off -= 1;
+            return Some(Event::Jobs(live.jobs - live.backed_off));
+        }
+        live.calm_runs = 0;
+        if was_retry {
+            self.round.excused_twice += u32::from(*trial == Trial::Invalid(Reason::HostOverloaded));
+        } else if matches!(job.purpose, Purpose::Explore { .. }) {
+            live.excused.push(job.clone());
+        }
+        if side_by_side < 2 {
+            return None;
+        }
+        live.backed_off += 1;
+        Some(Event::Jobs(live.jobs - live.backed_off))
+    }
+
+    fn add(&mut self, mut new: Finding, testnet: &Testnet) -> Option<Event> {
+        let families = new.case.families();
+        // Before a finding is shrunk, it is not known which of its faults it needs.
+        let explains = |old: &&mut Finding| {
+            old.counts()
+                && old.failure.symptom == new.failure.symptom
+                && (old.stage != Stage::Done
+                    || old.original.is_none() && old.rate.failed == 1
+                    || old.case.families().is_subset(&families))
+        };
+        if let Some(old) = self.findings.iter_mut().find(explains) {
+            old.seen += 1;
+            return Some(Event::SeenAgain(old.number));
+        }
+        if self.findings.len() >= MOST_FINDINGS {
+            self.unlisted += 1;
+            return None;
+        }
+        self.numbered += 1;
+        new.number = self.numbered;
+        new.advance(testnet);
+        self.findings.push(new);
+        Some(Event::Found(self.numbered))
+    }
+
+    fn advance(&mut self, number: u32, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
+        let Some(place) = self.findings.iter().position(|finding| finding.number == number) else {
+            return Vec::new();
+        };
+        let finding = &mut self.findings[place];
+        let shrunk = finding.record(trial, lasted, testnet).then_some(Event::Shrunk(number));
+        let mut events = Vec::from_iter(shrunk);
+        if matches!(finding.stage, Stage::Repeating | Stage::Shrinking) {
+            return events;
+        }
+        let finding = finding.clone();
+        let is_same = |old: &&mut Finding| {
+            old.number != number
+                && old.stage == Stage::Done
+                && finding.counts()
+                && old.failure.symptom == finding.failure.symptom
+                && old.case.families() == finding.case.families()
+        };
+        if let Some(old) = self.findings.iter_mut().find(is_same) {
+            old.seen += finding.seen;
+            events.push(Event::Merged { finding: number, into: old.number });
+            self.findings.remove(place);
+        } else if finding.wanted().is_none() {
+            events.push(Event::Settled(number));
+        }
+        events
+    }
+}

@@ -1,0 +1,158 @@
+//! The smaller cases that shrinking tries, pass by pass. Each is smaller in one respect and larger in none,
+//! so shrinking ends.
+
+use std::time::Duration;
+
+use netsplit_spec::{Fault, FaultKind, Rest, Testnet};
+use serde::{Deserialize, Serialize};
+
+use crate::case::{Case, last_heal, lists_of};
+
+/// A shorter pause between two faults is not shortened.
+const LEAST_GAP: Duration = Duration::from_secs(1);
+
+/// What is made smaller. The largest gains come first, since the time may end at any step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Pass {
+    HalfOfFaults,
+    OneFault,
+    Repeats,
+    Load,
+    Nodes,
+    Lengths,
+    Starts,
+}
+
+impl Pass {
+    pub const FIRST: Self = Self::HalfOfFaults;
+
+    pub fn next(self) -> Option<Self> {
+        match self {
+            Self::HalfOfFaults => Some(Self::OneFault),
+            Self::OneFault => Some(Self::Repeats),
+            Self::Repeats => Some(Self::Load),
+            Self::Load => Some(Self::Nodes),
+            Self::Nodes => Some(Self::Lengths),
+            Self::Lengths => Some(Self::Starts),
+            Self::Starts => None,
+        }
+    }
+
+    /// Its valid candidates for this case.
+    pub fn candidates(self, case: &Case, testnet: &Testnet) -> impl Iterator<Item = Case> {
+        let case = pinned(case, testnet);
+        let faults = &case.experiment.faults;
+        let lists = match self {
+            Self::HalfOfFaults if faults.len() > 4 => {
+                let (first, second) = faults.split_at(faults.len() / 2);
+                vec![first.to_vec(), second.to_vec()]
+            }
+            Self::HalfOfFaults | Self::Load => Vec::new(),
+            Self::OneFault => (0..faults.len()).map(|n| [&faults[..n], &faults[n + 1..]].concat()).collect(),
+            Self::Repeats => each_changed(faults, fewer_repeats),
+            Self::Nodes => each_changed(faults, fewer_nodes),
+            Self::Lengths => each_changed(faults, shorter),
+            Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
+        };
+        let unloaded =
+            (self == Self::Load && case.load.is_some()).then(|| Case { load: None, ..case.clone() });
+        let with_faults = move |faults| {
+            let mut candidate = case.clone();
+            candidate.experiment.faults = faults;
+            candidate
+        };
+        lists
+            .into_iter()
+            .map(with_faults)
+            .chain(unloaded)
+            .map(|candidate| candidate.with_fitting_expectations(testnet))
+            // Without an expectation nothing is judged, and an exit fails no run.
+            .filter(|candidate| !candidate.experiment.expect.is_empty() && candidate.is_valid(testnet))
+    }
+}
+
+/// The same case, with all that depends on a fault's place in the list written out: its name, and its
+/// random picks.
+fn pinned(case: &Case, testnet: &Testnet) -> Case {
+    let mut case = case.clone();
+    let Ok(valid) = netsplit_spec::validate(&case.experiment, &case.testnet(testnet)) else { return case };
+    let names =
+        |nodes: &mut Vec<usize>| nodes.iter().map(|node| valid.nodes[*node].clone()).collect::<Vec<_>>();
+    for (n, fault) in case.experiment.faults.iter_mut().enumerate() {
+        let name = fault.name.get_or_insert_with(|| format!("fault-{n}"));
+        let mut occurrences = valid.faults.iter().filter(|one| one.id.split('/').next() == Some(name));
+        let Some(first) = occurrences.next() else { continue };
+        if first.live.is_some() || occurrences.any(|other| other.kind != first.kind) {
+            continue;
+        }
+        let lists: Vec<Vec<String>> = lists_of(&mut first.kind.clone()).into_iter().map(names).collect();
+        if let FaultKind::Partition { partition, rest } = &mut fault.kind {
+            let has_bridge = lists.iter().map(Vec::len).sum::<usize>() < valid.nodes.len();
+            *rest = has_bridge.then(|| Rest::Word("bridge".to_owned()));
+            *partition = lists;
+        } else {
+            lists_of(&mut fault.kind).into_iter().zip(lists).for_each(|(list, nodes)| *list = nodes);
+        }
+    }
+    case
+}
+
+/// For each fault and each of its variants: the list with that variant in its place.
+fn each_changed(faults: &[Fault], variants: fn(&Fault) -> Vec<Fault>) -> Vec<Vec<Fault>> {
+    let with = |n: usize, variant: Fault| [&faults[..n], &[variant], &faults[n + 1..]].concat();
+    let of_fault = |n: usize| variants(&faults[n]).into_iter().map(move |variant| with(n, variant));
+    (0..faults.len()).flat_map(of_fault).collect()
+}
+
+fn fewer_repeats(fault: &Fault) -> Vec<Fault> {
+    let Some(repeat) = fault.repeat else { return Vec::new() };
+    let once = Fault { every: None, repeat: None, ..fault.clone() };
+    let half = (repeat > 2).then(|| Fault { repeat: Some(repeat.div_ceil(2)), ..fault.clone() });
+    [once].into_iter().chain(half).collect()
+}
+
+/// Keeps one half of a list, or the other. What leaves a side of a partition joins its largest one.
+fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
+    let lengths: Vec<usize> = lists_of(&mut fault.kind.clone()).iter().map(|list| list.len()).collect();
+    let is_partition = matches!(fault.kind, FaultKind::Partition { .. });
+    let largest = (0..lengths.len()).max_by_key(|side| lengths[*side]).filter(|_| is_partition);
+    let mut variants = Vec::new();
+    for (side, length) in lengths.into_iter().enumerate() {
+        if length < 2 || Some(side) == largest {
+            continue;
+        }
+        for dropped in [length / 2..length, 0..length / 2] {
+            let mut variant = fault.clone();
+            let mut lists = lists_of(&mut variant.kind);
+            let moved: Vec<String> = lists[side].drain(dropped).collect();
+            if let Some(largest) = largest {
+                lists[largest].extend(moved);
+            }
+            variants.push(variant);
+        }
+    }
+    variants
+}
+
+/// Half as long, in whole seconds.
+fn shorter(fault: &Fault) -> Vec<Fault> {
+    let lasts = Duration::from_secs(fault.lasts.as_secs().div_ceil(2)).max(Fault::SHORTEST);
+    (lasts < fault.lasts).then(|| Fault { lasts, ..fault.clone() }).into_iter().collect()
+}
+
+/// Closes the idle time before a fault. All later ones move with it, so that they overlap as before.
+fn earlier(faults: &[Fault], n: usize, case: &Case) -> Option<Vec<Fault>> {
+    if faults.iter().any(|fault| fault.height.is_some()) {
+        return None;
+    }
+    let start = faults[n].at;
+    let busy_until = faults.iter().filter(|fault| fault.at < start).map(last_heal).max();
+    let earliest =
+        (busy_until.unwrap_or_default() + LEAST_GAP).max(case.experiment.baseline.unwrap_or_default());
+    let gain = start.checked_sub(earliest).filter(|gain| *gain >= LEAST_GAP / 2)?;
+    let moved = |fault: &Fault| {
+        let at = if fault.at < start { fault.at } else { fault.at.saturating_sub(gain) };
+        Fault { at, ..fault.clone() }
+    };
+    Some(faults.iter().map(moved).collect())
+}

@@ -1,0 +1,177 @@
+//! What one verdict tells a search.
+
+use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, Reason, Verdict};
+use serde::{Deserialize, Serialize};
+
+/// These fail a run whatever it expects.
+const UNCONDITIONAL: [Reason; 4] =
+    [Reason::Fork, Reason::StatesDiffer, Reason::FinalBlocksLost, Reason::NodeExited];
+
+/// What two runs share if they fail in the same way: no node, height or fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Symptom {
+    pub reason: Reason,
+    /// The expectation that was missed, or how the node has exited; else empty.
+    pub what: String,
+}
+
+/// One way in which a run has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Failure {
+    #[serde(flatten)]
+    pub symptom: Symptom,
+    /// What was seen, as one sentence.
+    pub detail: String,
+    /// The chain missed the time to recover, and met a longer one.
+    pub is_slow_recovery: bool,
+}
+
+impl Failure {
+    /// `Fork`, or `NotRecovered (recover within 30s)`.
+    pub fn title(&self) -> String {
+        let Symptom { reason, what } = &self.symptom;
+        let name = if self.is_slow_recovery { "slow recovery".to_owned() } else { reason.to_string() };
+        if what.is_empty() { name } else { format!("{name} ({what})") }
+    }
+}
+
+/// How a run has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trial {
+    Passed,
+    /// Never empty. The first is the likely cause of the others.
+    Failed(Vec<Failure>),
+    /// It proves nothing.
+    Invalid(Reason),
+}
+
+impl Trial {
+    pub fn of(verdict: &Verdict) -> Self {
+        let first_code = || verdict.reason_codes.first().cloned().unwrap_or(Reason::Unspecified);
+        match verdict.phase {
+            Phase::Passed => Self::Passed,
+            Phase::Failed => {
+                let mut failures = failures(verdict);
+                if failures.is_empty() {
+                    failures.push(unconditional(&first_code(), &verdict.reasons.join("; ")));
+                }
+                Self::Failed(failures)
+            }
+            _ => Self::Invalid(first_code()),
+        }
+    }
+
+    /// Its failure with this symptom.
+    pub(crate) fn shows(&self, symptom: &Symptom) -> Option<&Failure> {
+        let Self::Failed(failures) = self else { return None };
+        failures.iter().find(|failure| failure.symptom == *symptom)
+    }
+
+    pub(crate) fn is_judged(&self) -> bool {
+        !matches!(self, Self::Invalid(_))
+    }
+}
+
+fn failures(verdict: &Verdict) -> Vec<Failure> {
+    let reasons = verdict.reason_codes.iter().zip(&verdict.reasons);
+    let reasons = reasons.filter(|(reason, _)| UNCONDITIONAL.contains(reason));
+    let mut failures: Vec<Failure> = reasons.map(|(reason, text)| unconditional(reason, text)).collect();
+    for result in verdict.expectations.iter().filter(|result| result.outcome == Outcome::Failed) {
+        let reason = result.reason.clone().unwrap_or(Reason::Unspecified);
+        if UNCONDITIONAL.contains(&reason) {
+            failures.push(unconditional(&reason, &result.detail));
+            continue;
+        }
+        let late = (reason == Reason::NotRecovered).then(|| late_recovery(verdict, result)).flatten();
+        failures.push(Failure {
+            symptom: Symptom { reason, what: Wording::of(result).limit.to_owned() },
+            detail: late.unwrap_or(result).detail.clone(),
+            is_slow_recovery: late.is_some(),
+        });
+    }
+    // A slow recovery comes last: it must come again to count, and must not hide what need not.
+    failures.sort_by_key(|failure| {
+        let place = UNCONDITIONAL.iter().position(|reason| *reason == failure.symptom.reason);
+        (place.unwrap_or(UNCONDITIONAL.len()), failure.is_slow_recovery)
+    });
+    failures
+}
+
+fn unconditional(reason: &Reason, text: &str) -> Failure {
+    let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
+    Failure {
+        symptom: Symptom { reason: reason.clone(), what: how.unwrap_or_default().to_owned() },
+        detail: text.to_owned(),
+        is_slow_recovery: false,
+    }
+}
+
+/// A `recover` after the same heal that was met.
+fn late_recovery<'a>(verdict: &'a Verdict, missed: &ExpectationResult) -> Option<&'a ExpectationResult> {
+    verdict.expectations.iter().find(|other| {
+        let wording = Wording::of(other);
+        other.outcome == Outcome::Passed
+            && wording.limit.starts_with("recover ")
+            && wording.fault == Wording::of(missed).fault
+    })
+}
+
+/// The parts of ``recover within 5s of the heal of `split` ``.
+struct Wording<'a> {
+    limit: &'a str,
+    fault: &'a str,
+}
+
+impl<'a> Wording<'a> {
+    fn of(result: &'a ExpectationResult) -> Self {
+        let (limit, fault) = result.text.split_once(" of the heal of ").unwrap_or((&result.text, ""));
+        Self { limit, fault }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn recover(within: &str, fault: &str, outcome: Outcome) -> ExpectationResult {
+        ExpectationResult {
+            text: format!("recover within {within} of the heal of `{fault}`"),
+            outcome,
+            reason: (outcome == Outcome::Failed).then_some(Reason::NotRecovered),
+            detail: format!("{outcome}"),
+            measured_ms: None,
+        }
+    }
+
+    fn titles(expectations: Vec<ExpectationResult>, reasons: &[(Reason, &str)]) -> Vec<String> {
+        let verdict = Verdict {
+            phase: Phase::Failed,
+            expectations,
+            reasons: reasons.iter().map(|(_, text)| (*text).to_owned()).collect(),
+            reason_codes: reasons.iter().map(|(code, _)| code.clone()).collect(),
+            lasted_ms: 0,
+        };
+        let Trial::Failed(failures) = Trial::of(&verdict) else { panic!("it has failed") };
+        failures.iter().map(Failure::title).collect()
+    }
+
+    #[test]
+    fn a_slow_recovery_is_told_from_none() {
+        let missed = || recover("10s", "a", Outcome::Failed);
+        let with = |other| titles(vec![other, missed()], &[])[0].clone();
+        assert_eq!(with(recover("30s", "a", Outcome::Passed)), "slow recovery (recover within 10s)");
+        assert_eq!(with(recover("30s", "a", Outcome::Failed)), "NotRecovered (recover within 30s)");
+        assert_eq!(with(recover("30s", "a", Outcome::Invalid)), "NotRecovered (recover within 10s)");
+        assert_eq!(with(recover("30s", "b", Outcome::Passed)), "NotRecovered (recover within 10s)");
+    }
+
+    #[test]
+    fn an_exit_comes_before_the_recovery_that_it_prevents_and_names_no_node() {
+        let exit = (Reason::NodeExited, "n-2 exited during the run without a fault, at 3.1 s: exited (7)");
+        assert_eq!(
+            titles(vec![recover("10s", "a", Outcome::Failed)], &[exit]),
+            ["NodeExited (exited (7))", "NotRecovered (recover within 10s)"]
+        );
+    }
+}

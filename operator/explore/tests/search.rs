@@ -1,0 +1,290 @@
+//! Generator and search against models of defects: which cases fail is a function here, not a testnet.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+use std::{collections::BTreeSet, time::Duration};
+
+use netsplit_explore::{
+    Case, Event, Failure, Family, Generator, Job, Kind, Limits, Purpose, Refusal, Search, Settings, Stage,
+    Style, Symptom, Trial,
+};
+use netsplit_plan::experiment::{ExitCode, Reason};
+use netsplit_spec::{Document, FaultKind, Testnet};
+
+const BFT: &str = "consensus: {bft: {blockTime: 100ms}}, \
+                   nodes: [{name: v, role: validator, count: 4}, {name: f, role: full, count: 2}]";
+const POW: &str =
+    "consensus: {pow: {blockTime: 1s, finalDepth: 12}}, nodes: [{name: m, role: miner, count: 4}]";
+const HOUR: Limits = Limits { time: Duration::from_hours(1), jobs: 1 };
+
+fn documents(testnet: &str, experiment: &str) -> Vec<Document> {
+    let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+    let text = format!(
+        "{head} Testnet\nspec: {{{testnet}}}\n---\n{head} Experiment\nspec: {{testnet: t, {experiment}}}"
+    );
+    netsplit_spec::parse(&text, "t.yaml").unwrap()
+}
+
+fn testnet(spec: &str) -> Testnet {
+    let Document::Testnet(testnet) = documents(spec, "expect: [{agreement: {}}]").remove(0) else { panic!() };
+    testnet
+}
+
+fn given(experiment: &str) -> Search {
+    let Document::Experiment(experiment) = documents(BFT, experiment).remove(1) else { panic!() };
+    Search::shrinking(Case { experiment, load: None })
+}
+
+fn generator(spec: &str, seed: u64) -> Generator {
+    Generator::new(&testnet(spec), Settings { seed, ..Settings::default() }).unwrap()
+}
+
+fn failure(reason: Reason) -> Failure {
+    Failure {
+        symptom: Symptom { reason, what: String::new() },
+        detail: String::new(),
+        is_slow_recovery: false,
+    }
+}
+
+fn fails_if(has_failed: bool, reason: Reason) -> Trial {
+    if has_failed { Trial::Failed(vec![failure(reason)]) } else { Trial::Passed }
+}
+
+fn kills(case: &Case, node: &str) -> bool {
+    let is_its =
+        |kind: &FaultKind| matches!(kind, FaultKind::Kill { kill } if kill.iter().any(|one| one == node));
+    case.experiment.faults.iter().any(|fault| is_its(&fault.kind))
+}
+
+/// Runs one round. The search is stored and read again after each run, as if its command had been ended.
+fn run(mut search: Search, generator: Option<&Generator>, mut world: impl FnMut(&Job) -> Trial) -> Search {
+    let testnet = testnet(BFT);
+    while let Some(job) = search.next(generator, HOUR) {
+        netsplit_spec::validate(&job.case.experiment, &job.case.testnet(&testnet)).unwrap();
+        let trial = world(&job);
+        let lasted = job.case.planned();
+        search.pass(lasted);
+        search.record(job, &trial, lasted, &testnet);
+        search = serde_json::from_str(&serde_json::to_string(&search).unwrap()).unwrap();
+    }
+    search
+}
+
+#[test]
+fn each_experiment_is_valid_follows_from_its_seed_and_all_kinds_come() {
+    let one = "consensus: {bft: {blockTime: 10s}}, nodes: [{name: v, role: validator}]";
+    let two = "consensus: {bft: {blockTime: 10ms}}, nodes: [{name: v, role: validator, count: 2}]";
+    for spec in [BFT, POW, one, two] {
+        let own = generator(spec, 7);
+        let testnet = testnet(spec);
+        let mut kinds = BTreeSet::new();
+        let mut equal = 0;
+        for number in 1..=150 {
+            let drawn = own.draw(number, Some(1_000));
+            netsplit_spec::validate(&drawn.case.experiment, &drawn.case.testnet(&testnet)).unwrap();
+            assert_eq!(drawn.case.experiment.expect.len(), 5, "{spec}: {drawn:?}");
+            assert_eq!(drawn, generator(spec, 7).draw(number, Some(1_000)));
+            assert_eq!(drawn.case.load == Some(1_000), drawn.style == Style::Storm);
+            equal += u32::from(drawn == generator(spec, 8).draw(number, Some(1_000)));
+            kinds.extend(drawn.kinds);
+        }
+        assert!(equal < 5 && kinds.iter().eq(own.kinds()), "{spec}: {equal}, {kinds:?}");
+    }
+    assert_eq!(generator(BFT, 0).kinds(), Kind::ALL);
+}
+
+#[test]
+fn a_mined_chain_is_split_for_a_third_of_its_depth_at_most() {
+    let own = generator(POW, 1);
+    for drawn in (1..=300).map(|number| own.draw(number, None)) {
+        if drawn.case.families().contains(&Family::Cut) {
+            let faults = drawn.case.planned().saturating_sub(drawn.case.experiment.settle());
+            assert!(faults <= drawn.case.experiment.baseline() + Duration::from_secs(4), "{drawn:?}");
+        }
+    }
+    let refusal = |spec: &str, settings| Generator::new(&testnet(spec), settings).unwrap_err();
+    let long = Settings { shortest: Some(Duration::from_secs(5)), ..Settings::default() };
+    assert!(matches!(refusal(POW, long), Refusal::BeyondDepth { .. }));
+    let halves = Settings { kinds: vec![Kind::Halves], ..Settings::default() };
+    assert!(matches!(refusal(&POW.replace("1s", "100ms"), halves), Refusal::Kind { .. }));
+}
+
+#[test]
+fn two_defects_are_listed_once_each_with_the_faults_that_they_need() {
+    for seed in 0..3 {
+        let mut on_findings = Duration::ZERO;
+        let search = run(Search::default(), Some(&generator(BFT, seed)), |job| {
+            on_findings +=
+                if matches!(job.purpose, Purpose::Finding(_)) { job.case.planned() } else { Duration::ZERO };
+            let families = job.case.families();
+            let needs_two = families.contains(&Family::Cut) && families.contains(&Family::Pause);
+            fails_if(needs_two || kills(&job.case, "v-2"), Reason::Fork)
+        });
+        let mut found: Vec<&Case> = search.found().map(|finding| &finding.case).collect();
+        found.sort_by_key(|case| case.experiment.faults.len());
+        let [one, two] = found[..] else { panic!("{found:#?}") };
+        assert_eq!(one.lines(), ["kill v-2 at 1s for 1s"]);
+        assert_eq!(two.families(), [Family::Cut, Family::Pause].into());
+        assert_eq!(two.lines().len(), 2, "{two:?}");
+        assert!(search.found().all(|finding| finding.stage == Stage::Done && finding.rate.failed == 5));
+        assert_eq!(search.found().map(|finding| finding.seen).sum::<u32>(), search.counts.failed);
+        assert!(search.lasted <= HOUR.time && on_findings <= HOUR.time / 2);
+        assert_eq!(search.exit_code(), ExitCode::Failed);
+    }
+}
+
+#[test]
+fn findings_get_half_of_the_time_at_most() {
+    let mut on_findings = Duration::ZERO;
+    let mut first_case = None;
+    let mut count = 0;
+    run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        if let Purpose::Finding(number) = job.purpose {
+            on_findings += job.case.planned();
+            return fails_if(first_case == Some(job.case.clone()), Reason::Other(number.to_string()));
+        }
+        count += 1;
+        first_case = Some(job.case.clone());
+        fails_if(true, Reason::Other(count.to_string()))
+    });
+    assert!(on_findings > HOUR.time * 2 / 5 && on_findings <= HOUR.time / 2, "{on_findings:?}");
+}
+
+#[test]
+fn a_fork_counts_once_seen_and_a_slow_recovery_only_if_it_comes_again() {
+    let once = |first: Failure, then: Trial| {
+        let mut first = Some(Trial::Failed(vec![first]));
+        run(Search::default(), Some(&generator(BFT, 1)), |job| match job.purpose {
+            Purpose::Finding(_) => then.clone(),
+            _ => first.take().unwrap_or(Trial::Passed),
+        })
+    };
+    let fork = once(failure(Reason::Fork), Trial::Passed);
+    assert_eq!(fork.exit_code(), ExitCode::Failed);
+    assert_eq!(fork.findings[0].rate.to_string(), "failed in 1 of 5 runs");
+    let slow = || Failure { is_slow_recovery: true, ..failure(Reason::NotRecovered) };
+    assert_eq!(once(slow(), Trial::Passed).exit_code(), ExitCode::Passed);
+    assert_eq!(once(slow(), Trial::Invalid(Reason::HostOverloaded)).exit_code(), ExitCode::Failed);
+    let then_a_fork = once(slow(), fails_if(true, Reason::Fork));
+    assert!(then_a_fork.found().any(|finding| finding.failure.symptom.reason == Reason::Fork));
+    let then_both = once(slow(), Trial::Failed(vec![failure(Reason::Fork), slow()]));
+    assert!(then_both.found().any(|finding| finding.failure.symptom.reason == Reason::Fork));
+}
+
+#[test]
+fn a_search_passes_only_if_it_is_over_and_half_of_its_runs_were_judged() {
+    let own = generator(BFT, 1);
+    let invalid = |every: u32, of: u32| {
+        let mut count = 0;
+        move |_: &Job| {
+            count += 1;
+            if count % of < every { Trial::Invalid(Reason::FaultNotProven) } else { Trial::Passed }
+        }
+    };
+    assert_eq!(run(Search::default(), Some(&own), invalid(2, 3)).exit_code(), ExitCode::Invalid);
+    let mut search = run(Search::default(), Some(&own), invalid(1, 3));
+    assert_eq!(search.exit_code(), ExitCode::Passed);
+    search.go_on();
+    assert_eq!(search.exit_code(), ExitCode::Invalid, "an earlier round says nothing about this one");
+    assert_eq!(run(search, Some(&own), invalid(1, 1)).exit_code(), ExitCode::Invalid);
+}
+
+#[test]
+fn storms_get_the_highest_load_that_passed_and_a_load_too_high_is_no_finding() {
+    let mut last_storm = None;
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        if matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. }) {
+            last_storm = job.case.load;
+        }
+        fails_if(job.purpose == Purpose::Probe && job.case.load > Some(1_500), Reason::ThroughputTooLow)
+    });
+    assert_eq!((last_storm, search.exit_code()), (Some(1_000), ExitCode::Passed));
+}
+
+#[test]
+fn an_overload_takes_a_testnet_away_and_its_experiment_runs_once_more_alone() {
+    let own =
+        Generator::new(&testnet(BFT), Settings { storm_load: Some(100), ..Settings::default() }).unwrap();
+    let limits = Limits { jobs: 3, ..HOUR };
+    let mut search = Search::default();
+    let mut jobs: Vec<Job> = std::iter::from_fn(|| search.next(Some(&own), limits)).collect();
+    assert_eq!(jobs.len(), 3);
+    let end = |search: &mut Search, job, trial| search.record(job, &trial, Duration::ZERO, &testnet(BFT));
+    let excused = jobs.remove(0);
+    assert_eq!(end(&mut search, excused.clone(), Trial::Invalid(Reason::HostOverloaded)), [Event::Jobs(2)]);
+    for job in jobs {
+        assert!(search.next(Some(&own), limits).is_none());
+        end(&mut search, job, Trial::Passed);
+    }
+    let mut job = search.next(Some(&own), limits).unwrap();
+    assert_eq!(job.case, excused.case);
+    assert!(search.next(Some(&own), limits).is_none());
+    for _ in 0..7 {
+        assert_eq!(end(&mut search, job, Trial::Passed), []);
+        job = search.next(Some(&own), limits).unwrap();
+    }
+    assert_eq!(end(&mut search, job, Trial::Passed), [Event::Jobs(3)]);
+}
+
+#[test]
+fn a_miss_that_is_excused_twice_keeps_a_search_from_passing() {
+    for (misses, code) in [(1, ExitCode::Passed), (2, ExitCode::Invalid)] {
+        let own = generator(BFT, 1);
+        let mut search = Search::default();
+        let mut overloads = std::iter::repeat_n(Trial::Invalid(Reason::HostOverloaded), misses);
+        while let Some(job) = search.next(Some(&own), HOUR) {
+            search.pass(Duration::from_mins(2));
+            search.record(job, &overloads.next().unwrap_or(Trial::Passed), Duration::ZERO, &testnet(BFT));
+        }
+        assert_eq!(search.exit_code(), code);
+    }
+}
+
+const WRITTEN: &str = "faults: [{at: 5s, for: 9s, partition: [[v-0, v-1], [v-2]], rest: 1}, \
+                       {at: 20s, for: 2s, every: 4s, repeat: 6, kill: [v/random:3]}, \
+                       {at: 50s, for: 3s, pause: [f]}], \
+                       expect: [{recover: {within: 5s, after: fault-1}}, {recover: {within: 5s, after: fault-2}}]";
+
+#[test]
+fn a_written_experiment_keeps_its_random_picks_and_its_names_while_it_shrinks() {
+    let mut victim = None;
+    let search = run(given(WRITTEN), None, |job| {
+        let valid = netsplit_spec::validate(&job.case.experiment, &testnet(BFT)).unwrap();
+        let killed = valid
+            .faults
+            .iter()
+            .filter_map(|fault| fault.kind.of_nodes().filter(|_| fault.id.starts_with("fault-1")));
+        let killed: Vec<usize> = killed.flat_map(|(_, nodes)| nodes.to_vec()).collect();
+        fails_if(killed.contains(victim.get_or_insert_with(|| killed[2])), Reason::NotRecovered)
+    });
+    let case = &search.findings[0].case;
+    assert_eq!(case.lines(), [format!("kill v-{} at 1s for 1s", victim.unwrap())]);
+    assert_eq!(case.experiment.expect.len(), 1);
+}
+
+#[test]
+fn a_case_is_traded_only_for_one_that_was_seen_to_fail_in_the_same_way() {
+    for other in [Trial::Passed, Trial::Invalid(Reason::HostOverloaded), fails_if(true, Reason::NodeExited)] {
+        let mut first = None;
+        let search = run(given(WRITTEN), None, |job| {
+            let is_first = *first.get_or_insert_with(|| job.case.clone()) == job.case;
+            if is_first { fails_if(true, Reason::Fork) } else { other.clone() }
+        });
+        assert_eq!(Some(&search.findings[0].case), first.as_ref());
+        assert!(search.findings[0].stage == Stage::Done && search.further_runs > 10);
+    }
+}
+
+#[test]
+fn a_failure_of_every_third_run_is_shrunk_too_but_not_a_missed_stall() {
+    let mut count = 0;
+    let search = run(given(WRITTEN), None, |job| {
+        count += 1;
+        fails_if(job.case.families().contains(&Family::Pause) && count % 3 == 1, Reason::Fork)
+    });
+    assert_eq!(search.findings[0].case.lines(), ["pause f-0 at 1s for 1s"]);
+    let stalls = run(given(WRITTEN), None, |_| fails_if(true, Reason::NotStalled));
+    assert_eq!((stalls.findings[0].original.as_ref(), stalls.further_runs), (None, 4));
+    assert_eq!(run(given(WRITTEN), None, |_| Trial::Passed).counts.passed, 5);
+}

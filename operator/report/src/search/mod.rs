@@ -1,0 +1,149 @@
+//! The report of `netsplit explore` and `netsplit shrink`: findings, and what was tried.
+
+mod folder;
+mod page;
+
+use std::time::Duration;
+
+use netsplit_explore::{Finding, Kind, Search};
+use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
+use netsplit_spec::format_duration;
+use serde_json::{Value, json};
+
+pub use self::folder::{Earlier, Folder};
+use crate::junit::{self, Plain};
+
+/// A search as its reader sees it.
+#[derive(Debug)]
+pub struct View<'a> {
+    /// `explore quickstart`.
+    pub title: &'a str,
+    pub search: &'a Search,
+    /// Of the generator; absent if an experiment was given.
+    pub seed: Option<u64>,
+    /// Those that could be drawn.
+    pub kinds: &'a [Kind],
+}
+
+impl View<'_> {
+    /// `explore.json`, and what `--json` prints. Keys are stable: add, never rename.
+    pub fn json(&self) -> Value {
+        let search = self.search;
+        let dismissed = search.findings.iter().filter(|finding| !finding.counts());
+        json!({
+            "version": format!("netsplit {}", netsplit_version::TEXT),
+            "phase": self.phase(),
+            "seed": self.seed.map(|seed| seed.to_string()),
+            "lastedMs": search.lasted.as_millis() as u64,
+            "runs": search.counts,
+            "furtherRuns": search.further_runs,
+            "stormLoad": search.borne_load,
+            "findings": search.found().map(finding_json).collect::<Vec<_>>(),
+            "dismissed": dismissed.map(finding_json).collect::<Vec<_>>(),
+            "excusedTwice": search.excused_twice(),
+            "unlisted": search.unlisted,
+            "kinds": self.kinds,
+            "pairs": search.pairs,
+        })
+    }
+
+    /// For a terminal. `folder` is that of the report.
+    pub fn summary(&self, folder: &Folder) -> String {
+        let mut lines = Vec::new();
+        for finding in &self.search.findings {
+            lines.push(format!("finding {}: {}, {}", finding.number, finding.failure.title(), finding.rate));
+            let facts = [finding.failure.detail.clone(), history(finding)];
+            let file = folder.path().join(folder::experiment_of(finding.number));
+            let all = finding.case.lines().into_iter().chain(facts).chain([file.display().to_string()]);
+            lines.extend(all.map(|line| format!("  {line}")));
+            lines.push(String::new());
+        }
+        lines.push(format!("{}: {}", self.phase().as_str().to_uppercase(), self.result()));
+        lines.join("\n")
+    }
+
+    fn phase(&self) -> Phase {
+        match self.search.exit_code() {
+            ExitCode::Passed => Phase::Passed,
+            ExitCode::Failed => Phase::Failed,
+            _ if self.search.is_over() => Phase::Invalid,
+            _ => Phase::Aborted,
+        }
+    }
+
+    /// `1 finding in 40 runs and 2m10s: 30 passed, 8 failed, 2 invalid (2 HostOverloaded)`.
+    fn result(&self) -> String {
+        let counts = &self.search.counts;
+        let reasons: Vec<String> =
+            counts.invalid.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
+        let reasons = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join(", ")) };
+        let excused = Some(self.search.excused_twice()).filter(|count| *count > 0);
+        let excused = excused.map(|count| counted(count as usize, "experiment"));
+        let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);
+        format!(
+            "{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
+            counted(self.search.found().count(), "finding"),
+            counted(counts.runs() as usize, "run"),
+            format_duration(Duration::from_secs(self.search.lasted.as_secs())),
+            counts.passed,
+            counts.failed,
+            counts.invalid(),
+            unlisted.map(|count| format!("; {count} more failures are not listed")).unwrap_or_default(),
+            excused
+                .map(|count| format!(
+                    "; an overloaded host has excused {count} twice: search on a quieter one"
+                ))
+                .unwrap_or_default()
+        )
+    }
+
+    /// A case for each finding, and one for the search itself: without it, one that proves nothing would be green.
+    fn junit(&self) -> String {
+        let of_finding = |finding: &Finding| Plain {
+            name: format!("finding {}: {}", finding.number, finding.failure.title()),
+            outcome: Outcome::Failed,
+            reason: Some(finding.failure.symptom.reason.clone()),
+            detail: format!(
+                "{}; {}; {}; {}",
+                finding.failure.detail,
+                finding.case.lines().join("; "),
+                finding.rate,
+                folder::experiment_of(finding.number)
+            ),
+        };
+        let outcome = match self.phase() {
+            Phase::Passed => Outcome::Passed,
+            Phase::Failed => Outcome::Failed,
+            _ => Outcome::Invalid,
+        };
+        let whole = Plain { name: "verdict".to_owned(), outcome, reason: None, detail: self.result() };
+        let cases: Vec<Plain> = self.search.found().map(of_finding).chain([whole]).collect();
+        junit::document(&[&junit::plain(self.title, &cases, "", self.search.lasted.as_millis() as u64)])
+    }
+}
+
+fn finding_json(finding: &Finding) -> Value {
+    let original = finding.original.as_ref();
+    json!({
+        "number": finding.number,
+        "reason": finding.failure.symptom.reason,
+        "what": finding.failure.symptom.what,
+        "slowRecovery": finding.failure.is_slow_recovery,
+        "detail": finding.failure.detail,
+        "stage": finding.stage,
+        "seen": finding.seen,
+        "experiment": folder::experiment_of(finding.number),
+        "faults": finding.case.experiment.faults,
+        "load": finding.case.load,
+        "rate": finding.rate,
+        "original": original.map(|first| json!({ "faults": first.case.experiment.faults, "rate": first.rate })),
+    })
+}
+
+fn history(finding: &Finding) -> String {
+    format!("seen in {}; {}", counted(finding.seen as usize, "experiment"), finding.progress())
+}
+
+fn counted(count: usize, thing: &str) -> String {
+    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,85 @@
+//! The page of a search. Like the report of a run, it has no script.
+
+use maud::{Markup, html};
+use netsplit_explore::{Finding, Kind};
+
+use super::{View, folder, history};
+use crate::{HTML, html::page};
+
+pub(super) fn render(view: &View<'_>) -> String {
+    let search = view.search;
+    let note = html! {
+        p.reason { (view.result()) }
+        p.note {
+            "netsplit " (netsplit_version::TEXT)
+            @if let Some(seed) = view.seed { ", seed " (seed) }
+            @if let Some(load) = search.borne_load { "; the chain bears a load of " (load) "/s" }
+        }
+    };
+    let sections = html! {
+        @for one in &search.findings { (finding(one)) }
+        @if !view.kinds.is_empty() { (pairs(view)) }
+        @if !search.counts.invalid.is_empty() {
+            section {
+                h2 { "Runs that prove nothing" }
+                table {
+                    @for (reason, count) in &search.counts.invalid {
+                        tr {
+                            td.unsure { (reason) }
+                            td { (count) }
+                            td { a href={ (folder::invalid_of(reason)) "/" (HTML) } { "the last one" } }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    page(view.phase().as_str(), view.title, &note, &sections)
+}
+
+fn finding(finding: &Finding) -> Markup {
+    let own = folder::of_finding(finding.number);
+    html! {
+        section {
+            h2 {
+                "Finding " (finding.number) ": "
+                span class=(if finding.counts() { "off" } else { "unsure" }) { (finding.failure.title()) }
+            }
+            p.reason { (finding.failure.detail) }
+            pre.wide { (finding.case.lines().join("\n")) }
+            p.note { "It " (finding.rate) "; " (history(finding)) "." }
+            p {
+                a href=(folder::experiment_of(finding.number)) { "experiment" } ", "
+                a href={ (own) "/" (folder::REPORT) "/" (HTML) } { "report and logs" }
+                @if finding.original.is_some() {
+                    ", " a href={ (own) "/" (folder::ORIGINAL) "/" (HTML) } { "the run that showed it" }
+                }
+            }
+        }
+    }
+}
+
+/// Half of a table: the order of two kinds does not count.
+fn pairs(view: &View<'_>) -> Markup {
+    let runs =
+        |kinds: [Kind; 2]| view.search.pairs.iter().find(|pair| pair.kinds == kinds).map(|pair| pair.runs);
+    html! {
+        section {
+            h2 { "Pairs of faults that were tried" }
+            p.note { "Runs with a verdict that had both. Shaded pairs have not come yet." }
+            div.wide {
+                table.matrix.pairs {
+                    @for (place, row) in view.kinds.iter().enumerate() {
+                        tr {
+                            th { (row) }
+                            @for column in &view.kinds[..=place] {
+                                @if let Some(runs) = runs([*column, *row]) { td { (runs) } } @else { td.cut { "0" } }
+                            }
+                        }
+                    }
+                    tr { th {} @for kind in view.kinds { th { (kind) } } }
+                }
+            }
+        }
+    }
+}
