@@ -26,13 +26,9 @@ fn a_split_forks_litecoin_and_the_report_draws_it() {
     // Debian has a script of that name on the PATH.
     let program = Path::new("/usr/lib/litecoin/litecoind");
     lab.write("chain.yaml", &with_image(&place, "litecoin", program, "1234:1234"));
-    // A node mines only once it has the 150 blocks of `prepare`, which can take pods longer than the baseline.
-    lab.ok(&["up", "-f", &example, "--detach"]);
-    lab.above("litecoin", 150, place.limit());
     let (code, outcome) = lab.decided(&example);
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
     assert!(lab.report("report.html").contains("a fork after block"));
-    lab.ok(&["down"]);
     place.nothing_left();
     assert_eq!(place.here.namespace.ok(&["get", "chains.netsplit.dev", "--output=name"]), "");
 }

@@ -121,6 +121,17 @@ fn each_planted_defect_gets_its_verdict() {
 }
 
 #[test]
+fn a_testnet_is_up_only_when_each_node_has_the_blocks_of_prepare() {
+    let lab = Lab::new();
+    let text = fs::read_to_string(lab.work().join(planted(&lab, "none"))).unwrap();
+    // The call fails until the first node has that block.
+    let text = text.replace("  height: get", "  prepare: get('/block/12')\n  height: get");
+    lab.ok(&["up", "-f", &lab.write("planted.yaml", &text), "--detach"]);
+    let lowest = lab.status("planted").floor();
+    assert!(lowest >= 12, "a node is at height {lowest}");
+}
+
+#[test]
 fn a_node_below_a_start_script_is_paused_killed_and_swept_with_it() {
     let lab = Lab::new();
     let file = planted(&lab, "none");

@@ -158,6 +158,7 @@ impl Hooks {
             Some(prepare) => self.prepare(processes, prepare).await,
             None => 0,
         };
+        *locked(&self.chain.prepared_height) = Some(prepared_height);
         if let Some(produce) = &self.chain.expressions.produce {
             self.produce(processes, produce, prepared_height).await;
         }
@@ -165,6 +166,7 @@ impl Hooks {
 
     /// Returns the height that the first node has afterwards.
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
+        *locked(&self.chain.prepared_height) = None;
         while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
             sleep(AGAIN).await;
         }

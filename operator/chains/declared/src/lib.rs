@@ -45,6 +45,8 @@ struct Shared {
     names: Mutex<HashMap<String, String>>,
     /// The newest call that proves `send` or a hook wrong.
     unusable: Mutex<Option<Complaint>>,
+    /// The height that `prepare` has left; `None` while it runs, and 0 where it does not run.
+    prepared_height: Mutex<Option<u64>>,
     trace: Option<Trace>,
 }
 
@@ -75,6 +77,7 @@ impl Declared {
             expected,
             names,
             unusable: Mutex::default(),
+            prepared_height: Mutex::new(Some(0)),
             trace,
         })))
     }

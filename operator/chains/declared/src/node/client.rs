@@ -1,7 +1,10 @@
 //! A declared node as the observer and the load see it: its status, and a stream of its final blocks.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -15,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Node, With,
-    blocks::{BARE, Branches},
+    blocks::{BARE, Branches, Heights},
     follower::{self, Follower, Memory},
     values,
 };
@@ -36,6 +39,8 @@ pub(super) struct Inner {
     /// Until the node cannot be reached: another process may answer then.
     introduction: Mutex<Option<Introduction>>,
     pub memory: Mutex<Memory>,
+    /// It has shown a final block. From then on a lower height is the node's own.
+    has_begun: AtomicBool,
 }
 
 #[derive(Clone, Default)]
@@ -46,17 +51,22 @@ struct Introduction {
 
 impl Client {
     pub fn of_final_blocks(node: Arc<Node>) -> Self {
-        Self(Arc::new(Inner {
-            node,
-            branches: None,
-            introduction: Mutex::default(),
-            memory: Mutex::default(),
-        }))
+        Self::new(node, None)
     }
 
     pub fn with_branches(node: Arc<Node>) -> Self {
         let branches = (node.chain.declaration.finality != FinalityRule::Instant).then(Default::default);
-        Self(Arc::new(Inner { node, branches, introduction: Mutex::default(), memory: Mutex::default() }))
+        Self::new(node, branches)
+    }
+
+    fn new(node: Arc<Node>, branches: Option<tokio::sync::Mutex<Branches>>) -> Self {
+        Self(Arc::new(Inner {
+            node,
+            branches,
+            introduction: Mutex::default(),
+            memory: Mutex::default(),
+            has_begun: AtomicBool::new(false),
+        }))
     }
 }
 
@@ -86,6 +96,19 @@ impl Inner {
         Patience { client: self, first_failure: None }
     }
 
+    /// A node shows no block before it has all those of `prepare`. Otherwise the testnet would be up, and a
+    /// fault would begin, while `produce` still leaves that node out.
+    pub async fn heights(&self) -> Result<Heights, ClientError> {
+        let heights = self.node.heights().await?;
+        if !self.has_begun.load(Ordering::Relaxed) {
+            if locked(&self.node.chain.prepared_height).is_none_or(|prepared| heights.newest < prepared) {
+                return Ok(Heights { newest: 0, last_final: 0 });
+            }
+            self.has_begun.fetch_or(heights.last_final > 0, Ordering::Relaxed);
+        }
+        Ok(heights)
+    }
+
     async fn introduce(&self) -> Result<Introduction, ClientError> {
         if let Some(known) = locked(&self.introduction).clone() {
             return Ok(known);
@@ -113,7 +136,7 @@ impl Inner {
             Some(branches) => Some(branches.lock().await),
             None => None,
         };
-        let heights = node.heights().await?;
+        let heights = self.heights().await?;
         if let Some(branches) = &mut branches {
             branches.update(node, heights).await?;
             state.final_id = branches.id_at(heights.last_final);

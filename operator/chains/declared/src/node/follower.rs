@@ -127,7 +127,7 @@ impl Follower {
         let client = Arc::clone(&self.client);
         let was_caught_up = self.caught_up_at.take().is_some_and(|at| at.elapsed() < RECENT);
         let asked_at = Instant::now();
-        let heights = client.node.heights().await;
+        let heights = client.heights().await;
         let heights = heights.inspect_err(|_| locked(&client.memory).withholds_since = None)?;
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
