@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use netsplit_plan::experiment::HostPressure;
 
-use self::proc::CpuTimes;
+use self::proc::{CpuTimes, StealWindow};
 use crate::ring::{Cursor, Ring};
 
 /// How long the thread sleeps at a time.
@@ -56,6 +56,7 @@ impl fmt::Debug for HostSampler {
 pub struct HostCursor {
     lags: Cursor,
     times: CpuTimes,
+    steal: StealWindow,
 }
 
 impl HostSampler {
@@ -83,10 +84,11 @@ impl HostSampler {
 
     /// For a reader that starts now.
     pub fn cursor(&self) -> HostCursor {
-        HostCursor { lags: self.shared.lock().samples.end(), times: CpuTimes::read() }
+        let times = CpuTimes::read();
+        HostCursor { lags: self.shared.lock().samples.end(), steal: StealWindow::new(times.clone()), times }
     }
 
-    /// The pressure since that cursor's last use.
+    /// The pressure since that cursor's last use; the steal of the last half second, if that is longer.
     pub fn pressure(&self, cursor: &mut HostCursor) -> HostPressure {
         let times = CpuTimes::read();
         let since = std::mem::replace(&mut cursor.times, times.clone());
@@ -103,7 +105,7 @@ impl HostSampler {
             lag_p99_ms: millis(quantile(&lags, 99, 100)),
             lag_max_ms: millis(quantile(&lags, 1, 1)),
             cpu_pressure: times.pressure_since(&since),
-            steal: times.steal_since(&since),
+            steal: cursor.steal.advance(times),
         }
     }
 }

@@ -1,7 +1,12 @@
 //! The kernel's figures about its CPUs; none where it has no such file.
 
+use std::collections::VecDeque;
 use std::fs;
 use std::time::{Duration, Instant};
+
+/// The kernel counts steal in ticks of 10 ms. A step of 50 ms has ten of them on two CPUs, so that a host which
+/// loses a twentieth of its time would often seem to lose a quarter.
+const STEAL_WINDOW: Duration = Duration::from_millis(500);
 
 /// Running totals at one moment.
 #[derive(Debug, Clone)]
@@ -37,9 +42,29 @@ impl CpuTimes {
     }
 
     /// Share of the CPUs' time since then, 0 to 1, that the hypervisor gave to other machines.
-    pub fn steal_since(&self, earlier: &Self) -> Option<f64> {
+    fn steal_since(&self, earlier: &Self) -> Option<f64> {
         let (now, then) = (self.ticks?, earlier.ticks?);
         share(now.steal.saturating_sub(then.steal) as f64, now.total.saturating_sub(then.total) as f64)
+    }
+}
+
+/// The readings that span the last [`STEAL_WINDOW`], the oldest first.
+#[derive(Debug, Clone)]
+pub(super) struct StealWindow(VecDeque<CpuTimes>);
+
+impl StealWindow {
+    pub fn new(first: CpuTimes) -> Self {
+        Self(VecDeque::from([first]))
+    }
+
+    /// Adds a reading, and returns the share that was stolen in the window that ends with it.
+    pub fn advance(&mut self, now: CpuTimes) -> Option<f64> {
+        while self.0.get(1).is_some_and(|second| now.at - second.at >= STEAL_WINDOW) {
+            self.0.pop_front();
+        }
+        let steal = self.0.front().and_then(|oldest| now.steal_since(oldest));
+        self.0.push_back(now);
+        steal
     }
 }
 
@@ -78,6 +103,26 @@ mod tests {
         assert_eq!(ticks(stat), Some(Ticks { total: 360, steal: 80 }));
         assert_eq!(ticks("cpu  10 20 30\n"), None);
         assert_eq!(ticks(""), None);
+    }
+
+    #[test]
+    fn a_few_stolen_ticks_are_a_small_share_and_lasting_steal_a_large_one() {
+        let mut ticks = Ticks { total: 0, steal: 0 };
+        let mut at = Instant::now();
+        let mut window = StealWindow::new(CpuTimes { at, stalled: None, ticks: Some(ticks) });
+        let mut after_steps = |stolen: &[u64]| {
+            let mut share = None;
+            for steal in stolen {
+                ticks = Ticks { total: ticks.total + 10, steal: ticks.steal + steal };
+                at += Duration::from_millis(50);
+                share = window.advance(CpuTimes { at, stalled: None, ticks: Some(ticks) });
+            }
+            share
+        };
+        assert_eq!(after_steps(&[0; 100]), Some(0.0));
+        assert_eq!(after_steps(&[3]), Some(0.03));
+        assert_eq!(after_steps(&[3; 9]), Some(0.3));
+        assert_eq!(after_steps(&[0; 10]), Some(0.0));
     }
 
     #[test]
