@@ -87,6 +87,6 @@ impl Converge {
             None if agreed > self.target => agree,
             None => format!("{agree}, and on none above {}", self.target),
         };
-        Some(Ruling::missed(record, window, Reason::NotConverged, detail, None))
+        Some(Ruling::overdue(record, window, Reason::NotConverged, detail))
     }
 }

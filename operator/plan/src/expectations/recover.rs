@@ -204,7 +204,7 @@ impl Recover {
             let names = listed(sure.iter().filter(|one| one.back_ms.is_none()).map(name));
             format!("no new final block within {} of {since} on {names}", seconds(self.within_ms))
         };
-        Some(Ruling::missed(record, worst.window, Reason::NotRecovered, detail, worst.took_ms()))
+        Some(Ruling::overdue(record, worst.window, Reason::NotRecovered, detail).measured(worst.took_ms()))
     }
 }
 

@@ -53,11 +53,19 @@ impl Ruling {
         detail: String,
         measured_ms: Option<u64>,
     ) -> Self {
-        let ruling = match record.excuse(window) {
+        Self::unless(record.excuse(window), reason, detail).measured(measured_ms)
+    }
+
+    /// As [`missed`](Self::missed), for something that had the whole window to happen.
+    pub fn overdue(record: &Record<'_>, window: Span, reason: Reason, detail: String) -> Self {
+        Self::unless(record.excuse_of_delay(window), reason, detail)
+    }
+
+    fn unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
+        match excuse {
             Some(excuse) => Self::invalid(excuse.reason, format!("{}; {detail}", excuse.text)),
             None => Self::broken(reason, detail),
-        };
-        ruling.measured(measured_ms)
+        }
     }
 
     pub fn measured(self, measured_ms: Option<u64>) -> Self {

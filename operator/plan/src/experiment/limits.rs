@@ -59,6 +59,10 @@ pub const STEAL: f64 = 0.2;
 /// High pressure or steal excuses a missed expectation if it lasted so long in its window. Of a window
 /// that is shorter than twice that, it must cover half.
 pub const BUSY_MS: u64 = 500;
+/// Of the time to recover or to converge, they must also cover one part in so many. Nodes that start and catch up
+/// keep any host busy for a moment, which does not explain half a minute without a block. Even a host that stood
+/// still for that part would lose less time than [`STEAL`] allows.
+pub const BUSY_PARTS: u64 = 10;
 
 /// A `metric` needs a sample of each node that no fault holds at least this often.
 pub const UNSAMPLED_MS: u64 = 5_000;

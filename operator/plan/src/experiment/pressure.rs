@@ -68,6 +68,11 @@ impl Pressure {
 
     /// The overload that excuses a miss between these two times.
     pub fn excuse(&self, from_ms: u64, to_ms: u64) -> Option<String> {
+        self.excuse_lasting(from_ms, to_ms, BUSY_MS)
+    }
+
+    /// The same, where CPUs must have been short for `least_ms` in all.
+    pub fn excuse_lasting(&self, from_ms: u64, to_ms: u64, least_ms: u64) -> Option<String> {
         let overlap = |busy: &Busy| {
             busy.to_ms.min(to_ms).saturating_sub(busy.from_ms.max(from_ms)).min(busy.lasted_ms())
         };
@@ -78,7 +83,7 @@ impl Pressure {
             let total: u64 = periods().map(overlap).sum();
             // No overload can fill so much of a short window, so one that has lasted may reach beyond it.
             let covers_half = 2 * total >= to_ms.saturating_sub(from_ms);
-            periods().find(|busy| total >= BUSY_MS || (covers_half && busy.is_overload()))
+            periods().find(|busy| total >= least_ms || (covers_half && busy.is_overload()))
         };
         late.or_else(short).map(|busy| format!("host overloaded: {}", busy.text))
     }

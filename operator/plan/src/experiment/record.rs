@@ -8,7 +8,7 @@ use super::{
     closing::Closing,
     faults::FaultState,
     gaps::Gaps,
-    limits::{STEP_GAP_MS, UNWATCHED_MS},
+    limits::{BUSY_MS, BUSY_PARTS, STEP_GAP_MS, UNWATCHED_MS},
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
@@ -98,12 +98,21 @@ impl Record<'_> {
 
     /// Why a miss in this time says nothing about the chain.
     pub fn excuse(&self, window: Span) -> Option<Problem> {
+        self.excuse_lasting(window, BUSY_MS)
+    }
+
+    /// The same for something that had all of this time to happen, and did not.
+    pub fn excuse_of_delay(&self, window: Span) -> Option<Problem> {
+        self.excuse_lasting(window, BUSY_MS.max(window.lasts_ms() / BUSY_PARTS))
+    }
+
+    fn excuse_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
         // Also when the blocks have their times: no fault began or ended at its time.
         if let Some(gap) = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS) {
             return Some(self.not_driven(gap));
         }
         self.other_fault(window).or_else(|| {
-            let overload = self.pressure.excuse(window.from_ms, window.to_ms)?;
+            let overload = self.pressure.excuse_lasting(window.from_ms, window.to_ms, busy_ms)?;
             Some(Problem::new(Reason::HostOverloaded, overload))
         })
     }

@@ -137,6 +137,20 @@ fn an_overloaded_host_excuses_a_fork_of_miners_only() {
 }
 
 #[test]
+fn a_busy_moment_does_not_excuse_half_a_minute_without_a_block() {
+    let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [{{recover: {{within: 30s}}}}]");
+    let busy_for = |lasts_ms: u64| {
+        let host = move |now| HostPressure {
+            cpu_pressure: (12_000..12_000 + lasts_ms).contains(&now).then_some(1.0),
+            ..HostPressure::default()
+        };
+        verdict(World { recovers_after: None, host: Box::new(host), ..World::default() }, &fields)
+    };
+    ends(&busy_for(2_900), Phase::Failed, &Reason::NotRecovered, "no new final block");
+    ends(&busy_for(3_000), Phase::Invalid, &Reason::HostOverloaded, "no new final block");
+}
+
+#[test]
 fn an_overloaded_host_excuses_a_late_block_but_not_a_chain_that_goes_on() {
     let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
     let fields = "faults: [{at: 5s, for: 8s, partition: [[validator-0, validator-1], [validator-2, validator-3, full]]}]\n  \
