@@ -119,6 +119,14 @@ impl Finding {
         self.stage != Stage::Dismissed
     }
 
+    /// Another experiment has shown it, so it counts also if its own repeats had cleared it.
+    pub(crate) fn see_again(&mut self) {
+        self.seen += 1;
+        if self.stage == Stage::Dismissed {
+            self.stage = Stage::Done;
+        }
+    }
+
     /// How far it has come, in words.
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
@@ -193,7 +201,7 @@ impl Finding {
         if self.stage == Stage::Confirming {
             self.stage = Stage::Done;
         } else if rate.failed == 1 {
-            let is_cleared = self.failure.is_slow_recovery && rate.runs >= RUNS;
+            let is_cleared = self.failure.is_slow_recovery && rate.runs >= RUNS && self.seen == 1;
             self.stage = if is_cleared { Stage::Dismissed } else { Stage::Done };
         } else if self.needs_its_faults() {
             self.confirm();

@@ -8,6 +8,7 @@ mod case;
 mod finding;
 mod generate;
 mod kind;
+mod pace;
 mod search;
 mod smaller;
 pub mod sweep;

@@ -10,14 +10,12 @@ use netsplit_plan::experiment::{ExitCode, Reason};
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial};
+use crate::{Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, pace::Pace};
 
 /// Further failures are counted, and get no folder.
 const MOST_FINDINGS: usize = 50;
 /// The loads that are tried for storms, in transfers a second.
 const LOADS: [u32; 5] = [250, 500, 1_000, 2_000, 4_000];
-/// One more testnet runs at a time after so many runs without an overload.
-const CALM_RUNS: u32 = 10;
 /// A round ends when its first so many runs have all proven nothing: the testnet or the machine is at fault.
 const HOPELESS_RUNS: u32 = 10;
 /// So many experiments in a row may be too long for the time that is left.
@@ -140,7 +138,7 @@ struct Round {
     /// By all testnets together, for repeats and shrinking.
     on_findings: Duration,
     counts: Counts,
-    excused_twice: u32,
+    undecided: BTreeMap<String, u32>,
     is_over: bool,
 }
 
@@ -148,13 +146,9 @@ struct Round {
 #[derive(Debug, Default)]
 struct Live {
     running: Vec<Purpose>,
-    /// [`Limits::jobs`].
-    jobs: usize,
-    /// By so many the testnets at a time are fewer than that.
-    backed_off: usize,
-    calm_runs: u32,
-    /// The experiments whose miss an overload has excused. Each runs once more, alone.
-    excused: Vec<Job>,
+    pace: Pace,
+    /// The experiments that run once more, alone.
+    doubted: Vec<Job>,
     is_retrying: bool,
 }
 
@@ -194,17 +188,17 @@ impl Search {
         self.findings.iter().find(|finding| finding.number == number)
     }
 
-    /// The experiments of this round that missed an expectation twice, each time on an overloaded host.
-    pub fn excused_twice(&self) -> u32 {
-        self.round.excused_twice
+    /// By reason code, the experiments of this round that were twice Invalid in a way that may hide a failure.
+    pub fn undecided(&self) -> &BTreeMap<String, u32> {
+        &self.round.undecided
     }
 
-    /// A search that was ended early, or most of whose runs prove nothing, has not passed. Nor has one in
-    /// which an overload may hide a failure that comes each time.
+    /// A search that was ended early, or most of whose runs prove nothing, has not passed. Nor has one with
+    /// an [undecided](Self::undecided) experiment.
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
             ExitCode::Failed
-        } else if !self.round.is_over || self.round.counts.proves_little() || self.excused_twice() > 0 {
+        } else if !self.round.is_over || self.round.counts.proves_little() || !self.undecided().is_empty() {
             ExitCode::Invalid
         } else {
             ExitCode::Passed
@@ -213,16 +207,16 @@ impl Search {
 
     /// The run to start now. With none while nothing runs, the round is over.
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
-        self.live.jobs = limits.jobs;
-        if self.live.running.len() + self.live.backed_off >= limits.jobs || self.live.is_retrying {
+        self.live.pace.most = limits.jobs;
+        if self.live.running.len() >= self.live.pace.testnets() || self.live.is_retrying {
             return None;
         }
         let left = limits.time.saturating_sub(self.round.lasted);
-        self.live.excused.retain(|job| job.case.planned() <= left);
-        if !self.live.excused.is_empty() && !self.live.running.is_empty() {
+        self.live.doubted.retain(|job| job.case.planned() <= left);
+        if !self.live.doubted.is_empty() && !self.live.running.is_empty() {
             return None;
         }
-        let retry = self.live.excused.pop();
+        let retry = self.live.doubted.pop();
         self.live.is_retrying = retry.is_some();
         let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
             Some(generator) => self.generated(generator, left),
@@ -235,7 +229,6 @@ impl Search {
 
     /// Takes in the end of a run. One that was interrupted is left out.
     pub fn record(&mut self, job: Job, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
-        let side_by_side = self.live.running.len();
         if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
             self.live.running.swap_remove(place);
         }
@@ -274,7 +267,8 @@ impl Search {
             }
         }
         if job.purpose != Purpose::Probe {
-            events.extend(self.adapt(&job, trial, side_by_side));
+            self.doubt(&job, trial);
+            events.extend(self.live.pace.record(trial.is_overloaded()).map(Event::Jobs));
         }
         if let Some(failure) = failures.first() {
             events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
@@ -346,45 +340,31 @@ impl Search {
         }
     }
 
-    /// Runs one testnet less after an overload, and one more after a calm time.
-    fn adapt(&mut self, job: &Job, trial: &Trial, side_by_side: usize) -> Option<Event> {
-        let live = &mut self.live;
-        let was_retry = std::mem::take(&mut live.is_retrying);
-        let overloads = [Reason::HostOverloaded, Reason::HostOutOfMemory, Reason::LinkEmulationFailed];
-        if !matches!(trial, Trial::Invalid(reason) if overloads.contains(reason)) {
-            live.calm_runs += 1;
-            if live.calm_runs < CALM_RUNS || live.backed_off == 0 {
-                return None;
-            }
-            live.calm_runs = 0;
-            live.backed_off -= 1;
-            return Some(Event::Jobs(live.jobs - live.backed_off));
+    /// Gives an Invalid run a second try if it may hide a failure, or if other testnets may have disturbed it.
+    fn doubt(&mut self, job: &Job, trial: &Trial) {
+        let was_retry = std::mem::take(&mut self.live.is_retrying);
+        let Trial::Invalid(reason) = trial else { return };
+        let Purpose::Explore { style, .. } = job.purpose else { return };
+        // Under a storm's load the observer itself can fall behind.
+        let may_hide = *reason == Reason::HostOverloaded || (style == Style::Mix && trial.lacks_answers());
+        if was_retry && may_hide {
+            *self.round.undecided.entry(reason.to_string()).or_default() += 1;
+        } else if !was_retry && (may_hide || trial.is_overloaded()) {
+            self.live.doubted.push(job.clone());
         }
-        live.calm_runs = 0;
-        if was_retry {
-            self.round.excused_twice += u32::from(*trial == Trial::Invalid(Reason::HostOverloaded));
-        } else if matches!(job.purpose, Purpose::Explore { .. }) {
-            live.excused.push(job.clone());
-        }
-        if side_by_side < 2 {
-            return None;
-        }
-        live.backed_off += 1;
-        Some(Event::Jobs(live.jobs - live.backed_off))
     }
 
     fn add(&mut self, mut new: Finding, testnet: &Testnet) -> Option<Event> {
         let families = new.case.families();
         // Before a finding is shrunk, it is not known which of its faults it needs.
         let explains = |old: &&mut Finding| {
-            old.counts()
-                && old.failure.symptom == new.failure.symptom
+            old.failure.symptom == new.failure.symptom
                 && (old.stage != Stage::Done
                     || old.original.is_none() && old.rate.failed == 1
                     || old.case.families().is_subset(&families))
         };
         if let Some(old) = self.findings.iter_mut().find(explains) {
-            old.seen += 1;
+            old.see_again();
             return Some(Event::SeenAgain(old.number));
         }
         if self.findings.len() >= MOST_FINDINGS {

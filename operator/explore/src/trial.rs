@@ -68,6 +68,27 @@ impl Trial {
         failures.iter().find(|failure| failure.symptom == *symptom)
     }
 
+    pub(crate) fn is_overloaded(&self) -> bool {
+        matches!(
+            self,
+            Self::Invalid(Reason::HostOverloaded | Reason::HostOutOfMemory | Reason::LinkEmulationFailed)
+        )
+    }
+
+    /// A node has not shown what it takes to pass, as one that hangs does.
+    pub(crate) fn lacks_answers(&self) -> bool {
+        matches!(
+            self,
+            Self::Invalid(
+                Reason::NodeNotWatched
+                    | Reason::AnswerUnusable
+                    | Reason::BlocksNotCompared
+                    | Reason::StatesNotReported
+                    | Reason::SeriesMissing
+            )
+        )
+    }
+
     pub(crate) fn is_judged(&self) -> bool {
         !matches!(self, Self::Invalid(_))
     }

@@ -173,6 +173,16 @@ fn a_fork_counts_once_seen_and_a_slow_recovery_only_if_it_comes_again() {
 }
 
 #[test]
+fn a_slow_recovery_counts_when_a_second_experiment_shows_it() {
+    let slow = Trial::Failed(vec![Failure { is_slow_recovery: true, ..failure(Reason::NotRecovered) }]);
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        let is_slow = ["run-1", "run-9"].contains(&job.case.experiment.name.as_str());
+        if is_slow && !matches!(job.purpose, Purpose::Finding(_)) { slow.clone() } else { Trial::Passed }
+    });
+    assert_eq!(search.found().map(|finding| finding.seen).collect::<Vec<_>>(), [2]);
+}
+
+#[test]
 fn a_search_passes_only_if_it_is_over_and_half_of_its_runs_were_judged() {
     let own = generator(BFT, 1);
     let invalid = |every: u32, of: u32| {
@@ -228,14 +238,20 @@ fn an_overload_takes_a_testnet_away_and_its_experiment_runs_once_more_alone() {
 }
 
 #[test]
-fn a_miss_that_is_excused_twice_keeps_a_search_from_passing() {
-    for (misses, code) in [(1, ExitCode::Passed), (2, ExitCode::Invalid)] {
+fn a_miss_that_is_excused_twice_or_a_node_that_hangs_twice_keeps_a_search_from_passing() {
+    for (reason, misses, code) in [
+        (Reason::HostOverloaded, 1, ExitCode::Passed),
+        (Reason::HostOverloaded, 2, ExitCode::Invalid),
+        (Reason::NodeNotWatched, 1, ExitCode::Passed),
+        (Reason::NodeNotWatched, 2, ExitCode::Invalid),
+        (Reason::FaultNotProven, 2, ExitCode::Passed),
+    ] {
         let own = generator(BFT, 1);
         let mut search = Search::default();
-        let mut overloads = std::iter::repeat_n(Trial::Invalid(Reason::HostOverloaded), misses);
+        let mut invalid = std::iter::repeat_n(Trial::Invalid(reason), misses);
         while let Some(job) = search.next(Some(&own), HOUR) {
             search.pass(Duration::from_mins(2));
-            search.record(job, &overloads.next().unwrap_or(Trial::Passed), Duration::ZERO, &testnet(BFT));
+            search.record(job, &invalid.next().unwrap_or(Trial::Passed), Duration::ZERO, &testnet(BFT));
         }
         assert_eq!(search.exit_code(), code);
     }

@@ -40,7 +40,7 @@ impl View<'_> {
             "stormLoad": search.borne_load,
             "findings": search.found().map(finding_json).collect::<Vec<_>>(),
             "dismissed": dismissed.map(finding_json).collect::<Vec<_>>(),
-            "excusedTwice": search.excused_twice(),
+            "undecided": search.undecided(),
             "unlisted": search.unlisted,
             "kinds": self.kinds,
             "pairs": search.pairs,
@@ -77,8 +77,13 @@ impl View<'_> {
         let reasons: Vec<String> =
             counts.invalid.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
         let reasons = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join(", ")) };
-        let excused = Some(self.search.excused_twice()).filter(|count| *count > 0);
-        let excused = excused.map(|count| counted(count as usize, "experiment"));
+        let undecided = self.search.undecided().iter().map(|(reason, count)| {
+            let experiments = counted(*count as usize, "experiment");
+            format!(
+                "; {experiments} ended twice as Invalid, which may hide a failure: see {}",
+                folder::invalid_of(reason)
+            )
+        });
         let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);
         format!(
             "{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
@@ -89,11 +94,7 @@ impl View<'_> {
             counts.failed,
             counts.invalid(),
             unlisted.map(|count| format!("; {count} more failures are not listed")).unwrap_or_default(),
-            excused
-                .map(|count| format!(
-                    "; an overloaded host has excused {count} twice: search on a quieter one"
-                ))
-                .unwrap_or_default()
+            undecided.collect::<String>()
         )
     }
 

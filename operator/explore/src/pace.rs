@@ -1,0 +1,32 @@
+//! How many testnets run at a time: one less after an overload, and one more after a calm time.
+
+/// One more testnet runs at a time after so many runs without an overload.
+const CALM_RUNS: u32 = 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    /// What the user allows.
+    pub most: usize,
+    backed_off: usize,
+    calm_runs: u32,
+}
+
+impl Pace {
+    pub fn testnets(&self) -> usize {
+        self.most.saturating_sub(self.backed_off)
+    }
+
+    /// Takes in the end of a run. Returns the number of testnets if that has changed.
+    pub fn record(&mut self, was_overloaded: bool) -> Option<usize> {
+        self.calm_runs = if was_overloaded { 0 } else { self.calm_runs + 1 };
+        if was_overloaded && self.testnets() > 1 {
+            self.backed_off += 1;
+        } else if self.calm_runs >= CALM_RUNS && self.backed_off > 0 {
+            self.calm_runs = 0;
+            self.backed_off -= 1;
+        } else {
+            return None;
+        }
+        Some(self.testnets())
+    }
+}
