@@ -7,6 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream to a node.
@@ -25,6 +26,9 @@ pub type Network = Arc<dyn Fn(&str, u16) -> Connector + Send + Sync>;
 /// replaced may come a second time.
 pub type BlockStream = BoxStream<'static, Result<BlockSeen, ClientError>>;
 
+/// The heights of final blocks, in order. It ends as a [`BlockStream`] does.
+pub type HeightStream = BoxStream<'static, Result<u64, ClientError>>;
+
 /// One node. Calls are independent of each other and may run at the same time; each has a deadline of its
 /// own, so that a node that hangs is an error and not a wait.
 #[async_trait]
@@ -37,6 +41,12 @@ pub trait ChainClient: Send + Sync {
 
     /// Follows the final blocks. The caller reconnects: it knows the last height that it has.
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError>;
+
+    /// Follows only the heights of the blocks that become final from now on, which may cost less.
+    async fn final_heights(&self) -> Result<HeightStream, ClientError> {
+        let query = BlocksQuery { from: StartAt::Next, transaction_ids: false, state_roots: false };
+        Ok(self.blocks(query).await?.map_ok(|block| block.height).boxed())
+    }
 
     /// Reads the final blocks up to this height again, and finds the lowest that is not what a stream has shown.
     /// A chain whose ids are known to cover all blocks before them needs no such search.

@@ -14,8 +14,8 @@ pub mod load;
 use std::sync::Arc;
 
 pub use client::{
-    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, Id, Io,
-    MinedBlock, Network, NodeState, PeerState, ReplacedBlock, StartAt,
+    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, HeightStream,
+    Id, Io, MinedBlock, Network, NodeState, PeerState, ReplacedBlock, StartAt,
 };
 pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
 pub use inspect::Inspector;

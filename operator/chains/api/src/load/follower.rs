@@ -54,16 +54,15 @@ pub(super) async fn follow(
 }
 
 async fn follow_heights(news: &watch::Sender<News>, number: usize, client: &dyn ChainClient) {
-    let query = BlocksQuery { from: StartAt::Next, transaction_ids: false, state_roots: false };
     loop {
-        if let Ok(mut blocks) = client.blocks(query).await {
-            while let Some(Ok(block)) = blocks.next().await {
+        if let Ok(mut heights) = client.final_heights().await {
+            while let Some(Ok(height)) = heights.next().await {
                 news.send_if_modified(|news| {
-                    let is_new = block.height >= news.next_height
+                    let is_new = height >= news.next_height
                         && news.firsts.len() < MAX_NEWS
-                        && !news.firsts.contains_key(&block.height);
+                        && !news.firsts.contains_key(&height);
                     if is_new {
-                        news.firsts.insert(block.height, First { client: number, at: Instant::now() });
+                        news.firsts.insert(height, First { client: number, at: Instant::now() });
                     }
                     is_new
                 });

@@ -11,7 +11,8 @@ use std::{
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_chains::{
-    BlockStream, BlocksQuery, ChainClient, ClientError, NodeState, PeerState, ReplacedBlock, StartAt,
+    BlockStream, BlocksQuery, ChainClient, ClientError, HeightStream, NodeState, PeerState, ReplacedBlock,
+    StartAt,
 };
 use netsplit_spec::declaration::FinalityRule;
 use tokio::time::{Instant, sleep};
@@ -205,6 +206,10 @@ impl ChainClient for Client {
             Ok(Some((block, follower)))
         });
         Ok(blocks.boxed())
+    }
+
+    async fn final_heights(&self) -> Result<HeightStream, ClientError> {
+        follower::final_heights(Arc::clone(&self.0)).await
     }
 
     async fn replaced_block(&self, up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {

@@ -7,8 +7,8 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, Id, ReplacedBlock};
-use tokio::time::{Instant, sleep_until};
+use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, HeightStream, Id, ReplacedBlock};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     READ_LIMIT,
@@ -64,6 +64,25 @@ pub(super) async fn replaced_block(client: &Inner, up_to: u64) -> Result<Option<
     Ok(None)
 }
 
+/// One request a poll, however many blocks the node makes.
+pub(super) async fn final_heights(client: Arc<Inner>) -> Result<HeightStream, ClientError> {
+    let first = client.node.heights().await?.last_final;
+    let polls = stream::try_unfold(first, move |told| {
+        let client = Arc::clone(&client);
+        async move {
+            sleep(poll_pause(&client)).await;
+            // A node may tell any number.
+            let now = client.heights().await?.last_final.clamp(told, told.saturating_add(REMEMBERED as u64));
+            Ok::<_, ClientError>(Some((stream::iter((told..now).map(|below| Ok(below + 1))), now)))
+        }
+    });
+    Ok(polls.try_flatten().boxed())
+}
+
+fn poll_pause(client: &Inner) -> Duration {
+    if client.node.chain.plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY }
+}
+
 pub(super) struct Follower {
     client: Arc<Inner>,
     query: BlocksQuery,
@@ -95,7 +114,7 @@ impl Follower {
     /// The next block, or an earlier one that the node has replaced.
     pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
         let client = Arc::clone(&self.client);
-        let pause = if client.node.chain.plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY };
+        let pause = poll_pause(&client);
         let mut patience = client.patience();
         loop {
             if let Some(block) = self.read.pop_front() {
