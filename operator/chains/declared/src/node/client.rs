@@ -100,7 +100,9 @@ impl Inner {
     /// A node shows no block before it has all those of `prepare`. Otherwise the testnet would be up, and a
     /// fault would begin, while `produce` still leaves that node out.
     pub async fn heights(&self) -> Result<Heights, ClientError> {
-        let heights = self.node.heights().await?;
+        let heights = self.node.heights().await;
+        // A node that was killed in the middle of an answer has withheld nothing.
+        let heights = heights.inspect_err(|_| locked(&self.memory).withholds_since = None)?;
         if !self.has_begun.load(Ordering::Relaxed) {
             if locked(&self.node.chain.prepared_height).is_none_or(|prepared| heights.newest < prepared) {
                 return Ok(Heights { newest: 0, last_final: 0 });
@@ -190,7 +192,7 @@ impl ChainClient for Client {
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
         let mut patience = self.0.patience();
         let heights = loop {
-            match self.0.node.heights().await {
+            match self.0.heights().await {
                 Ok(heights) => break heights,
                 Err(error) => patience.bear(error).await?,
             }

@@ -37,7 +37,7 @@ pub(super) struct Memory {
     /// Of the newest final blocks that were read, by height.
     ids: BTreeMap<u64, Id>,
     /// Since when the node tells its height, but does not show a final block below it.
-    withholds_since: Option<Instant>,
+    pub withholds_since: Option<Instant>,
 }
 
 /// See [`ChainClient::replaced_block`](netsplit_chains::ChainClient::replaced_block). A node may have pruned old
@@ -146,8 +146,7 @@ impl Follower {
         let client = Arc::clone(&self.client);
         let was_caught_up = self.caught_up_at.take().is_some_and(|at| at.elapsed() < RECENT);
         let asked_at = Instant::now();
-        let heights = client.heights().await;
-        let heights = heights.inspect_err(|_| locked(&client.memory).withholds_since = None)?;
+        let heights = client.heights().await?;
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
         {
