@@ -370,6 +370,12 @@ impl Background {
         kill(self.child.id().cast_signed(), signal);
     }
 
+    /// The number of its children, with those that have ended and that it has not reaped.
+    pub fn children(&self) -> usize {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("the command runs");
+        threads.flatten().map(|thread| read(&thread.path().join("children")).split_whitespace().count()).sum()
+    }
+
     /// What it has written to standard output so far.
     pub fn printed(&self) -> String {
         read(&self.stdout)

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use netsplit_e2e::{Lab, exit};
+use netsplit_e2e::{Lab, exit, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -25,6 +25,7 @@ fn a_search_goes_on_after_ctrl_c_and_leaves_a_file_that_fails_by_its_one_fault()
             "explore flawed.yaml --seed 1 --kinds kill,pause --lengths 1s --for 1h --json --report out";
         let mut search = lab.start(&options.split(' ').collect::<Vec<_>>());
         search.wait_for(text, LIMIT);
+        until("the supervisors of earlier runs are reaped", LIMIT, || search.children() == 1);
         search.signal(Signal::SIGINT);
         let ended = search.wait(LIMIT);
         assert_eq!(ended.code, Some(exit::FAILED), "{ended:#?}");

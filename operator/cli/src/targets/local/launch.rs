@@ -3,8 +3,8 @@
 use std::{
     fs::File,
     io::{ErrorKind, Read as _, Seek as _},
-    os::unix::{fs::DirBuilderExt as _, process::CommandExt as _},
-    process::{Child, Command, Stdio},
+    os::unix::fs::DirBuilderExt as _,
+    process::Stdio,
     time::{Duration, Instant},
 };
 
@@ -21,6 +21,7 @@ use netsplit_host::{
 use netsplit_proto::control::WatchTestnetRequest;
 use netsplit_spec::{Testnet, node_names};
 use netsplit_supervisor::options::Observe;
+use tokio::process::{Child, Command};
 
 use super::{
     Started, Supervised, client,
@@ -203,7 +204,8 @@ impl Start {
         let own = self.ends_with.is_some();
         let states = updates(client.watch_testnet(WatchTestnetRequest { own }).await)?;
         let name = dir.name.clone();
-        let started = Some(Started { pid: supervisor.id(), _passing: passing });
+        let pid = supervisor.id().context("the testnet's supervisor has ended")?;
+        let started = Some(Started { pid, _passing: passing });
         let handle = Box::new(Supervised { dir, client, started });
         Ok(Launched { name, handle, states, since: self.since, resumes: self.resumes })
     }
@@ -221,6 +223,7 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
     Ok(())
 }
 
+/// The runtime reaps the child when it has ended: a search starts thousands, which would stay as zombies.
 fn spawn(dir: &TestnetDir) -> Result<Child> {
     let exe = std::env::current_exe().context("cannot tell where netsplit itself is")?;
     let log = File::create(dir.log_file())
