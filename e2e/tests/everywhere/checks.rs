@@ -7,13 +7,19 @@ use super::Place;
 /// An expectation, its outcome, and words of its detail.
 pub type Case<'a> = [&'a str; 3];
 
-const CASES: [Case<'static>; 11] = [
+const CASES: [Case<'static>; 12] = [
     ["log: {never: panicked}", "Passed", "no such line on 3 nodes"],
     // Each node logs it when it starts: only that after the kill is a line of the run.
     ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
     ["log: {never: node starts}", "Failed", "full-0 logged at"],
     ["log: {seen: node starts, within: 10s, after: crash, of: [full]}", "Passed", "full-0 logged at"],
     ["metric: {series: process_resident_memory_bytes, atLeast: 1e6, when: always}", "Passed", "on 3 nodes"],
+    // Missed by the first sample, before restarts and scripts keep the host busy enough to excuse a miss.
+    [
+        "metric: {series: process_resident_memory_bytes, atMost: 1, when: always}",
+        "Failed",
+        "process_resident_memory_bytes was",
+    ],
     [
         "metric: {series: process_resident_memory_bytes, atMost: 0}",
         "Failed",
