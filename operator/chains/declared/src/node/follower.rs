@@ -153,7 +153,8 @@ impl Follower {
             // A node that is merely slow is not watched meanwhile, which has its own consequences.
             let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
             let mut memory = locked(&client.memory);
-            memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or(asked_at));
+            // Counted from the failure: the node may have been paused since it was asked.
+            memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or_else(Instant::now));
         }
         read?;
         if self.next > heights.last_final {
