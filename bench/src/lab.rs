@@ -18,6 +18,7 @@ use tonic::transport::Endpoint;
 pub const SATURATING: u32 = 20_000;
 /// The longest wait for a block after a heal.
 const HEAL_LIMIT: Duration = Duration::from_mins(1);
+const NAME: &str = "bench";
 
 /// Runs testnets with a state folder of their own, apart from the user's testnets.
 #[derive(Debug)]
@@ -103,22 +104,27 @@ impl Lab {
 
     /// `rest` are further lines of the spec.
     pub fn launch(&self, consensus: &str, nodes: &str, rest: &str) -> Result<Testnet<'_>> {
-        let name = "bench".to_owned();
-        let text = format!(
-            "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
-             consensus: {{{consensus}}}\n  nodes: [{nodes}]\n  {rest}\n"
-        );
-        let file = self.folder.path().join(format!("{name}.yaml"));
-        fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
+        let file = self.write_testnet(consensus, nodes, rest)?;
         let started = Instant::now();
-        let mut testnet = Testnet { lab: self, name, up: Duration::ZERO };
-        let file = file.to_str().context("the temporary folder's name is not UTF-8")?;
-        self.run(&["up", "-f", file, "--detach"])?;
+        let mut testnet = Testnet { lab: self, name: NAME.to_owned(), up: Duration::ZERO };
+        self.run(&["up", "-f", &file, "--detach"])?;
         testnet.up = started.elapsed();
         Ok(testnet)
     }
 
-    fn run(&self, arguments: &[&str]) -> Result<Output> {
+    /// Returns the path of the file.
+    pub fn write_testnet(&self, consensus: &str, nodes: &str, rest: &str) -> Result<String> {
+        let text = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {NAME}}}\nspec:\n  \
+             consensus: {{{consensus}}}\n  nodes: [{nodes}]\n  {rest}\n"
+        );
+        let file = self.folder.path().join(format!("{NAME}.yaml"));
+        fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
+        Ok(file.to_str().context("the temporary folder's name is not UTF-8")?.to_owned())
+    }
+
+    /// Runs `netsplit`, which has to succeed.
+    pub fn run(&self, arguments: &[&str]) -> Result<Output> {
         let output = Command::new(&self.netsplit)
             .args(arguments)
             .env("NETSPLIT_STATE_DIR", self.folder.path().join("state"))

@@ -8,6 +8,7 @@ mod chains;
 mod cometbft;
 mod consensus;
 mod cut;
+mod explore;
 mod files;
 mod inside;
 mod kubernetes;
@@ -48,7 +49,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, logs, links, kubernetes
+    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

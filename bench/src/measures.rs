@@ -34,6 +34,7 @@ pub enum Part {
     Files,
     Chains,
     Logs,
+    Explore,
     Links,
     Kubernetes,
 }
@@ -45,6 +46,7 @@ pub struct Plan {
     loads: usize,
     load_seconds: u64,
     heals: usize,
+    search_minutes: u32,
     links: links::Plan,
     kubernetes: kubernetes::Plan,
 }
@@ -56,6 +58,7 @@ impl Plan {
             loads: 5,
             load_seconds: 15,
             heals: 20,
+            search_minutes: 3,
             links: links::Plan::FULL,
             kubernetes: kubernetes::Plan::FULL,
         }
@@ -67,6 +70,7 @@ impl Plan {
             loads: 3,
             load_seconds: 8,
             heals: 3,
+            search_minutes: 1,
             links: links::Plan::QUICK,
             kubernetes: kubernetes::Plan::QUICK,
         }
@@ -115,6 +119,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Chains) {
         rows.extend(crate::chains::rows(lab));
+    }
+    if wanted(Part::Explore) {
+        rows.push(crate::explore::row(lab, plan.search_minutes));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);
