@@ -14,10 +14,8 @@ declare -A fails=([majority]=1 [selfish]=1 [exposed]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
 ../scripts/setup.sh chains
 if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
-    geth=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/geth-1.13.15
-    # Four minutes on two cores, once.
-    [ -x "$geth/geth" ] || GOBIN=$geth CGO_ENABLED=0 go install -ldflags '-s -w -checklinkname=0' github.com/ethereum/go-ethereum/cmd/geth@v1.13.15
-    export NETSPLIT_GETH=$geth/geth
+    NETSPLIT_GETH=$(../scripts/go-node.sh geth 1.13.15)
+    export NETSPLIT_GETH
 fi
 NETSPLIT_STATE_DIR=$(mktemp -d)
 NETSPLIT_ABCI_CLI=$(dirname "$NETSPLIT_COMETBFT")/abci-cli
