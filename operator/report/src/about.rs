@@ -15,6 +15,7 @@ use serde_json::json;
 pub const FOLDER: &str = "repeat";
 pub const SPEC: &str = "spec.yaml";
 pub const TABLE: &str = "links.csv";
+const ELSEWHERE: &str = "# Its programs are not in this folder.";
 /// A longer matrix gets a file: a spec has no room for the 10,000 rows that a table may have.
 const MOST_ROWS: usize = 200;
 
@@ -58,7 +59,7 @@ impl About {
         if let Some(folder) = programs_folder(experiment, testnet.as_ref()) {
             repeat =
                 format!("(cd {} && {program} run -) < {FOLDER}/{SPEC}", quoted(&folder.to_string_lossy()));
-            spec = format!("# Its programs are not in this folder. In the report's:\n#   {repeat}\n");
+            spec = format!("{ELSEWHERE} In the report's:\n#   {repeat}\n");
         }
         spec += &yaml_of(testnet.as_ref(), std::slice::from_ref(experiment))?;
         let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
@@ -72,6 +73,14 @@ impl About {
             table,
         })
     }
+}
+
+/// A spec for a file of another name, whose first lines may say how to run it.
+pub fn renamed(spec: &str, name: &str) -> String {
+    let Some((_, rest)) = spec.strip_prefix(ELSEWHERE).and_then(|rest| rest.split_once('\n')) else {
+        return spec.to_owned();
+    };
+    format!("{ELSEWHERE} Here:\n{}", rest.replacen(&format!("< {FOLDER}/{SPEC}"), &format!("< {name}"), 1))
 }
 
 /// A file with these experiments, their testnet and its chain.

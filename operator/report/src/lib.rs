@@ -85,7 +85,7 @@ fn remove(files: impl IntoIterator<Item = PathBuf>) -> Result<()> {
 }
 
 /// Writes each of these into the folder. A reader finds each file whole, also if the process is killed.
-fn replace_all<const N: usize>(dir: &Path, files: [(&str, String); N]) -> Result<()> {
+fn replace_all(dir: &Path, files: impl IntoIterator<Item = (&'static str, String)>) -> Result<()> {
     for (name, text) in files {
         let path = dir.join(name);
         disk::replace(&path, text.as_bytes()).map_err(|error| anyhow!(disk::cannot_write(&path, &error)))?;

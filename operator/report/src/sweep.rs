@@ -16,7 +16,7 @@ use crate::{
     HTML, JUNIT, STYLES,
     html::{FINE, OFF, SOFT, STYLE, UNSURE, page},
     junit::{self, Plain},
-    suite::INDEX,
+    suite::{INDEX, clear_runs},
 };
 
 /// The data. It also shows that the files beside it are netsplit's.
@@ -81,7 +81,7 @@ pub fn prepare(dir: &Path) -> Result<(), Usage> {
     let earlier =
         fs::read(dir.join(JSON)).ok().and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok());
     if earlier.is_some_and(|json| json["version"].as_str().is_some_and(|it| it.starts_with("netsplit "))) {
-        return crate::remove_folder(&dir.join(RUNS)).map_err(refusal);
+        return clear_runs(&dir.join(RUNS)).map_err(refusal);
     }
     crate::ensure_free(dir, &[JSON, INDEX, JUNIT, RUNS])
 }
@@ -213,5 +213,27 @@ impl View<'_> {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_engine::outcome::sample;
+
+    use super::*;
+    use crate::about::tests::about;
+
+    #[test]
+    fn a_second_sweep_removes_the_reports_of_the_first_and_nothing_else() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(JSON), r#"{"version": "netsplit 0.1.0"}"#).unwrap();
+        let [first, second] = [1, 2].map(|run| folder_of(dir.path(), run));
+        for run in [&first, &second] {
+            crate::prepare(run).unwrap();
+            crate::write_in_suite(run, &sample::passed(), &about(), &[]).unwrap();
+        }
+        fs::write(first.join("notes.txt"), "mine").unwrap();
+        prepare(dir.path()).unwrap();
+        assert!(first.join("notes.txt").exists() && !first.join(HTML).exists() && !second.exists());
     }
 }

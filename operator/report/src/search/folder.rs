@@ -102,11 +102,6 @@ impl Folder {
         serde_json::from_value(state.search).map(Earlier::Same).map_err(|error| refusal(error.to_string()))
     }
 
-    /// Removes the reports of an [earlier](Self::earlier) search.
-    pub fn clear(&self) -> Result<()> {
-        [FINDINGS, INVALID].into_iter().try_for_each(|name| remove_folder(&self.dir.join(name)))
-    }
-
     /// The folder for the report of a run that is under way. No two of those have the same slot.
     pub fn running(&self, slot: usize) -> PathBuf {
         self.dir.join(RUNNING).join(slot.to_string())
@@ -157,12 +152,15 @@ impl Folder {
     fn take(&self, slot: usize, finding: &Path) -> Result<()> {
         replace_folder(&self.running(slot), &finding.join(REPORT))?;
         let repeat = finding.join(REPORT).join(about::FOLDER);
-        let table = Some((about::TABLE, about::TABLE)).filter(|_| repeat.join(about::TABLE).exists());
-        for (from, to) in [(about::SPEC, EXPERIMENT)].into_iter().chain(table) {
-            let to = finding.join(to);
-            fs::copy(repeat.join(from), &to).with_context(|| format!("cannot write {}", to.display()))?;
+        let read = |name| {
+            let file = repeat.join(name);
+            fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))
+        };
+        let mut files = vec![(EXPERIMENT, about::renamed(&read(about::SPEC)?, EXPERIMENT))];
+        if repeat.join(about::TABLE).exists() {
+            files.push((about::TABLE, read(about::TABLE)?));
         }
-        Ok(())
+        crate::replace_all(finding, files)
     }
 }
 

@@ -53,18 +53,19 @@ pub fn clear(dir: &Path) -> Result<()> {
         return Ok(());
     }
     let runs = dir.join(RUNS);
-    for experiment in folders_in(&runs)? {
-        for run in folders_in(&experiment)? {
-            crate::clear(&run)?;
-            [run.join(about::FOLDER), run.join(logs::FOLDER), run]
-                .iter()
-                .try_for_each(|it| remove_empty(it))?;
-        }
-        remove_empty(&experiment)?;
-    }
+    folders_in(&runs)?.iter().try_for_each(|experiment| clear_runs(experiment))?;
     remove_empty(&runs)?;
     // The data last: until then, a second try knows the folder.
     crate::remove([INDEX, MARKDOWN, JSON].map(|name| dir.join(name)))
+}
+
+/// Removes a folder that holds reports of runs, but for the files of others.
+pub(crate) fn clear_runs(dir: &Path) -> Result<()> {
+    for run in folders_in(dir)? {
+        crate::clear(&run)?;
+        [run.join(about::FOLDER), run.join(logs::FOLDER), run].iter().try_for_each(|it| remove_empty(it))?;
+    }
+    remove_empty(dir)
 }
 
 /// Links are not followed.

@@ -15,7 +15,7 @@ use netsplit_engine::outcome::RunOutcome;
 use serde_json::{Value, json};
 
 pub use self::folder::{INDEX, JSON, prepare};
-pub(crate) use self::folder::{clear, is_ours};
+pub(crate) use self::folder::{clear, clear_runs, is_ours};
 pub use crate::tally::Tally;
 use crate::{
     About, about,

@@ -70,12 +70,16 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     target.check(&testnet).await?;
     let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }))?;
     let title = format!("shrink {}", experiment.name);
-    // The nodes' program may have been mended since a search that is over.
-    let search = if let Some(search) = resumed(&folder)?.filter(|search| !search.is_over()) {
-        search
-    } else {
-        folder.clear()?;
-        Search::shrinking(Case { experiment, load: None })
+    let search = match resumed(&folder)? {
+        Some(search) if !search.is_over() => search,
+        // The nodes' program may have been mended since, so the finding is neither told again nor replaced.
+        Some(search) if !search.findings.is_empty() => {
+            let place = folder.path().display();
+            let text =
+                format!("{place} holds an earlier finding: remove it, or name another folder with --report");
+            return Err(Usage(text).into());
+        }
+        _ => Search::shrinking(Case { experiment, load: None }),
     };
     let driver = Driver {
         target,
