@@ -19,6 +19,8 @@ use crate::{
 const STEP_MS: u64 = 100;
 /// A heal is proven by a node that runs, or by an open link. So long after it, no other fault takes either.
 const HEAL_PROOF: Duration = Duration::from_millis(700);
+/// So long after its start a fault is in force.
+const LEAD: Duration = Duration::from_millis(200);
 /// A fault that fits nowhere after so many draws is left out.
 const DRAWS: usize = 8;
 const STORM_REPEATS: RangeInclusive<u32> = 4..=16;
@@ -62,6 +64,10 @@ impl<'a> Schedule<'a> {
     /// Adds one short fault that comes many times.
     pub fn storm(&mut self, kind: Kind, random: &mut ChaCha8Rng) {
         let mut placed = self.draw(kind, random);
+        // A crash has to hit a moment, and each node that crashes is one more chance.
+        if let FaultKind::Kill { kill } = &mut placed.fault.kind {
+            *kill = self.any_number(None, random);
+        }
         let rest = Duration::from_secs(1)..=Duration::from_secs(2);
         placed.fault.lasts = self.limits.shortest;
         placed.fault.every =
@@ -73,16 +79,24 @@ impl<'a> Schedule<'a> {
     fn draw(&self, kind: Kind, random: &mut ChaCha8Rng) -> Placed {
         let limits = self.limits;
         let last = self.placed.last();
-        let at = match last {
-            None => limits.baseline,
-            Some(last) if random.random_bool(0.5) => time(last.fault.at..=last_heal(&last.fault), random),
-            Some(last) => last_heal(&last.fault) + time(HEAL_PROOF..=HEAL_PROOF * 2, random),
-        };
+        let mut lasts = time(limits.shortest..=limits.longest, random);
+        let at = last.map_or(limits.baseline, |last| {
+            let healed = last_heal(&last.fault);
+            match random.random_range(0..3) {
+                0 => time(last.fault.at..=healed, random),
+                1 => healed + time(HEAL_PROOF..=HEAL_PROOF * 2, random),
+                // In the other two a node comes back while its links are broken, which chance alone seldom gives.
+                _ if last.is_of_nodes() => healed.saturating_sub(LEAD),
+                _ => {
+                    lasts = limits.shortest;
+                    last.fault.at + LEAD
+                }
+            }
+        });
         // Two in three aim at a node that the last fault still has, or that is just recovering from it.
         let aim = last.filter(|_| random.random_ratio(2, 3)).and_then(|last| last.targets.first());
         let mut what = self.action(kind, aim, random);
         let targets = lists_of(&mut what).swap_remove(0).clone();
-        let lasts = time(limits.shortest..=limits.longest, random);
         let mut fault =
             Fault { name: None, at, height: None, lasts, every: None, repeat: None, ramp: None, kind: what };
         let proof = limits.time_to_measure(kind);
@@ -150,9 +164,14 @@ impl<'a> Schedule<'a> {
         let honest = &self.limits.honest;
         match random.random_range(0..4) {
             0 if self.limits.knows_leader && aim.is_none() => vec![LEADER.to_owned()],
-            1 => sorted(&shuffled(honest, aim, random)[..random.random_range(1..=honest.len())]),
+            1 => self.any_number(aim, random),
             _ => one_of(honest, aim, random),
         }
+    }
+
+    fn any_number(&self, aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
+        let honest = &self.limits.honest;
+        sorted(&shuffled(honest, aim, random)[..random.random_range(1..=honest.len())])
     }
 
     fn fits(&self, new: &Placed) -> bool {
@@ -164,17 +183,25 @@ impl<'a> Schedule<'a> {
 }
 
 impl Placed {
+    fn is_of_nodes(&self) -> bool {
+        !matches!(Family::of(&self.fault.kind), Family::Cut | Family::Link)
+    }
+
     /// Whether it can keep the other one, or its heal, from being proven.
     fn hides(&self, other: &Self) -> bool {
         let is_near = self.fault.at < last_heal(&other.fault) + HEAL_PROOF
             && other.fault.at < last_heal(&self.fault) + HEAL_PROOF;
-        let is_of_nodes = |one: &Self| !matches!(Family::of(&one.fault.kind), Family::Cut | Family::Link);
-        if is_of_nodes(self) && is_of_nodes(other) {
+        if self.is_of_nodes() && other.is_of_nodes() {
             return is_near && self.targets.iter().any(|node| node == LEADER || other.targets.contains(node));
         }
         let is_measured = !other.proof.is_zero() && self.fault.at < other.fault.at + other.proof;
-        is_near && is_measured && !is_of_nodes(self)
+        is_near && is_measured && !self.is_of_nodes()
     }
+}
+
+/// Rounds down.
+pub(super) fn whole_steps(time: Duration) -> Duration {
+    Duration::from_millis(time.as_millis() as u64 / STEP_MS * STEP_MS)
 }
 
 fn time(range: RangeInclusive<Duration>, random: &mut ChaCha8Rng) -> Duration {

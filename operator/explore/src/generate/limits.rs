@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use netsplit_spec::{Fault, Feature, Role, Testnet, format_duration};
 
-use super::{PATIENCE, Settings};
+use super::{PATIENCE, Settings, faults::whole_steps};
 use crate::Kind;
 
 /// The longest `within` of an expectation.
@@ -69,7 +69,7 @@ impl Limits {
         let block_time = testnet.consensus.block_time();
         let depth = testnet.final_depth();
         // The sides share the blocks of this time, and about as long again passes until they have met.
-        let window = (depth > 0).then(|| block_time * depth / 3);
+        let window = (depth > 0).then(|| whole_steps(block_time * depth / 3));
         let most = window.map_or(LONGEST_WATCH, |window| window.max(Fault::SHORTEST));
         let shortest = settings.shortest.unwrap_or((block_time * 2).clamp(Fault::SHORTEST, most));
         let longest = settings.longest.unwrap_or((shortest * 3).min(LONGEST_WATCH));
