@@ -144,8 +144,8 @@ impl Finding {
                     first.rate
                 )
             }
-            (_, Some(_)) => "shrunk in part: the time ended".to_owned(),
-            (_, None) => "not shrunk: the time ended".to_owned(),
+            (_, Some(_)) => "shrunk in part: the search ended first".to_owned(),
+            (_, None) => "not shrunk: the search ended first".to_owned(),
         }
     }
 
@@ -180,6 +180,10 @@ impl Finding {
             self.rate = self.candidate_rate;
             self.failure = failure.clone();
             self.lasted = lasted;
+            // The parts of a shorter list are new candidates, in the places of rejected ones.
+            if self.pass == Pass::Nodes {
+                self.rejected = 0;
+            }
             self.choose_candidate(testnet);
             return true;
         }

@@ -10,6 +10,10 @@ use crate::case::{Case, last_heal, lists_of};
 
 /// A shorter pause between two faults is not shortened.
 const LEAST_GAP: Duration = Duration::from_secs(1);
+/// Of a longer list only halves are dropped: each candidate costs a run.
+const SHORT_LIST: usize = 8;
+/// A `link` needs this time to be measured. With less, a finding would be Invalid once its node is mended.
+const SHORTEST_LINK: Duration = Duration::from_secs(5);
 
 /// What is made smaller. The largest gains come first, since the time may end at any step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,7 +55,7 @@ impl Pass {
             Self::OneFault => (0..faults.len()).map(|n| [&faults[..n], &faults[n + 1..]].concat()).collect(),
             Self::Repeats => each_changed(faults, fewer_repeats),
             Self::Nodes => each_changed(faults, fewer_nodes),
-            Self::Lengths => each_changed(faults, shorter),
+            Self::Lengths => (0..faults.len()).filter_map(|n| shorter(faults, n)).collect(),
             Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
         };
         let unloaded =
@@ -111,7 +115,7 @@ fn fewer_repeats(fault: &Fault) -> Vec<Fault> {
     [once].into_iter().chain(half).collect()
 }
 
-/// Keeps one half of a list, or the other. What leaves a side of a partition joins its largest one.
+/// Keeps one half of a list, or the other, or all but one node. What leaves a side of a partition joins its largest one.
 fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
     let lengths: Vec<usize> = lists_of(&mut fault.kind.clone()).iter().map(|list| list.len()).collect();
     let is_partition = matches!(fault.kind, FaultKind::Partition { .. });
@@ -121,7 +125,10 @@ fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
         if length < 2 || Some(side) == largest {
             continue;
         }
-        for dropped in [length / 2..length, 0..length / 2] {
+        let halves = [length / 2..length, 0..length / 2];
+        let singles =
+            (0..length).map(|n| n..n + 1).filter(|one| length <= SHORT_LIST && !halves.contains(one));
+        for dropped in halves.clone().into_iter().chain(singles) {
             let mut variant = fault.clone();
             let mut lists = lists_of(&mut variant.kind);
             let moved: Vec<String> = lists[side].drain(dropped).collect();
@@ -134,10 +141,20 @@ fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
     variants
 }
 
-/// Half as long, in whole seconds.
-fn shorter(fault: &Fault) -> Vec<Fault> {
-    let lasts = Duration::from_secs(fault.lasts.as_secs().div_ceil(2)).max(Fault::SHORTEST);
-    (lasts < fault.lasts).then(|| Fault { lasts, ..fault.clone() }).into_iter().collect()
+/// Makes a fault half as long, in whole seconds. Those at its heal or after it follow it as closely as before.
+fn shorter(faults: &[Fault], n: usize) -> Option<Vec<Fault>> {
+    let own = &faults[n];
+    let least = if matches!(own.kind, FaultKind::Link { .. }) { SHORTEST_LINK } else { Fault::SHORTEST };
+    let lasts = Duration::from_secs(own.lasts.as_secs().div_ceil(2)).max(least);
+    let gain = own.lasts.checked_sub(lasts).filter(|gain| !gain.is_zero())?;
+    let mut changed = faults.to_vec();
+    changed[n].lasts = lasts;
+    for later in
+        changed.iter_mut().filter(|other| own.height.is_none() && other.at + LEAST_GAP / 2 >= last_heal(own))
+    {
+        later.at = later.at.saturating_sub(gain);
+    }
+    Some(changed)
 }
 
 /// Closes the idle time before a fault. All later ones move with it, so that they overlap as before.
