@@ -74,7 +74,9 @@ def follow(is_first_call: bool) -> None:
         slow.touch()
     else:
         slow.unlink(missing_ok=True)
-    add(new)
+    # After a pause this thread may run before the one that notices it.
+    if defect != "stuck" or not (time.monotonic() - last_tick > PAUSE_SECONDS or was_paused.is_set()):
+        add(new)
 
 
 def end_in_order(number: int, frame: object) -> None:
@@ -103,16 +105,18 @@ class Api(BaseHTTPRequestHandler):
 
 
 def watch_for_pauses() -> None:
+    global last_tick
     started = time.monotonic()
     while True:
-        before = time.monotonic()
+        last_tick = time.monotonic()
         time.sleep(TICK_SECONDS)
-        if time.monotonic() - before > PAUSE_SECONDS:
+        if time.monotonic() - last_tick > PAUSE_SECONDS:
             was_paused.set()
-            if defect == "fragile" and has_restarted and before - started < FRAGILE_SECONDS:
+            if defect == "fragile" and has_restarted and last_tick - started < FRAGILE_SECONDS:
                 os._exit(7)
 
 
+last_tick = time.monotonic()
 was_paused = threading.Event()
 signal.signal(signal.SIGTERM, end_in_order)
 ThreadingTCPServer.allow_reuse_address = True
@@ -123,7 +127,7 @@ calls = 0
 while True:
     if options.leader is None:
         make_block()
-    elif not (defect == "stuck" and was_paused.is_set()):
+    else:
         follow(is_first_call=calls == 0)
         calls += 1
     time.sleep(TICK_SECONDS)

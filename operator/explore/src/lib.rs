@@ -5,12 +5,14 @@
 //! how long it took.
 
 mod case;
+mod doubts;
 mod finding;
 mod generate;
 mod kind;
 mod pace;
 mod search;
 mod smaller;
+mod storm_load;
 pub mod sweep;
 mod trial;
 

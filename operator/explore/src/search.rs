@@ -10,12 +10,13 @@ use netsplit_plan::experiment::{ExitCode, Reason};
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, pace::Pace};
+use crate::{
+    Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, doubts::Doubts, finding::RUNS,
+    pace::Pace, storm_load::StormLoad,
+};
 
 /// Further failures are counted, and get no folder.
 const MOST_FINDINGS: usize = 50;
-/// The loads that are tried for storms, in transfers a second.
-const LOADS: [u32; 5] = [250, 500, 1_000, 2_000, 4_000];
 /// A round ends when its first so many runs have all proven nothing: the testnet or the machine is at fault.
 const HOPELESS_RUNS: u32 = 10;
 /// So many experiments in a row may be too long for the time that is left.
@@ -31,13 +32,13 @@ pub struct Limits {
 }
 
 /// One run that a search wants.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     pub case: Case,
     pub purpose: Purpose,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
     /// A generated experiment.
     Explore { style: Style, kinds: BTreeSet<Kind> },
@@ -93,10 +94,6 @@ impl Counts {
             Trial::Invalid(reason) => *self.invalid.entry(reason.to_string()).or_default() += 1,
         }
     }
-
-    fn proves_little(&self) -> bool {
-        self.runs() == 0 || 2 * self.invalid() > self.runs()
-    }
 }
 
 /// How many judged runs had faults of two kinds; of one kind, if both are the same.
@@ -113,8 +110,6 @@ pub struct Search {
     pub findings: Vec<Finding>,
     pub counts: Counts,
     pub pairs: Vec<Pair>,
-    /// The highest load that the chain has borne, in transfers a second.
-    pub borne_load: Option<u32>,
     /// Failures beyond the most findings.
     pub unlisted: u32,
     /// Runs for repeats, shrinking and probes.
@@ -126,7 +121,8 @@ pub struct Search {
     given: Option<Case>,
     drawn: u32,
     numbered: u32,
-    is_load_known: bool,
+    storm_load: StormLoad,
+    doubts: Doubts,
     #[serde(skip)]
     live: Live,
 }
@@ -138,7 +134,6 @@ struct Round {
     /// By all testnets together, for repeats and shrinking.
     on_findings: Duration,
     counts: Counts,
-    undecided: BTreeMap<String, u32>,
     is_over: bool,
 }
 
@@ -147,15 +142,17 @@ struct Round {
 struct Live {
     running: Vec<Purpose>,
     pace: Pace,
-    /// The experiments that run once more, alone.
-    doubted: Vec<Job>,
-    is_retrying: bool,
 }
 
 impl Search {
     /// A search that only repeats and shrinks this case.
     pub fn shrinking(case: Case) -> Self {
         Self { given: Some(case), ..Self::default() }
+    }
+
+    /// The highest load that the chain has borne, in transfers a second.
+    pub fn borne_load(&self) -> Option<u32> {
+        self.storm_load.borne
     }
 
     /// Of the current round.
@@ -168,7 +165,7 @@ impl Search {
         self.round.is_over
     }
 
-    /// Begins another round with new experiments. The findings stay.
+    /// Begins another round with new experiments. Findings and undecided experiments stay.
     pub fn go_on(&mut self) {
         self.round = Round::default();
     }
@@ -188,9 +185,9 @@ impl Search {
         self.findings.iter().find(|finding| finding.number == number)
     }
 
-    /// By reason code, the experiments of this round that were twice Invalid in a way that may hide a failure.
-    pub fn undecided(&self) -> &BTreeMap<String, u32> {
-        &self.round.undecided
+    /// By reason code, the experiments whose Invalid run may hide a failure, and that no second try has cleared.
+    pub fn undecided(&self) -> BTreeMap<String, u32> {
+        self.doubts.undecided()
     }
 
     /// A search that was ended early, or most of whose runs prove nothing, has not passed. Nor has one with
@@ -198,7 +195,7 @@ impl Search {
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
             ExitCode::Failed
-        } else if !self.round.is_over || self.round.counts.proves_little() || !self.undecided().is_empty() {
+        } else if !self.round.is_over || self.proves_little() || !self.undecided().is_empty() {
             ExitCode::Invalid
         } else {
             ExitCode::Passed
@@ -208,16 +205,12 @@ impl Search {
     /// The run to start now. With none while nothing runs, the round is over.
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
         self.live.pace.most = limits.jobs;
-        if self.live.running.len() >= self.live.pace.testnets() || self.live.is_retrying {
-            return None;
-        }
         let left = limits.time.saturating_sub(self.round.lasted);
-        self.live.doubted.retain(|job| job.case.planned() <= left);
-        if !self.live.doubted.is_empty() && !self.live.running.is_empty() {
+        let most = if self.doubts.need_the_host(left) { 1 } else { self.live.pace.testnets() };
+        if self.live.running.len() >= most {
             return None;
         }
-        let retry = self.live.doubted.pop();
-        self.live.is_retrying = retry.is_some();
+        let retry = self.doubts.begin(left);
         let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
             Some(generator) => self.generated(generator, left),
             None => self.reproduction(left),
@@ -246,8 +239,7 @@ impl Search {
             }
             Purpose::Probe => {
                 self.further_runs += 1;
-                self.borne_load = if *trial == Trial::Passed { job.case.load } else { self.borne_load };
-                self.is_load_known = *trial != Trial::Passed || job.case.load == LOADS.last().copied();
+                self.storm_load.record_probe(job.case.load, trial, self.drawn);
                 let is_about_load = |failure: &Failure| {
                     matches!(failure.symptom.reason, Reason::ThroughputTooLow | Reason::NoTransferFinalized)
                 };
@@ -260,20 +252,29 @@ impl Search {
                 let is_own = |first: &Failure| {
                     self.finding(*number).is_some_and(|finding| finding.failure.symptom == first.symptom)
                 };
-                if self.given.is_some() || failures.first().is_some_and(is_own) {
+                // What a user expects of all the faults need not hold with fewer.
+                let is_void = |first: &Failure| self.given.is_some() && !first.is_unconditional();
+                if failures.first().is_some_and(|first| is_own(first) || is_void(first)) {
                     failures = &[];
                 }
                 events.extend(self.advance(*number, trial, lasted, testnet));
             }
         }
         if job.purpose != Purpose::Probe {
-            self.doubt(&job, trial);
+            self.doubts.record(&job, trial, &mut self.storm_load);
             events.extend(self.live.pace.record(trial.is_overloaded()).map(Event::Jobs));
         }
         if let Some(failure) = failures.first() {
             events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
         }
         events
+    }
+
+    fn proves_little(&self) -> bool {
+        let counts = &self.round.counts;
+        let least_runs = if self.given.is_some() { RUNS } else { 1 };
+        counts.passed + counts.failed < least_runs
+            || [counts, &self.counts].iter().any(|counts| 2 * counts.invalid() > counts.runs())
     }
 
     /// Repeats come before shrinking, and then the finding that has had the least time.
@@ -304,18 +305,15 @@ impl Search {
         if counts.invalid() >= HOPELESS_RUNS && counts.invalid() == counts.runs() {
             return None;
         }
-        // A probe after each experiment: a short search then spends its time on faults, too.
-        let tried = LOADS.iter().take_while(|load| Some(**load) <= self.borne_load).count();
-        let is_due = generator.needs_probes() && !self.is_load_known && self.drawn as usize > tried;
-        if is_due && !self.live.running.contains(&Purpose::Probe) {
-            let probe = LOADS.get(tried).map(|load| generator.probe(*load));
+        if generator.needs_probes() && !self.live.running.contains(&Purpose::Probe) {
+            let probe = self.storm_load.due(self.drawn).map(|load| generator.probe(load));
             if let Some(case) = probe.filter(|case| case.planned() <= left) {
                 return Some(Job { case, purpose: Purpose::Probe });
             }
         }
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) = numbers
-            .map(|number| (number, generator.draw(number, self.borne_load)))
+            .map(|number| (number, generator.draw(number, self.borne_load())))
             .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
         self.drawn = number;
         Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
@@ -337,20 +335,6 @@ impl Search {
                 Ok(place) => self.pairs[place].runs += 1,
                 Err(place) => self.pairs.insert(place, Pair { kinds, runs: 1 }),
             }
-        }
-    }
-
-    /// Gives an Invalid run a second try if it may hide a failure, or if other testnets may have disturbed it.
-    fn doubt(&mut self, job: &Job, trial: &Trial) {
-        let was_retry = std::mem::take(&mut self.live.is_retrying);
-        let Trial::Invalid(reason) = trial else { return };
-        let Purpose::Explore { style, .. } = job.purpose else { return };
-        // Under a storm's load the observer itself can fall behind.
-        let may_hide = *reason == Reason::HostOverloaded || (style == Style::Mix && trial.lacks_answers());
-        if was_retry && may_hide {
-            *self.round.undecided.entry(reason.to_string()).or_default() += 1;
-        } else if !was_retry && (may_hide || trial.is_overloaded()) {
-            self.live.doubted.push(job.clone());
         }
     }
 

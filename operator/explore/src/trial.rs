@@ -28,6 +28,11 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Whether it fails any run, whatever its faults and expectations are.
+    pub(crate) fn is_unconditional(&self) -> bool {
+        UNCONDITIONAL.contains(&self.symptom.reason)
+    }
+
     /// `Fork`, or `NotRecovered (recover within 30s)`.
     pub fn title(&self) -> String {
         let Symptom { reason, what } = &self.symptom;
@@ -75,16 +80,31 @@ impl Trial {
         )
     }
 
-    /// A node has not shown what it takes to pass, as one that hangs does.
-    pub(crate) fn lacks_answers(&self) -> bool {
+    /// A miss was excused, or a node has not shown what it takes to pass, as one that hangs does not.
+    pub(crate) fn may_hide_failure(&self) -> bool {
         matches!(
             self,
             Self::Invalid(
-                Reason::NodeNotWatched
+                Reason::HostOverloaded
+                    | Reason::NodeNotWatched
+                    | Reason::BlocksNotRead
                     | Reason::AnswerUnusable
                     | Reason::BlocksNotCompared
                     | Reason::StatesNotReported
                     | Reason::SeriesMissing
+            )
+        )
+    }
+
+    /// The chain did not run even without a fault. A second try that starts does not explain that.
+    pub(crate) fn has_not_started(&self) -> bool {
+        matches!(
+            self,
+            Self::Invalid(
+                Reason::TestnetNotStarted
+                    | Reason::NodeExited
+                    | Reason::NodeNotReady
+                    | Reason::NoProgressInBaseline
             )
         )
     }

@@ -213,6 +213,17 @@ fn storms_get_the_highest_load_that_passed_and_a_load_too_high_is_no_finding() {
 }
 
 #[test]
+fn a_busy_moment_does_not_set_the_load_and_storms_that_prove_nothing_lower_it() {
+    let mut busy_moment = Some(Trial::Invalid(Reason::HostOverloaded));
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| match job.purpose {
+        Purpose::Probe => busy_moment.take().unwrap_or(Trial::Passed),
+        _ if job.case.load > Some(3_000) => Trial::Invalid(Reason::NodeNotWatched),
+        _ => Trial::Passed,
+    });
+    assert_eq!((search.borne_load(), search.counts.invalid()), (Some(2_666), 1));
+}
+
+#[test]
 fn an_overload_takes_a_testnet_away_and_its_experiment_runs_once_more_alone() {
     let own =
         Generator::new(&testnet(BFT), Settings { storm_load: Some(100), ..Settings::default() }).unwrap();
@@ -244,6 +255,7 @@ fn a_miss_that_is_excused_twice_or_a_node_that_hangs_twice_keeps_a_search_from_p
         (Reason::HostOverloaded, 2, ExitCode::Invalid),
         (Reason::NodeNotWatched, 1, ExitCode::Passed),
         (Reason::NodeNotWatched, 2, ExitCode::Invalid),
+        (Reason::TestnetNotStarted, 1, ExitCode::Invalid),
         (Reason::FaultNotProven, 2, ExitCode::Passed),
     ] {
         let own = generator(BFT, 1);
@@ -255,6 +267,28 @@ fn a_miss_that_is_excused_twice_or_a_node_that_hangs_twice_keeps_a_search_from_p
         }
         assert_eq!(search.exit_code(), code);
     }
+}
+
+#[test]
+fn a_run_that_the_time_leaves_without_its_further_tries_does_not_pass() {
+    let own = generator(BFT, 1);
+    let ended = |mut search: Search, generator, trials: &[Trial]| {
+        for trial in trials {
+            let job = search.next(generator, HOUR).unwrap();
+            search.record(job, trial, Duration::ZERO, &testnet(BFT));
+        }
+        search.pass(HOUR.time);
+        assert!(search.next(generator, HOUR).is_none());
+        assert_eq!(search.exit_code(), ExitCode::Invalid);
+        search
+    };
+    ended(given(WRITTEN), None, &[Trial::Passed]);
+    // The second run is a probe.
+    let trials = [Trial::Passed, Trial::Passed, Trial::Invalid(Reason::NodeNotWatched)];
+    let stored = serde_json::to_string(&ended(Search::default(), Some(&own), &trials)).unwrap();
+    let mut search: Search = serde_json::from_str(&stored).unwrap();
+    search.go_on();
+    assert_eq!(search.next(Some(&own), HOUR).unwrap().case.experiment.name, "run-2");
 }
 
 const WRITTEN: &str = "faults: [{at: 5s, for: 9s, partition: [[v-0, v-1], [v-2]], rest: 1}, \
@@ -280,6 +314,17 @@ fn a_written_experiment_keeps_its_random_picks_and_its_names_while_it_shrinks() 
 }
 
 #[test]
+fn a_defect_that_needs_two_nodes_and_a_close_second_fault_is_shrunk_to_those() {
+    let written = "faults: [{at: 1s, for: 8s, kill: [v-0, v-1, v-2, v-3]}, {at: 10s, for: 1s, pause: [v-0]}], expect: [agreement]";
+    let search = run(given(written), None, |job| {
+        let [kill, pause] = &job.case.experiment.faults[..] else { return Trial::Passed };
+        let is_close = pause.at == kill.at + kill.lasts + Duration::from_secs(1);
+        fails_if(is_close && kills(&job.case, "v-0") && kills(&job.case, "v-3"), Reason::Fork)
+    });
+    assert_eq!(search.findings[0].case.lines(), ["kill v-0,v-3 at 1s for 1s", "pause v-0 at 3s for 1s"]);
+}
+
+#[test]
 fn a_case_is_traded_only_for_one_that_was_seen_to_fail_in_the_same_way() {
     for other in [Trial::Passed, Trial::Invalid(Reason::HostOverloaded), fails_if(true, Reason::NodeExited)] {
         let mut first = None;
@@ -289,6 +334,8 @@ fn a_case_is_traded_only_for_one_that_was_seen_to_fail_in_the_same_way() {
         });
         assert_eq!(Some(&search.findings[0].case), first.as_ref());
         assert!(search.findings[0].stage == Stage::Done && search.further_runs > 10);
+        let has_exit = search.found().any(|finding| finding.failure.symptom.reason == Reason::NodeExited);
+        assert_eq!(has_exit, matches!(other, Trial::Failed(_)), "a crash on the way is a finding of its own");
     }
 }
 
@@ -303,4 +350,9 @@ fn a_failure_of_every_third_run_is_shrunk_too_but_not_a_missed_stall() {
     let stalls = run(given(WRITTEN), None, |_| fails_if(true, Reason::NotStalled));
     assert_eq!((stalls.findings[0].original.as_ref(), stalls.further_runs), (None, 4));
     assert_eq!(run(given(WRITTEN), None, |_| Trial::Passed).counts.passed, 5);
+    let mut hang = Some(Trial::Invalid(Reason::NodeNotWatched));
+    assert_eq!(
+        run(given(WRITTEN), None, |_| hang.take().unwrap_or(Trial::Passed)).exit_code(),
+        ExitCode::Invalid
+    );
 }

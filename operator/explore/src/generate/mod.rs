@@ -46,7 +46,7 @@ pub struct Settings {
     pub folder: Option<PathBuf>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Style {
     /// A few faults, which overlap or follow each other closely.

@@ -37,7 +37,7 @@ impl View<'_> {
             "lastedMs": search.lasted.as_millis() as u64,
             "runs": search.counts,
             "furtherRuns": search.further_runs,
-            "stormLoad": search.borne_load,
+            "stormLoad": search.borne_load(),
             "findings": search.found().map(finding_json).collect::<Vec<_>>(),
             "dismissed": dismissed.map(finding_json).collect::<Vec<_>>(),
             "undecided": search.undecided(),
@@ -77,11 +77,11 @@ impl View<'_> {
         let reasons: Vec<String> =
             counts.invalid.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
         let reasons = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join(", ")) };
-        let undecided = self.search.undecided().iter().map(|(reason, count)| {
-            let experiments = counted(*count as usize, "experiment");
+        let undecided = self.search.undecided().into_iter().map(|(reason, count)| {
+            let experiments = counted(count as usize, "experiment");
             format!(
-                "; {experiments} ended twice as Invalid, which may hide a failure: see {}",
-                folder::invalid_of(reason)
+                "; {experiments} stayed undecided, which may hide a failure: see {}",
+                folder::invalid_of(&reason)
             )
         });
         let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);

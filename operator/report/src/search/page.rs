@@ -13,7 +13,7 @@ pub(super) fn render(view: &View<'_>) -> String {
         p.note {
             "netsplit " (netsplit_version::TEXT)
             @if let Some(seed) = view.seed { ", seed " (seed) }
-            @if let Some(load) = search.borne_load { "; the chain bears a load of " (load) "/s" }
+            @if let Some(load) = search.borne_load() { "; the chain bears a load of " (load) "/s" }
         }
     };
     let sections = html! {

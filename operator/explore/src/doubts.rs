@@ -1,0 +1,76 @@
+//! The Invalid runs that get a second try, alone: those that may hide a failure, and those that other testnets
+//! may have disturbed.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Job, Purpose, Style, Trial, storm_load::StormLoad};
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Doubts {
+    /// Each stays here until its try has ended, so that Ctrl-C loses none.
+    waiting: Vec<Doubt>,
+    /// By reason code, those whose second try may hide a failure, too, and those that did not start.
+    unresolved: BTreeMap<String, u32>,
+    /// The place in `waiting` of the one that runs.
+    #[serde(skip)]
+    running: Option<usize>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Doubt {
+    job: Job,
+    /// The reason code of its first run, if that may hide a failure.
+    hiding: Option<String>,
+}
+
+impl Doubts {
+    /// Whether no other run may begin. `left` is the time that the search still has.
+    pub fn need_the_host(&self, left: Duration) -> bool {
+        self.running.is_some() || self.due(left).is_some()
+    }
+
+    /// The second try to start now. No other run may be under way.
+    pub fn begin(&mut self, left: Duration) -> Option<Job> {
+        self.running = self.due(left);
+        self.running.map(|place| self.waiting[place].job.clone())
+    }
+
+    /// Takes in the end of any run.
+    pub fn record(&mut self, job: &Job, trial: &Trial, storm_load: &mut StormLoad) {
+        let was_second = self.running.take().map(|place| self.waiting.remove(place)).is_some();
+        let Trial::Invalid(reason) = trial else { return };
+        let has_second_try = match job.purpose {
+            Purpose::Explore { .. } => !was_second,
+            // It is known to fail at times, so a run that passes clears no other.
+            Purpose::Reproduce => false,
+            Purpose::Probe | Purpose::Finding(_) => return,
+        };
+        let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
+        let hiding = trial.may_hide_failure().then(|| reason.to_string());
+        let mut job = job.clone();
+        let high_load = job.case.load.filter(|_| hiding.is_some() && is_storm);
+        if let Some(lower) = high_load.and_then(|load| storm_load.lower(load)) {
+            job.case.load = Some(lower);
+            self.waiting.push(Doubt { job, hiding });
+        } else if has_second_try && (hiding.is_some() || trial.is_overloaded()) {
+            self.waiting.push(Doubt { job, hiding });
+        } else if hiding.is_some() || trial.has_not_started() {
+            *self.unresolved.entry(reason.to_string()).or_default() += 1;
+        }
+    }
+
+    /// By reason code, the experiments that may hide a failure, and that no second try has cleared.
+    pub fn undecided(&self) -> BTreeMap<String, u32> {
+        let mut counts = self.unresolved.clone();
+        for reason in self.waiting.iter().filter_map(|doubt| doubt.hiding.clone()) {
+            *counts.entry(reason).or_default() += 1;
+        }
+        counts
+    }
+
+    fn due(&self, left: Duration) -> Option<usize> {
+        self.waiting.iter().position(|doubt| doubt.job.case.planned() <= left)
+    }
+}
