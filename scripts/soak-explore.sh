@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # What `netsplit explore` must find, and where it must find nothing. Prints a line for each search.
-# Usage: soak-explore.sh FOLDER_OF_BINARIES [planted] [clean]
+# Usage: soak-explore.sh FOLDER_OF_BINARIES [planted] [clean] [published]
 set -euo pipefail
 netsplit=$(realpath "$1")/netsplit
 parts=("${@:2}")
-[ ${#parts[@]} != 0 ] || parts=(planted clean)
+[ ${#parts[@]} != 0 ] || parts=(planted clean published)
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # e2e/chains/flawed.py says what each needs.
@@ -13,7 +13,7 @@ reports=$(mktemp -d)
 export NETSPLIT_STATE_DIR=$reports/state
 code=0
 
-# NAME CONDITION ARGUMENT...: the condition is Python, about `runs` that were judged and the `sizes` of the findings.
+# NAME CONDITION ARGUMENT...: the condition is Python, about `runs` that were judged and the `sizes` and `reasons` of the findings.
 search() {
     local name=$1 condition=$2 result=ok
     shift 2
@@ -23,6 +23,7 @@ import json, sys
 search = json.load(open(sys.argv[1]))
 runs = search["runs"]["passed"] + search["runs"]["failed"]
 sizes = [len(finding["faults"]) for finding in search["findings"]]
+reasons = [finding["reason"] for finding in search["findings"]]
 sys.exit(not eval(sys.argv[2]))
 END
     printf '%-8s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
@@ -42,11 +43,20 @@ clean() {
     search etcd 'runs >= 100 and not sizes' examples/etcd.yaml --for 20m --jobs 2
 }
 
+published() {
+    local flawed mended options=(docs/findings/etcd-diverges.yaml --for 30m --kinds kill --load 2000 --jobs 2)
+    flawed=$(scripts/go-node.sh etcd 3.5.2)
+    mended=$(scripts/go-node.sh etcd 3.5.4)
+    NETSPLIT_ETCD=$flawed search 3.5.2 '"Fork" in reasons' "${options[@]}"
+    NETSPLIT_ETCD=$mended search 3.5.4 'runs and not reasons' "${options[@]}"
+}
+
 for part in "${parts[@]}"; do
     case $part in
         planted) planted ;;
         clean) clean ;;
-        *) echo "there is no part $part: write planted or clean" >&2; exit 2 ;;
+        published) published ;;
+        *) echo "there is no part $part: write planted, clean or published" >&2; exit 2 ;;
     esac
 done
 if [ $code = 0 ]; then rm -rf "$reports"; else echo "the reports are in $reports" >&2; fi
