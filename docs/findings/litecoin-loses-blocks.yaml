@@ -1,0 +1,16 @@
+# All four nodes of Litecoin Core are killed, and come back without the blocks of this young chain.
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: litecoin}
+spec:
+  chain: {name: litecoin}
+  consensus: {bft: {blockTime: 500ms}}
+  nodes: [{name: miner, role: validator, count: 4}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: loses-blocks}
+spec:
+  testnet: litecoin
+  faults: [{at: 1s, for: 1500ms, kill: [miner]}]
+  expect: [{agreement: {}}]
