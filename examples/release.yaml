@@ -17,8 +17,8 @@ spec:
   faults:
     # Neither version has a quorum alone now: each block needs votes of both.
     - {name: half, height: 15, upgrade: [validator-0, validator-1], to: {program: ./new/netsplit-node}}
-    - {name: split, at: 10s, for: 3s, partition: [[validator-0, validator-1], [validator-2, validator-3]]}
-    - {name: rest, at: 17s, upgrade: [validator-2, validator-3], inTurn: 2s, to: {program: ./new/netsplit-node}}
+    - {name: split, at: 15s, for: 3s, partition: [[validator-0, validator-1], [validator-2, validator-3]]}
+    - {name: rest, at: 29s, upgrade: [validator-2, validator-3], inTurn: 2s, to: {program: ./new/netsplit-node}}
   expect:
     - recover: {within: 10s, after: half}
     - stall: {within: 2s, after: split}

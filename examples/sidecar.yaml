@@ -26,7 +26,7 @@ spec:
   faults:
     - {name: crash, at: 2s, for: 2s, kill: [validator-0], process: app}
     # Half of the applications hang, so no block can be made.
-    - {name: hang, at: 9s, for: 4s, pause: [validator-1, validator-2], process: app}
+    - {name: hang, at: 15s, for: 4s, pause: [validator-1, validator-2], process: app}
   expect:
     - recover: {within: 10s, after: crash}
     - stall: {within: 2s, after: hang}

@@ -26,10 +26,11 @@ pub fn is_stopped(pid: i32) -> Option<bool> {
 
 pub fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted(place: &impl Place) {
     let lab = place.lab();
+    // Each begins when the time to recover from the one before is over: else a recovery in time could be Invalid.
     let faults = [
         "{name: crash, at: 2s, for: 5s, kill: [validator-0]}",
-        "{name: hang, at: 9s, for: 5s, pause: [validator-1]}",
-        "{name: leave, at: 17s, for: 5s, restart: [validator-2]}",
+        "{name: hang, at: 13s, for: 5s, pause: [validator-1]}",
+        "{name: leave, at: 24s, for: 5s, restart: [validator-2]}",
     ];
     let expect = [
         "progress: {within: 5s}",
