@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Builds a release of another project's node from its Go module, once, and prints the program's path.
-# Usage: go-node.sh etcd|geth VERSION
+# Usage: go-node.sh cometbft|etcd|geth VERSION
 set -euo pipefail
-[ $# = 2 ] || { echo "usage: go-node.sh etcd|geth VERSION" >&2; exit 2; }
+[ $# = 2 ] || { echo "usage: go-node.sh cometbft|etcd|geth VERSION" >&2; exit 2; }
 name=$1 version=$2
 case $name in
+    cometbft) package=github.com/cometbft/cometbft/cmd/cometbft ;;
     etcd) package=go.etcd.io/etcd/server/v3 ;;
     geth) package=github.com/ethereum/go-ethereum/cmd/geth ;;
-    *) echo "there is no node $name: write etcd or geth" >&2; exit 2 ;;
+    *) echo "there is no node $name: write cometbft, etcd or geth" >&2; exit 2 ;;
 esac
 program=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/$name-$version/$name
 

@@ -7,16 +7,12 @@ set -euo pipefail
 bin=$(realpath "$1")
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit
-release=v0.39.4
+release=0.39.4
 commit=8a47f1d
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-old_cometbft=${NETSPLIT_OLD_COMETBFT:-$cache/old-cometbft-$release/cometbft}
-if [ ! -x "$old_cometbft" ]; then
-    echo "building CometBFT $release, once" >&2
-    GOBIN=$(dirname "$old_cometbft") CGO_ENABLED=0 go install -ldflags '-s -w' "github.com/cometbft/cometbft/cmd/cometbft@$release"
-fi
+old_cometbft=${NETSPLIT_OLD_COMETBFT:-$("$root/scripts/go-node.sh" cometbft "$release")}
 old_node=${NETSPLIT_OLD_NODE:-$cache/old-node-$commit/netsplit-node}
 if [ ! -x "$old_node" ]; then
     echo "building the node of $commit, once" >&2
