@@ -12,6 +12,8 @@ use crate::ring::{Cursor, Ring};
 
 /// How long after the node has told a height its block may arrive without a time of its own.
 const MAX_LAG_MS: u64 = 1_000;
+/// A stream that lags reads its blocks in batches, each within this time.
+const BATCH_MS: u64 = 5_000;
 const MAX_UNREAD: usize = 256;
 
 /// A node as of now, for people and scripts.
@@ -185,6 +187,11 @@ impl Inner {
         let is_late = |told: &Awaited| self.view.answered_at_ms > Some(told.since_ms + MAX_LAG_MS);
         self.view.block_clock.is_none() && self.unread.front().is_some_and(is_late)
     }
+
+    /// When a stream that lags has last delivered a block.
+    fn lagging_block_ms(&self) -> Option<u64> {
+        (self.view.following && self.has_streamed && self.lags()).then_some(self.awaited.since_ms)
+    }
 }
 
 /// The news about a node for one reader.
@@ -194,7 +201,15 @@ pub(crate) struct News {
     pub lost: u64,
     /// The stream still delivers blocks from before the observer's start, or lags.
     pub has_backlog: bool,
+    lagging_block_ms: Option<u64>,
     pub fall: Option<Fall>,
+}
+
+impl News {
+    /// The stream lags though it delivers blocks, which that of a node that hangs does not.
+    pub fn outruns_stream(&self, now_ms: u64) -> bool {
+        self.lagging_block_ms.is_some_and(|at_ms| now_ms < at_ms + BATCH_MS)
+    }
 }
 
 impl NodeView {
@@ -259,6 +274,7 @@ impl Node {
             lost: overflown + (inner.skipped - cursor.skipped),
             view: inner.view.clone(),
             has_backlog: inner.backlog_height > Some(inner.view.final_height) || inner.lags(),
+            lagging_block_ms: inner.lagging_block_ms(),
             fall: inner.fall,
         };
         cursor.skipped = inner.skipped;
@@ -411,6 +427,7 @@ mod tests {
             failed: Vec::new(),
         };
         let lags = || node.news(&mut node.cursor()).has_backlog;
+        node.connected(1, 0);
         tell(0, 0);
         tell(9, 100);
         node.block(&block(1), 200);
@@ -418,6 +435,8 @@ mod tests {
         assert!(!lags());
         tell(9, 1_500);
         assert!(lags());
+        let news = node.news(&mut node.cursor());
+        assert!(news.outruns_stream(1_500) && !news.outruns_stream(200 + BATCH_MS));
         node.block(&block(9), 1_600);
         assert!(!lags());
     }

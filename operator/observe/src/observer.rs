@@ -251,6 +251,7 @@ impl Watch {
                 up: process.is_some_and(|process| process.up),
                 restarts: process.map_or(0, |process| process.restarts),
                 following: news.view.following && !news.has_backlog,
+                outruns_stream: news.outruns_stream(crate::now_ms()),
                 is_mute: news.view.is_mute(crate::now_ms()),
                 final_height: news.view.final_height,
                 new_blocks: news.blocks.iter().map(final_block).collect(),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{
     Branches, Reason,
-    evidence::{Need, disconnected},
+    evidence::{Need, not_watched},
     log::seconds,
     record::Record,
     span::Span,
@@ -82,7 +82,7 @@ impl Converge {
             return is_met.then(|| Ruling::passed(evidence, agree, Some(window.lasts_ms())));
         }
         let detail = match absent {
-            Some(node) if !node.is_known_down() => return Some(Ruling::lacks(disconnected(&node.name))),
+            Some(node) if !node.is_known_down() => return Some(Ruling::lacks(not_watched(&[node]))),
             Some(node) => format!("{} does not run", node.name),
             None if agreed > self.target => agree,
             None => format!("{agree}, and on none above {}", self.target),

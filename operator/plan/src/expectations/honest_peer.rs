@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{
     Observed, Reason,
-    evidence::{Need, disconnected},
+    evidence::{Need, not_watched},
     log::seconds,
     record::Record,
     span::Span,
@@ -69,7 +69,7 @@ impl HonestPeer {
             return None;
         }
         if node.up && !node.following {
-            return Some(Ruling::lacks(disconnected(&node.name)));
+            return Some(Ruling::lacks(not_watched(&[node])));
         }
         let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
         Some(Ruling::missed(

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
-    evidence::{Need, disconnected},
+    evidence::{Need, not_watched},
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
@@ -184,8 +184,8 @@ impl Recover {
         let (unsure, sure): (Vec<Comeback>, Vec<Comeback>) = due.iter().copied().partition(is_unsure);
         let Some(worst) = sure.iter().max_by_key(|one| one.took_ms().unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
-            let names = listed(unsure.iter().map(|one| node(one).name.clone()));
-            return is_given_up.then(|| Ruling::lacks(disconnected(&names)));
+            let nodes: Vec<_> = unsure.iter().map(node).collect();
+            return is_given_up.then(|| Ruling::lacks(not_watched(&nodes)));
         };
         if let Some(node) = self.untimed {
             return Some(Ruling::lacks(record.untimed(node)));

@@ -2,6 +2,7 @@
 
 use super::{
     log::listed,
+    nodes::NodeState,
     reason::{Problem, Reason},
     record::Record,
 };
@@ -41,7 +42,7 @@ impl Record<'_> {
             Need::Heal(fault) => (!self.faults[fault].is_over()).then(|| {
                 Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
             }),
-            Need::Streams => self.unwatched().map(|node| disconnected(&node.name)),
+            Need::Streams => self.unwatched().map(|node| not_watched(&[node])),
             Need::Driven { longest_gap_ms } => {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
                 Some(self.not_driven(gap))
@@ -79,6 +80,12 @@ impl Record<'_> {
     }
 }
 
-pub(crate) fn disconnected(nodes: &str) -> Problem {
-    Problem::new(Reason::NodeNotWatched, format!("the block stream of {nodes} was disconnected"))
+/// Why the silence of these nodes says nothing.
+pub(crate) fn not_watched(nodes: &[&NodeState]) -> Problem {
+    let names = listed(nodes.iter().map(|node| node.name.clone()));
+    if nodes.iter().all(|node| node.outran_stream) {
+        let text = format!("{names} made blocks faster than netsplit could read them");
+        return Problem::new(Reason::ObserverBehind, text);
+    }
+    Problem::new(Reason::NodeNotWatched, format!("the block stream of {names} was disconnected"))
 }

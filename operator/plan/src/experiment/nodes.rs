@@ -28,6 +28,9 @@ pub(crate) struct NodeState {
     pub name: String,
     pub up: bool,
     pub following: bool,
+    /// When it was last not `following`, it made blocks faster than its stream delivered them.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub outran_stream: bool,
     restarts: Option<u32>,
     /// Its restarts when a fault last kept it down; `None` again once it runs, and that fault is over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -313,6 +316,9 @@ impl NodeState {
             self.restarts = self.restarts.max(Some(seen.restarts));
         }
         self.following = seen.following;
+        if !seen.following {
+            self.outran_stream = seen.outruns_stream;
+        }
     }
 
     /// Returns a gap in its blocks that has just ended.

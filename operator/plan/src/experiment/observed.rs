@@ -73,6 +73,9 @@ pub struct NodeObserved {
     pub restarts_by_hand: u32,
     /// Its block stream is connected: without new blocks, the node has finalized none.
     pub following: bool,
+    /// It is not `following` only because it makes blocks faster than its stream delivers them.
+    #[serde(default)]
+    pub outruns_stream: bool,
     /// It is called, and has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     #[serde(default)]
     pub is_mute: bool,

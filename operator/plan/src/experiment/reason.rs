@@ -67,6 +67,7 @@ pub enum Reason {
     NodeHeldAgain,
     OtherFault,
     NodeNotWatched,
+    ObserverBehind,
     RunNotWatched,
     AnswerUnusable,
     BlocksNotCompared,

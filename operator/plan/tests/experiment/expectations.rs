@@ -57,8 +57,10 @@ fn honest_peer_allows_so_long_without_one() {
 #[test]
 fn honest_peer_is_not_judged_without_a_view_of_the_node() {
     let following = Box::new(|node, now| node != 4 || !(6_000..9_000).contains(&now));
-    let unwatched = said(World { following, ..eclipsed(0, 0) }, HONEST_PEER);
+    let unwatched = said(World { following: following.clone(), ..eclipsed(0, 0) }, HONEST_PEER);
     assert_eq!(unwatched, "Invalid NodeNotWatched: the block stream of full-0 was disconnected");
+    let outrun = said(World { following, outruns_stream: true, ..eclipsed(0, 0) }, HONEST_PEER);
+    assert_eq!(outrun, "Invalid ObserverBehind: full-0 made blocks faster than netsplit could read them");
     let away = |to_ms| World { asleep: Box::new(move |now| (6_100..to_ms).contains(&now)), ..eclipsed(0, 0) };
     assert!(said_with(away(8_000), &expecting(HONEST_PEER), 6_000).starts_with("Passed"));
     let gap = "Invalid RunNotWatched: no operator watched the run for 2.10s from 6.00s on";

@@ -48,6 +48,8 @@ pub struct World {
     /// Whether a node runs, and whether its stream is connected.
     pub up: Box<dyn Fn(usize, u64) -> bool>,
     pub following: Box<dyn Fn(usize, u64) -> bool>,
+    /// Why a node is not `following`.
+    pub outruns_stream: bool,
     /// In the split-brain experiment.
     pub allows_exits: bool,
     pub abort_at: Option<u64>,
@@ -159,6 +161,7 @@ impl Default for World {
             }),
             up: Box::new(|_, _| true),
             following: Box::new(|_, _| true),
+            outruns_stream: false,
             allows_exits: false,
             abort_at: None,
             full_at: None,
@@ -405,6 +408,7 @@ impl World {
                     restarts,
                     ending: (!up).then(|| "killed (9)".to_owned()),
                     following: up && following,
+                    outruns_stream: self.outruns_stream && !following,
                     final_height: node.height,
                     new_blocks,
                     lost_blocks: if now == 8_000 { self.loses_blocks } else { 0 },
