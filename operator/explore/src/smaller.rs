@@ -6,14 +6,16 @@ use std::time::Duration;
 use netsplit_spec::{Fault, FaultKind, Rest, Testnet};
 use serde::{Deserialize, Serialize};
 
-use crate::case::{Case, last_heal, lists_of};
+use crate::{
+    Kind,
+    case::{Case, last_heal, lists_of},
+    generate::time_to_measure,
+};
 
 /// A shorter pause between two faults is not shortened.
 const LEAST_GAP: Duration = Duration::from_secs(1);
 /// Of a longer list only halves are dropped: each candidate costs a run.
 const SHORT_LIST: usize = 8;
-/// A `link` needs this time to be measured. With less, a finding would be Invalid once its node is mended.
-const SHORTEST_LINK: Duration = Duration::from_secs(5);
 
 /// What is made smaller. The largest gains come first, since the time may end at any step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +57,7 @@ impl Pass {
             Self::OneFault => (0..faults.len()).map(|n| [&faults[..n], &faults[n + 1..]].concat()).collect(),
             Self::Repeats => each_changed(faults, fewer_repeats),
             Self::Nodes => each_changed(faults, fewer_nodes),
-            Self::Lengths => (0..faults.len()).filter_map(|n| shorter(faults, n)).collect(),
+            Self::Lengths => (0..faults.len()).filter_map(|n| shorter(faults, n, testnet)).collect(),
             Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
         };
         let unloaded =
@@ -142,9 +144,13 @@ fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
 }
 
 /// Makes a fault half as long, in whole seconds. Those at its heal or after it follow it as closely as before.
-fn shorter(faults: &[Fault], n: usize) -> Option<Vec<Fault>> {
+fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> {
     let own = &faults[n];
-    let least = if matches!(own.kind, FaultKind::Link { .. }) { SHORTEST_LINK } else { Fault::SHORTEST };
+    let least = match own.kind {
+        // With less, a finding would be Invalid once its node is mended.
+        FaultKind::Link { .. } => time_to_measure(Kind::Loss, netsplit_spec::node_names(testnet).len()),
+        _ => Fault::SHORTEST,
+    };
     let lasts = Duration::from_secs(own.lasts.as_secs().div_ceil(2)).max(least);
     let gain = own.lasts.checked_sub(lasts).filter(|gain| !gain.is_zero())?;
     let mut changed = faults.to_vec();

@@ -9,7 +9,7 @@ use rand::{
 };
 use rand_chacha::ChaCha8Rng;
 
-use super::limits::Limits;
+use super::limits::{Limits, time_to_measure};
 use crate::{
     Family, Kind,
     case::{last_heal, lists_of},
@@ -99,7 +99,7 @@ impl<'a> Schedule<'a> {
         let targets = lists_of(&mut what).swap_remove(0).clone();
         let mut fault =
             Fault { name: None, at, height: None, lasts, every: None, repeat: None, ramp: None, kind: what };
-        let proof = limits.time_to_measure(kind);
+        let proof = time_to_measure(kind, limits.nodes.len());
         match kind {
             Kind::Flap => {
                 fault.lasts = limits.shortest;

@@ -121,18 +121,6 @@ impl Limits {
         Ok(limits)
     }
 
-    /// The least length of a fault that is proven by measuring its links; zero for any other.
-    pub fn time_to_measure(&self, kind: Kind) -> Duration {
-        let probes = match kind {
-            Kind::Loss => PROBES_FOR_LOSS,
-            Kind::Latency => PROBES_FOR_LATENCY,
-            _ => return Duration::ZERO,
-        };
-        let links = (self.nodes.len() * self.nodes.len()) as u64;
-        let each_ms = PROBE_GAP_MS.max(links * 1_000 / PROBES_A_SECOND);
-        Duration::from_secs(1 + (probes * each_ms).div_ceil(1_000))
-    }
-
     fn obstacle(&self, kind: Kind, has_admin: bool) -> Option<&'static str> {
         let is_of_links = kind < Kind::Kill;
         let rules = [
@@ -144,7 +132,8 @@ impl Limits {
                 "could pass the depth of finality within a second",
             ),
             (
-                kind == Kind::Loss && self.window.is_some_and(|window| window < self.time_to_measure(kind)),
+                kind == Kind::Loss
+                    && self.window.is_some_and(|window| window < time_to_measure(kind, self.nodes.len())),
                 "could pass the depth of finality before it is proven",
             ),
             (kind == Kind::Flap && self.window.is_some(), "could pass the depth of finality"),
@@ -160,4 +149,16 @@ impl Limits {
         ];
         rules.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
     }
+}
+
+/// The least length of a fault that is proven by measuring its links; zero for any other.
+pub(crate) fn time_to_measure(kind: Kind, nodes: usize) -> Duration {
+    let probes = match kind {
+        Kind::Loss => PROBES_FOR_LOSS,
+        Kind::Latency => PROBES_FOR_LATENCY,
+        _ => return Duration::ZERO,
+    };
+    let links = (nodes * nodes) as u64;
+    let each_ms = PROBE_GAP_MS.max(links * 1_000 / PROBES_A_SECOND);
+    Duration::from_secs(1 + (probes * each_ms).div_ceil(1_000))
 }

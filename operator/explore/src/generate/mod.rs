@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 pub use self::limits::Refusal;
+pub(crate) use self::limits::time_to_measure;
 use self::{faults::Schedule, limits::Limits};
 use crate::{Case, Kind};
 
