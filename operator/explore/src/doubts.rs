@@ -11,7 +11,7 @@ use crate::{Job, Purpose, Style, Trial, storm_load::StormLoad};
 pub(crate) struct Doubts {
     /// Each stays here until its try has ended, so that Ctrl-C loses none.
     waiting: Vec<Doubt>,
-    /// By reason code, those whose second try may hide a failure, too, and those that did not start.
+    /// By reason code, those that may hide a failure after their second try, and those that did not start.
     unresolved: BTreeMap<String, u32>,
     /// The place in `waiting` of the one that runs.
     #[serde(skip)]
@@ -39,25 +39,26 @@ impl Doubts {
 
     /// Takes in the end of any run.
     pub fn record(&mut self, job: &Job, trial: &Trial, storm_load: &mut StormLoad) {
-        let was_second = self.running.take().map(|place| self.waiting.remove(place)).is_some();
+        let earlier = self.running.take().map(|place| self.waiting.remove(place));
         let Trial::Invalid(reason) = trial else { return };
         let has_second_try = match job.purpose {
-            Purpose::Explore { .. } => !was_second,
+            Purpose::Explore { .. } => earlier.is_none(),
             // It is known to fail at times, so a run that passes clears no other.
             Purpose::Reproduce => false,
             Purpose::Probe | Purpose::Finding(_) => return,
         };
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
-        let hiding = trial.may_hide_failure().then(|| reason.to_string());
+        // Only a try with a verdict clears the run before it.
+        let hiding = trial.may_hide_failure().then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
-        let high_load = job.case.load.filter(|_| hiding.is_some() && is_storm);
+        let high_load = job.case.load.filter(|_| is_storm && trial.blames_load());
         if let Some(lower) = high_load.and_then(|load| storm_load.lower(load)) {
             job.case.load = Some(lower);
             self.waiting.push(Doubt { job, hiding });
         } else if has_second_try && (hiding.is_some() || trial.is_overloaded()) {
             self.waiting.push(Doubt { job, hiding });
-        } else if hiding.is_some() || trial.has_not_started() {
-            *self.unresolved.entry(reason.to_string()).or_default() += 1;
+        } else if let Some(reason) = hiding.or_else(|| trial.has_not_started().then(|| reason.to_string())) {
+            *self.unresolved.entry(reason).or_default() += 1;
         }
     }
 

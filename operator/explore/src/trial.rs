@@ -47,7 +47,7 @@ pub enum Trial {
     Passed,
     /// Never empty. The first is the likely cause of the others.
     Failed(Vec<Failure>),
-    /// It proves nothing.
+    /// It proves nothing. Of several reasons, the first that may hide a failure.
     Invalid(Reason),
 }
 
@@ -63,7 +63,10 @@ impl Trial {
                 }
                 Self::Failed(failures)
             }
-            _ => Self::Invalid(first_code()),
+            _ => {
+                let mut all = verdict.reason_codes.iter().cloned().map(Self::Invalid);
+                all.find(Self::may_hide_failure).unwrap_or_else(|| Self::Invalid(first_code()))
+            }
         }
     }
 
@@ -80,13 +83,23 @@ impl Trial {
         )
     }
 
+    /// Host or observer were seen to be too slow. Any other trouble under a high load may be the node's.
+    pub(crate) fn blames_load(&self) -> bool {
+        matches!(self, Self::Invalid(Reason::HostOverloaded | Reason::ObserverBehind))
+    }
+
     /// A miss was excused, or a node has not shown what it takes to pass, as one that hangs does not.
     pub(crate) fn may_hide_failure(&self) -> bool {
         matches!(
             self,
             Self::Invalid(
                 Reason::HostOverloaded
+                    | Reason::HostOutOfMemory
+                    | Reason::HealNotProven
                     | Reason::NodeNotWatched
+                    | Reason::ObserverBehind
+                    | Reason::LogNotWhole
+                    | Reason::StatesNotCompared
                     | Reason::BlocksNotRead
                     | Reason::AnswerUnusable
                     | Reason::BlocksNotCompared
@@ -195,6 +208,18 @@ mod tests {
         };
         let Trial::Failed(failures) = Trial::of(&verdict) else { panic!("it has failed") };
         failures.iter().map(Failure::title).collect()
+    }
+
+    #[test]
+    fn a_harmless_reason_does_not_cover_one_that_may_hide_a_failure() {
+        let verdict = Verdict {
+            phase: Phase::Invalid,
+            expectations: Vec::new(),
+            reasons: vec![String::new(); 2],
+            reason_codes: vec![Reason::LoadNotSent, Reason::NodeNotWatched],
+            lasted_ms: 0,
+        };
+        assert_eq!(Trial::of(&verdict), Trial::Invalid(Reason::NodeNotWatched));
     }
 
     #[test]

@@ -217,10 +217,27 @@ fn a_busy_moment_does_not_set_the_load_and_storms_that_prove_nothing_lower_it() 
     let mut busy_moment = Some(Trial::Invalid(Reason::HostOverloaded));
     let search = run(Search::default(), Some(&generator(BFT, 1)), |job| match job.purpose {
         Purpose::Probe => busy_moment.take().unwrap_or(Trial::Passed),
-        _ if job.case.load > Some(3_000) => Trial::Invalid(Reason::NodeNotWatched),
+        _ if job.case.load > Some(3_000) => Trial::Invalid(Reason::ObserverBehind),
         _ => Trial::Passed,
     });
     assert_eq!((search.borne_load(), search.counts.invalid()), (Some(2_666), 1));
+}
+
+#[test]
+fn a_lower_load_does_not_clear_a_node_that_hangs_under_a_high_one() {
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        let hangs = job.purpose != Purpose::Probe && job.case.load > Some(3_000);
+        if hangs { Trial::Invalid(Reason::NodeNotWatched) } else { Trial::Passed }
+    });
+    assert_eq!(search.exit_code(), ExitCode::Invalid);
+}
+
+#[test]
+fn a_second_try_without_a_verdict_clears_nothing() {
+    let mut invalid = [Reason::NodeNotWatched, Reason::FaultNotProven].into_iter().map(Trial::Invalid);
+    let search =
+        run(Search::default(), Some(&generator(BFT, 1)), |_| invalid.next().unwrap_or(Trial::Passed));
+    assert_eq!(search.undecided(), [("NodeNotWatched".to_owned(), 1)].into());
 }
 
 #[test]
