@@ -1,6 +1,7 @@
 //! MiniJinja, as a Chain has it: strict about what is undefined, and with limited fuel.
 
 mod calls;
+mod comparisons;
 mod filters;
 pub(crate) mod json;
 mod templates;
@@ -22,6 +23,9 @@ const FUEL: u64 = 1_000_000;
 
 /// The fields whose values a verdict compares, or that give `it` to those.
 const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
+
+/// The [`Expression::field`] of an experiment's `query`.
+const QUERY: &str = "the query";
 
 static EXPRESSIONS: LazyLock<Environment<'static>> = LazyLock::new(environment);
 
@@ -75,7 +79,7 @@ impl Expression {
 
     /// That of an experiment's `query`. The error is a sentence.
     pub fn of_query(text: &str) -> Result<Self, String> {
-        let expression = Self::compile("the query", text, &[])?;
+        let expression = Self::compile(QUERY, text, &[])?;
         let names = expression.compiled.undeclared_variables(false);
         if !calls::CALLS.iter().any(|call| names.contains(*call)) {
             return Err(format!("asks no node: use one of the calls {}", calls::CALLS.join(", ")));
@@ -109,7 +113,12 @@ impl Expression {
 
     /// The error is a sentence.
     pub fn evaluate(&self, scope: Value) -> Result<Value, String> {
-        self.compiled.eval(scope).map_err(|error| explain(&error))
+        let value = if self.field == QUERY {
+            comparisons::evaluate(&self.text, scope)
+        } else {
+            self.compiled.eval(scope)
+        };
+        value.map_err(|error| explain(&error))
     }
 
     /// For one that is needed before any node runs.

@@ -1,0 +1,150 @@
+//! Comparisons as a `query` has them. MiniJinja orders values of different kinds by their kind, so the text `"1"`
+//! is above every number, and `null` is below: a check of such an answer would always pass. Here it is an error.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use minijinja::{
+    AutoEscape, Environment, Error, ErrorKind, Value,
+    machinery::{self, CodeGenerator, Instruction, Instructions},
+    value::ValueKind,
+};
+
+/// Functions that return their two arguments, if those can be compared. No expression can spell these names.
+const GUARD_OF_ORDER: &str = "can order";
+const GUARD_OF_EQUALITY: &str = "can equate";
+
+type Guard = fn(&Value, &Value) -> Result<(), Error>;
+
+static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = super::environment();
+    for (name, guard) in [(GUARD_OF_ORDER, can_order as Guard), (GUARD_OF_EQUALITY, can_equate)] {
+        // `UnpackList` leaves the first item on top of the stack.
+        environment.add_function(name, move |left: Value, right: Value| {
+            guard(&left, &right).map(|()| Value::from(vec![right, left]))
+        });
+    }
+    // As in `select('gt', 5)`.
+    let mut add_test = |names: &[&'static str], guard: Guard, holds: fn(&Value, &Value) -> bool| {
+        for name in names {
+            environment.add_test(*name, move |left: &Value, right: &Value| {
+                guard(left, right).map(|()| holds(left, right))
+            });
+        }
+    };
+    add_test(&["==", "eq", "equalto"], can_equate, Value::eq);
+    add_test(&["!=", "ne"], can_equate, Value::ne);
+    add_test(&["<", "lt", "lessthan"], can_order, Value::lt);
+    add_test(&["<=", "le"], can_order, Value::le);
+    add_test(&[">", "gt", "greaterthan"], can_order, Value::gt);
+    add_test(&[">=", "ge"], can_order, Value::ge);
+    environment
+});
+
+/// Evaluates an expression with a guard before each comparison.
+pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
+    let mut generator = CodeGenerator::new("query", text);
+    generator.compile_expr(&machinery::parse_expr(text)?);
+    let (mut instructions, _) = generator.finish();
+    add_guards(&mut instructions);
+    let blocks = BTreeMap::new();
+    let mut printed = String::new();
+    let mut output = machinery::make_string_output(&mut printed);
+    let (value, _) = machinery::eval(&GUARDED, &instructions, scope, &blocks, &mut output, AutoEscape::None)?;
+    Ok(value.unwrap_or_default())
+}
+
+/// MiniJinja has no hook for its operators. Each comparison moves behind the end of the program, after its guard,
+/// so that the targets of all other jumps stay as they are.
+fn add_guards(program: &mut Instructions<'_>) {
+    use Instruction::{CallFunction, CompareAndPreserve, Eq, Gt, Gte, Jump, Lt, Lte, Ne, UnpackList};
+    let end = program.add(Jump(u32::MAX));
+    let mut last = end;
+    for place in 0..end {
+        let Some(instruction) = program.get_mut(place) else { break };
+        let guard = match instruction {
+            Lt | Lte | Gt | Gte => GUARD_OF_ORDER,
+            // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
+            Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
+            _ => continue,
+        };
+        let comparison = std::mem::replace(instruction, Jump(last + 1));
+        for moved in [CallFunction(guard, Some(2)), UnpackList(2), comparison, Jump(place + 1)] {
+            last = program.add(moved);
+        }
+    }
+}
+
+/// Numbers in texts would be ordered by their first digits.
+fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
+    let spells_number = |text: &str| text.starts_with("0x") || text.parse::<f64>().is_ok();
+    let has_order = |value: &Value| match value.kind() {
+        ValueKind::Number => !f64::try_from(value.clone()).is_ok_and(f64::is_nan),
+        ValueKind::String => !value.as_str().is_some_and(spells_number),
+        kind => kind == ValueKind::Seq,
+    };
+    let can = left.kind() == right.kind() && has_order(left) && has_order(right);
+    if can { Ok(()) } else { Err(mismatch(left, right)) }
+}
+
+/// An API may answer `null` or `false` in place of a value, so to ask for those is fine.
+fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
+    use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
+    let never_equals = |one: &Value, other: &Value| match one.kind() {
+        Number => matches!(other.kind(), String | Seq | Iterable | Map),
+        Bool => matches!(other.as_str(), Some("true" | "false")),
+        _ => false,
+    };
+    if never_equals(left, right) || never_equals(right, left) { Err(mismatch(left, right)) } else { Ok(()) }
+}
+
+fn mismatch(left: &Value, right: &Value) -> Error {
+    if left.is_undefined() || right.is_undefined() {
+        return Error::new(ErrorKind::UndefinedError, "a field that it compares is missing");
+    }
+    let [left, right] = [left, right].map(|value| format!("{value:?}").chars().take(60).collect::<String>());
+    let hint = "`| number` and `| float` read a text, and `| length` counts a list";
+    Error::new(ErrorKind::InvalidOperation, format!("{left} cannot be compared with {right}; {hint}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> Option<bool> {
+        let answer = br#"{"one": 1, "nine": "9", "ten": "10", "null": null, "list": ["1"], "map": {}}"#;
+        evaluate(text, super::super::json::parse(answer).unwrap()).ok().map(|value| value.is_true())
+    }
+
+    #[test]
+    fn what_would_hold_whatever_the_node_says_is_an_error() {
+        for text in [
+            "nine > 100",
+            "nine != 9",
+            "not nine == 9",
+            "nine > ten",
+            "null < 2",
+            "list > 50",
+            "nine > 100 > one",
+            "map.typo != 0",
+            "list | select('lt', 5) | list | length == 0",
+        ] {
+            assert_eq!(of(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn other_comparisons_keep_their_meaning() {
+        for (text, holds) in [
+            ("nine | number < ten | number", true),
+            ("one > 1.5", false),
+            ("0 < one <= 1", true),
+            ("2 < one < 5", false),
+            ("one != none and null == none and map != false and nine == '9'", true),
+            ("one == 1 or nine > 1", true),
+            ("(one if one > 5 else 7) >= 7", true),
+            ("one is lt 2", true),
+        ] {
+            assert_eq!(of(text), Some(holds), "{text}");
+        }
+    }
+}
