@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::experiment::{LATEST_START, TestnetContext, bounded, faults_of};
 use super::repeats::Occurrence;
-use super::{NodeSelector, fault};
+use super::{NodeSelector, fault, shell};
 use crate::capabilities::Feature;
 use crate::checks::{
     LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, QueryCheck, Script, ScriptCheck, Seen, ValidCheck,
@@ -20,8 +20,6 @@ const QUERY_WITHIN: Duration = Duration::from_secs(5);
 const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
 /// Of a compiled pattern. An experiment has up to a hundred.
 const PATTERN_BYTES: usize = 2 << 20;
-/// What only a shell would understand.
-const SHELL_WORDS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
 
 /// Where a check stands.
 pub(super) struct Place<'a> {
@@ -254,11 +252,9 @@ pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
     let words = script.words();
     if words.first().is_none_or(String::is_empty) {
         report.problem(&path, "names no program, or has a quote that is not closed");
-    } else if let Some(word) = words.iter().find(|word| SHELL_WORDS.contains(&word.as_str())) {
-        report.problem(
-            &path,
-            format!("no shell runs it, so `{word}` would be an argument: write `sh -c '...'`"),
-        );
+    } else if let Some(part) = shell::syntax_in(&script.run) {
+        report
+            .problem(&path, format!("no shell runs it, so {part} would be an argument: write `sh -c '...'`"));
     }
 }
 

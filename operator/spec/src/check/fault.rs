@@ -62,8 +62,14 @@ pub(crate) fn check(
             software::upgrade(report, &format!("{path}.to"), to);
             let upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
             let mut to = to.clone();
-            // A value that the nodes have already would count as a change, and prove the upgrade.
             let table = selection.table;
+            if !to.args.is_empty()
+                && to.program.is_none()
+                && upgrade.iter().any(|node| table.drops_args(*node))
+            {
+                report.problem(&format!("{path}.to.args"), super::shell::DROPPED);
+            }
+            // A value that the nodes have already would count as a change, and prove the upgrade.
             to.env
                 .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
             Some(FaultKind::Upgrade { upgrade, to, in_turn: None })

@@ -13,6 +13,7 @@ pub(crate) mod regions;
 mod repeats;
 mod roles;
 mod selector;
+mod shell;
 mod software;
 mod standing;
 pub(crate) mod testnet;

@@ -37,6 +37,7 @@ struct GroupSoftware {
     /// Their names, with those of the chain.
     sidecars: Vec<String>,
     env: BTreeMap<String, String>,
+    drops_args: bool,
 }
 
 /// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
@@ -93,7 +94,8 @@ impl NodeTable {
             let sidecars = all.map(|sidecar| sidecar.name.clone()).collect();
             let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
             let env = of_chain.chain(group.software.env.clone()).collect();
-            software.push(GroupSoftware { end: roles.len(), sidecars, env });
+            let drops_args = super::software::drops_args(testnet, group);
+            software.push(GroupSoftware { end: roles.len(), sidecars, env, drops_args });
         }
         Self {
             finality: finality(testnet, &roles),
@@ -133,6 +135,11 @@ impl NodeTable {
     /// The value that the node's chain or group gives to a variable, as it is written.
     pub fn variable(&self, index: NodeIndex, name: &str) -> Option<&String> {
         self.software_of(index).env.get(name)
+    }
+
+    /// Whether further `args` would not reach the node.
+    pub fn drops_args(&self, index: NodeIndex) -> bool {
+        self.software_of(index).drops_args
     }
 
     fn software_of(&self, index: NodeIndex) -> &GroupSoftware {

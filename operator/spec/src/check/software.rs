@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::label;
+use super::{label, shell};
 use crate::declaration::ChainFile;
 use crate::experiment::Experiment;
 use crate::problem::Problems;
@@ -24,6 +24,9 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
         sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
+        if !own.args.is_empty() && drops_args(testnet, group) {
+            report.problem(&format!("{path}.args"), shell::DROPPED);
+        }
         if chain.is_some() || testnet.lacks_declaration() {
             continue;
         }
@@ -38,6 +41,12 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         );
         plain(report, &format!("{path}.sidecars"), own.sidecars.iter().map(|sidecar| &sidecar.command), why);
     }
+}
+
+/// Whether further `args` would not reach the nodes of this group.
+pub(super) fn drops_args(testnet: &Testnet, group: &NodeGroup) -> bool {
+    group.software.program.is_none()
+        && testnet.declared().is_some_and(|chain| shell::drops_arguments(&chain.command))
 }
 
 /// `path` is that of its `to`.

@@ -1,0 +1,99 @@
+//! Commands that would not do what they seem to: no shell runs them, or one does that drops their arguments.
+
+/// Words that only a shell would understand.
+const OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
+const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
+
+/// What to say of `args` for a command that [drops them](drops_arguments).
+pub(super) const DROPPED: &str =
+    "would not reach the node, since the chain's `command` is a shell: write it as `sh -c '... \"$@\"' sh`";
+
+/// The first part of a command that only a shell would understand, in words.
+pub(super) fn syntax_in(command: &str) -> Option<String> {
+    let words = shlex::split(command)?;
+    if let Some(word) = words.iter().find(|word| OPERATORS.contains(&word.as_str())) {
+        return Some(format!("`{word}`"));
+    }
+    // As in `sh -c "echo $HOME"`.
+    let has_interpreter = words.iter().any(|word| takes_script(word) || word == "-e");
+    let command = command.trim();
+    let mut quote = None;
+    let mut characters = command.char_indices();
+    while let Some((at, character)) = characters.next() {
+        let rest = &command[at + character.len_utf8()..];
+        let is_variable = || rest.starts_with(|next: char| next.is_ascii_alphabetic() || "{(".contains(next));
+        let is_syntax = match (quote, character) {
+            (Some(open), _) if open == character => {
+                quote = None;
+                false
+            }
+            (None, '\'' | '"') => {
+                quote = Some(character);
+                false
+            }
+            (None | Some('"'), '\\') => {
+                characters.next();
+                false
+            }
+            // A line that is indented, or begins with an option, goes on with the command.
+            (None, '\n') if !rest.starts_with([' ', '\t', '\n', '-']) => {
+                return Some("its second line".to_owned());
+            }
+            (None, ';' | '|') => true,
+            (None, '&') => rest.starts_with('&'),
+            (None, '$') => is_variable(),
+            (Some('"'), '$') => is_variable() && !has_interpreter,
+            _ => false,
+        };
+        if is_syntax {
+            return Some(format!("`{character}`"));
+        }
+    }
+    None
+}
+
+/// Whether it is `sh -c SCRIPT`, and words that follow it would be lost: the first of them becomes `$0`.
+pub(super) fn drops_arguments(command: &str) -> bool {
+    let words = shlex::split(command).unwrap_or_default();
+    let program = words.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+    let Some(flag) = words.iter().position(|word| takes_script(word)) else { return false };
+    let [script, rest @ ..] = &words[flag + 1..] else { return false };
+    let reads = |names: &str| {
+        let mut variables = script.split('$').skip(1).map(|name| name.trim_start_matches('{'));
+        variables.any(|name| name.starts_with(|first| names.contains(first)))
+    };
+    let is_shell = SHELLS.contains(&program) && words[1].starts_with('-');
+    is_shell && !reads(if rest.is_empty() { "0" } else { "@*123456789" })
+}
+
+/// `-c`, or such as `-ec`.
+fn takes_script(word: &str) -> bool {
+    word.starts_with('-') && !word.starts_with("--") && word.ends_with('c')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_command_or_a_variable_needs_a_shell() {
+        for command in ["a\nb", "a x; b", "a&&b", "a |b", "test -n $X", "test -n \"${X}\""] {
+            assert!(syntax_in(command).is_some(), "{command}");
+        }
+        for command in
+            ["a\n", "a \\\nb\n  c\n--d", "sh -c 'a; b\nc'", "sh -ec \"a $X\"", "a ?b&c x$ '$X' \\$X"]
+        {
+            assert_eq!(syntax_in(command), None, "{command}");
+        }
+    }
+
+    #[test]
+    fn a_shell_passes_arguments_on_only_if_it_has_a_name_and_reads_them() {
+        for command in ["sh -c 'a {{ node.bind }}'", "/bin/bash -ec 'a \"$@\"'", "sh -c 'a $X' sh"] {
+            assert!(drops_arguments(command), "{command}");
+        }
+        for command in ["sh -c 'a \"$@\"' sh", "sh -c 'a $0 $@'", "node -c file", "sh start.sh -c file"] {
+            assert!(!drops_arguments(command), "{command}");
+        }
+    }
+}
