@@ -25,7 +25,7 @@ const MUTE: &str = "it has never written to its standard output or error, which 
 
 /// Colours stand between the words of many logs, where a user does not see them.
 static COLOURS: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\x1b\[[0-9;]*[A-Za-z]").expect("it is a pattern"));
+    LazyLock::new(|| Regex::new(r"\x1b(\[[0-9;:?]*[A-Za-z]|\(B)").expect("it is a pattern"));
 
 /// All that one run follows; each once, whatever the number of its patterns.
 pub(super) struct Logs {
@@ -166,8 +166,11 @@ impl LogSink for Log {
 
 /// `lines` lacks the end of the last one.
 fn match_lines(patterns: &mut [Pattern], lines: &[u8]) {
-    let plain = COLOURS.replace_all(lines, b"");
-    let lines = || plain.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    // `.` matches no byte that is not UTF-8.
+    let text = String::from_utf8_lossy(lines);
+    let plain = COLOURS.replace_all(text.as_bytes(), b"");
+    // A progress bar ends its lines with a carriage return alone.
+    let lines = || plain.split(|byte| matches!(byte, b'\n' | b'\r'));
     let timed = |line| LogLine { at_ms: unix_ms(), text: shown(line) };
     for pattern in patterns {
         let mut matching = lines().filter(|line| pattern.regex.is_match(line));
@@ -203,6 +206,9 @@ mod tests {
     fn a_line_is_matched_whole_and_as_a_user_sees_it() {
         let log = scanned("^ERROR disk$", &[b"fine\n\xff\n\x1b[31mERR", b"OR\x1b[0m di", b"sk\r\nfine\n"]);
         assert_eq!(first(&log).as_deref(), Some("ERROR disk"));
+        for line in [&b"50 %\rA B\n"[..], b"A\xffB\n", b"\x1b[38:5:1mA\x1b(B\x1b[m B\n"] {
+            assert!(first(&scanned("^A.B$", &[line])).is_some(), "{line:?}");
+        }
         assert_eq!(first(&scanned(r"a\sb", &[b"a\nb\n"])), None);
     }
 
