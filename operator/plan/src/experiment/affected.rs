@@ -23,6 +23,22 @@ impl State {
         }
     }
 
+    /// To be called at each step. A version that hangs at its start has a process and a digest, too.
+    pub(super) fn note_answers(&mut self, now_ms: u64) {
+        for n in 0..self.faults.len() {
+            if self.faults[n].healed_at_ms.is_some() {
+                let mut left = std::mem::take(&mut self.faults[n].unanswered);
+                let record = self.record(now_ms, false);
+                left.retain(|index| {
+                    let node = &self.nodes.list[*index];
+                    let has_shown = node.is_watched() || (!node.up && node.exit.is_some());
+                    !has_shown || record.replaced_at_ms(n, *index).is_some()
+                });
+                self.faults[n].unanswered = left;
+            }
+        }
+    }
+
     fn are_all_links_cut(&self, fault: usize) -> bool {
         let cuts =
             self.faults.iter().filter(|other| other.is_out()).filter_map(|other| other.plan.effect.cut());

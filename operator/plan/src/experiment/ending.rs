@@ -180,7 +180,7 @@ impl State {
         let record = self.record(log.now_ms, true);
         failed.extend(self.closing.lost_blocks(&record));
         let mut needs: Vec<Need> =
-            (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n)]).collect();
+            (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
         // A fork fails every run with expectations, so each has to rule one out.
         needs.extend((!self.is_plain()).then_some(Need::Blocks));
         let end = match record.evidence(&needs) {

@@ -18,6 +18,8 @@ pub(crate) enum Need {
     Proof(usize),
     /// Its links were seen open again, or its nodes running: only that shows that the heal took effect.
     Heal(usize),
+    /// If it is an upgrade, each of its new processes has answered.
+    Answers(usize),
     /// The block stream of each honest node that may run is connected, so it has reported all that it has.
     Streams,
     /// No time without an operator was longer than this: what is sampled cannot be read again.
@@ -41,6 +43,14 @@ impl Record<'_> {
             }),
             Need::Heal(fault) => (!self.faults[fault].is_over()).then(|| {
                 Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
+            }),
+            Need::Answers(fault) => self.faults[fault].unanswered.first().map(|node| {
+                let text = format!(
+                    "{} never answered with what `{}` gave it to run",
+                    self.nodes.name(*node),
+                    id(fault)
+                );
+                Problem::new(Reason::HealNotProven, text)
             }),
             Need::Streams => self.unwatched().map(|node| not_watched(&[node])),
             Need::Driven { longest_gap_ms } => {

@@ -41,6 +41,9 @@ pub struct FaultState {
     /// Those of its nodes on which it has had no effect so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unaffected: Vec<NodeIndex>,
+    /// Of an upgrade, the nodes whose new process has neither answered nor exited so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unanswered: Vec<NodeIndex>,
     /// It changes links, and so far all of them were cut.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) is_covered: bool,
@@ -70,6 +73,7 @@ impl FaultState {
             given_at_ms: None,
             again: false,
             unaffected: Vec::new(),
+            unanswered: Vec::new(),
             is_covered: false,
         }
     }
@@ -105,6 +109,16 @@ impl FaultState {
 
     fn process(&self) -> Option<&ProcessFault> {
         self.plan.effect.process()
+    }
+
+    /// Its nodes, if it is an upgrade.
+    pub(crate) fn upgraded(&self) -> &[NodeIndex] {
+        if self.plan.effect.upgrade().is_some() { self.kind().nodes() } else { &[] }
+    }
+
+    /// No node that it has ended starts again before this time.
+    pub(crate) fn earliest_release_ms(&self) -> Option<u64> {
+        Some(self.applied_at_ms? + self.plan.lasts_ms.saturating_sub(EARLY_MS))
     }
 
     /// The longest time without proof.
@@ -327,6 +341,7 @@ impl FaultState {
             }
             self.requested_at_ms = Some(now_ms);
             self.unaffected = self.kind().nodes().to_vec();
+            self.unanswered = self.upgraded().to_vec();
             self.is_covered = self.plan.effect.link().is_some();
         }
         let over = |applied_at_ms: u64| now_ms >= applied_at_ms.saturating_add(self.plan.lasts_ms);

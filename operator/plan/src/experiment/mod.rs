@@ -354,6 +354,7 @@ impl State {
         let books =
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
         let fresh = self.nodes.see(log, observed, &holds, books);
+        self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         if !self.is_plain() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);

@@ -133,7 +133,13 @@ impl State {
     /// Whether the record has all that it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
         if self.is_plain() {
-            return self.without_effect().is_none() && self.exits().next().is_none();
+            let may_answer = |fault: &FaultState| {
+                !fault.unanswered.is_empty()
+                    && fault.healed_at_ms.is_some_and(|at_ms| now_ms < at_ms + PENDING_MS)
+            };
+            return self.without_effect().is_none()
+                && self.exits().next().is_none()
+                && !self.faults.iter().any(may_answer);
         }
         // These end the run at a later step.
         if self.exits().next().is_some() || !self.falls.is_empty() || self.without_effect().is_some() {

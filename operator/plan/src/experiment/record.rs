@@ -59,6 +59,14 @@ impl Record<'_> {
         self.faults.iter().any(|fault| fault.holds(node))
     }
 
+    /// When a later upgrade began to replace what this one has given the node.
+    pub fn replaced_at_ms(&self, upgrade: usize, node: NodeIndex) -> Option<u64> {
+        let own = Some(&self.faults[upgrade]).filter(|own| own.upgraded().contains(&node))?;
+        let own_ms = own.requested_at_ms?;
+        let upgrades = self.faults.iter().filter(|fault| fault.upgraded().contains(&node));
+        upgrades.filter_map(|fault| fault.requested_at_ms).filter(|at_ms| *at_ms > own_ms).min()
+    }
+
     /// The first honest node that may run, and finalize blocks, without being observed.
     pub fn unwatched(&self) -> Option<&NodeState> {
         let is_unwatched = |(index, node): &(NodeIndex, &NodeState)| {

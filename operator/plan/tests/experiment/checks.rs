@@ -127,6 +127,28 @@ fn seen_needs_a_line_of_each_node_in_time() {
 }
 
 #[test]
+fn after_an_upgrade_lines_of_other_versions_do_not_count() {
+    let with_line_at = |within: &str, own_ms| {
+        let news = logs(None, own_ms, |_| ());
+        let mut world = World {
+            edit: Box::new(move |now, observed| {
+                observed.checks.insert(0, news(now));
+            }),
+            ..World::default()
+        };
+        let fields = format!(
+            "faults: [{{name: up, at: 5s, for: 2s, upgrade: [validator-3], to: {{program: new}}}}, \
+                      {{at: 12s, upgrade: [validator-3], to: {{}}}}]\n  \
+             expect: [log: {{seen: a, within: {within}, after: up, of: [validator-3]}}]"
+        );
+        world.run(&experiment(&fields), &|_| false)
+    };
+    passes(&with_line_at("2s", &[7_400]), "the line");
+    fails(&with_line_at("2s", &[5_400]), Reason::LineNotLogged, "logged no");
+    is_invalid(&with_line_at("9s", &[14_000]), Reason::NodeHeldAgain, "another upgrade");
+}
+
+#[test]
 fn after_a_fault_earlier_lines_do_not_count() {
     let seen = "log: {seen: ready, within: 1s, after: crash, of: [validator-3]}";
     passes(&run(seen, logs(None, &[500, 8_500], |_| ())), "at 8.50s");

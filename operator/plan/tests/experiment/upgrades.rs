@@ -65,6 +65,25 @@ fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
 }
 
 #[test]
+fn a_version_that_never_answers_does_not_pass_even_if_it_is_taken_back() {
+    let silent_until = |to_ms| World {
+        following: Box::new(move |node, now| node != 1 || !(5_000..to_ms).contains(&now)),
+        ..World::default()
+    };
+    assert_eq!(run(&mut silent_until(20_000), UPGRADE).verdict.phase, Phase::Passed);
+    ends(
+        &run(&mut silent_until(u64::MAX), UPGRADE),
+        Phase::Invalid,
+        &Reason::HealNotProven,
+        "never answered",
+    );
+    let back =
+        UPGRADE.replace("}}]", "}}, {at: 12s, upgrade: [validator-1], to: {}}]\n  expect: [agreement]");
+    assert_eq!(run(&mut silent_until(10_000), &back).verdict.phase, Phase::Passed);
+    ends(&run(&mut silent_until(13_000), &back), Phase::Invalid, &Reason::HealNotProven, "what `up` gave");
+}
+
+#[test]
 fn each_turn_of_an_upgrade_waits_until_the_one_before_is_over() {
     let fields = "faults: [{name: up, at: 5s, upgrade: [validator], inTurn: 1s, to: {program: new}}]\n  \
                   expect: [{recover: {within: 5s, after: up}}]";

@@ -1,5 +1,7 @@
 //! `log`: no line matches a pattern, or a line of each node does in time.
 
+use std::ops::Range;
+
 use netsplit_spec::{
     NodeIndex,
     checks::{Seen, ValidLog},
@@ -60,12 +62,13 @@ impl Log {
     }
 
     fn see_wanted(&mut self, record: &Record<'_>, seen: Seen, reads: &[&LogRead]) -> Option<Finding> {
-        let from_ms = seen.after.map_or(Some(0), |fault| record.faults[fault].requested_at_ms)?;
-        let in_time = from_ms..=self.deadline_ms(record).unwrap_or(u64::MAX);
-        let counts = |line: &&LogLine| in_time.contains(&line.at_ms);
-        let lines = reads
-            .iter()
-            .filter_map(|read| Some((read.node, read.first.iter().chain(&read.last).find(counts)?)));
+        let deadline_ms = self.deadline_ms(record).unwrap_or(u64::MAX);
+        let lines = reads.iter().filter_map(|read| {
+            let times =
+                seen.after.map_or(Some(0..u64::MAX), |fault| times_after(record, fault, read.node))?;
+            let counts = |line: &&LogLine| times.contains(&line.at_ms) && line.at_ms <= deadline_ms;
+            Some((read.node, read.first.iter().chain(&read.last).find(counts)?))
+        });
         let (node, line) = lines
             .inspect(|(node, _)| self.silent.retain(|silent| silent != node))
             .max_by_key(|(_, line)| line.at_ms)?;
@@ -81,6 +84,16 @@ impl Log {
     fn conclude(&self, step: &Step<'_>, reads: &[&LogRead]) -> Option<Finding> {
         let record = step.record;
         let due_ms = step.due_ms?;
+        let replaced_ms = |node| record.replaced_at_ms(self.seen?.after?, node);
+        if let Some(node) =
+            self.silent.iter().find(|node| replaced_ms(**node).is_some_and(|at_ms| at_ms < due_ms))
+        {
+            let text = format!(
+                "another upgrade ended {} before it had logged such a line",
+                record.nodes.name(*node)
+            );
+            return Some(Finding::lacks(Reason::NodeHeldAgain, text));
+        }
         let mut missed = Vec::new();
         let mut lack = None;
         for node in &self.silent {
@@ -114,6 +127,14 @@ impl Log {
             },
         })
     }
+}
+
+/// When a line of this node counts as one after the fault: of an upgraded node, only those of its new version do.
+fn times_after(record: &Record<'_>, fault: usize, node: NodeIndex) -> Option<Range<u64>> {
+    let own = &record.faults[fault];
+    let from_ms =
+        if own.upgraded().contains(&node) { own.earliest_release_ms() } else { own.requested_at_ms };
+    Some(from_ms?..record.replaced_at_ms(fault, node).unwrap_or(u64::MAX))
 }
 
 fn see_forbidden(record: &Record<'_>, reads: &[&LogRead]) -> Option<Finding> {
