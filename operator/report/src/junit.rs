@@ -153,11 +153,12 @@ fn cases(outcome: &RunOutcome) -> Vec<Case<'_>> {
     });
     let mut cases: Vec<Case<'_>> = expectations.chain(proofs).collect();
     // Without this case, a run that ended early would be a green suite.
-    let is_red = |case: &Case<'_>| matches!(case.outcome, Outcome::Failed | Outcome::Invalid);
+    let own = if verdict.phase == Phase::Failed { Outcome::Failed } else { Outcome::Invalid };
+    let is_red = |case: &Case<'_>| case.outcome == Outcome::Failed || case.outcome == own;
     if verdict.phase != Phase::Passed && !cases.iter().any(is_red) {
         cases.push(Case {
             name: "verdict".to_owned(),
-            outcome: Outcome::Invalid,
+            outcome: own,
             reason: verdict.reason_codes.first(),
             detail: format!("{}: {}", verdict.phase, verdict.reasons.join("; ")),
         });
@@ -267,6 +268,14 @@ mod tests {
         let text = render(&outcome);
         assert!(text.contains("<system-err>a: no &lt;votes&gt;\n</system-err>"), "{text}");
         assert!(text.contains("it said  [31mno"), "{text}");
+    }
+
+    #[test]
+    fn a_run_that_failed_without_a_missed_expectation_has_a_failure() {
+        let mut outcome = sample::passed();
+        outcome.verdict.phase = Phase::Failed;
+        outcome.faults[0].proven = false;
+        assert!(render(&outcome).contains("name=\"verdict\"><failure "));
     }
 
     #[test]
