@@ -76,7 +76,14 @@ impl Comparison {
             Experiment::of(name, old, new, gate)
         };
         let experiments: Vec<Experiment> = names.into_iter().map(experiment).collect();
-        Self { gate: gate.is_asked().then(|| Decision::of(&experiments, gate)), experiments }
+        let mut decision = gate.is_asked().then(|| Decision::of(&experiments, gate));
+        if let Some(passed @ Decision { result: Answer::NoRegression, .. }) = &mut decision
+            && old.share_a_run(new)
+        {
+            passed.result = Answer::CannotTell;
+            passed.reasons.push("OLD and NEW hold the same run".to_owned());
+        }
+        Self { gate: decision, experiments }
     }
 
     /// Without a gate it is always that of success.

@@ -61,6 +61,11 @@ impl Runs {
         Ok(())
     }
 
+    /// Whether a run is on both sides, which then look more alike than they are.
+    pub(super) fn share_a_run(&self, other: &Self) -> bool {
+        !self.seen.is_disjoint(&other.seen)
+    }
+
     fn add(&mut self, name: &Value, phase: &Value, outcome: &Value) -> Result<()> {
         let (Some(name), Ok(ending)) = (name.as_str(), Ending::deserialize(phase)) else {
             bail!("it is not a report of netsplit: it names no experiment with a verdict");

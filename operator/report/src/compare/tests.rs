@@ -83,6 +83,13 @@ fn a_kind_of_figure_has_its_own_threshold() {
 }
 
 #[test]
+fn runs_that_are_compared_with_themselves_pass_no_gate() {
+    let mut runs = passed(&[100.0; 3]);
+    runs[0]["startedMs"] = 1.into();
+    assert_eq!(gated(&runs, &runs, &["50%"]), ExitCode::Invalid);
+}
+
+#[test]
 fn reports_are_found_below_a_folder_and_a_copy_is_no_further_run() {
     let dir = tempfile::tempdir().unwrap();
     for (folder, started_ms) in [("1", 1), ("deeper/2", 2), ("copy", 2)] {
