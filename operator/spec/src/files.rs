@@ -60,7 +60,10 @@ pub fn is_spec(text: &str) -> Option<bool> {
         field(node, "apiVersion").and_then(scalar).is_some_and(|version| version.starts_with("netsplit"))
     };
     let is_ours = |item: Item<'_>| item.kind().is_some() || has_version(item.node);
-    if roots.iter().any(has_version) || roots.iter().flat_map(found_items).any(is_ours) {
+    let lists_one = |root: &Node| matches!(&root.value, Value::List(items) if items.iter().any(has_version));
+    if roots.iter().any(|root| has_version(root) || lists_one(root))
+        || roots.iter().flat_map(found_items).any(is_ours)
+    {
         return Some(true);
     }
     problems.is_empty().then_some(false)

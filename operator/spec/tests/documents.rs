@@ -321,3 +321,10 @@ fn booleans_are_the_words_of_yaml() {
     assert!(problems(&cut("y"))[0].contains("found `y`"));
     assert!(!testnet(&format!("{PLAIN}  faults: \"off\"\n")).faults);
 }
+
+/// A suite would leave out a file that is not.
+#[test]
+fn a_document_that_is_wrongly_in_a_list_is_still_meant_for_netsplit() {
+    assert_eq!(netsplit_spec::is_spec("- {apiVersion: netsplit.dev/v1alpha1, kind: Experiment}"), Some(true));
+    assert_eq!(netsplit_spec::is_spec("- {hosts: all}"), Some(false));
+}
