@@ -83,3 +83,18 @@ fn a_variable_that_the_nodes_have_is_no_part_of_an_upgrade() {
     let FaultKind::Upgrade { to, .. } = &valid.faults[0].kind else { unreachable!() };
     assert_eq!(to.env.keys().collect::<Vec<_>>(), ["OTHER"]);
 }
+
+#[test]
+fn arguments_that_a_shell_would_drop_are_refused() {
+    let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+    for (group, to, path) in [("args: [-x]", "", "nodes[0].args"), ("", "args: [-x]", "to.args")] {
+        let text = format!(
+            "{head} Chain\nspec: {{command: sh -c node, height: get('/'), block: {{id: get('/')}}}}\n---\n\
+             {head} Testnet\nspec: {{chain: {{name: t}}, consensus: {{bft: {{blockTime: 1s}}}}, \
+             nodes: [{{name: a, role: validator, {group}}}]}}\n---\n\
+             {head} Experiment\nspec: {{testnet: t, faults: [{{at: 1s, upgrade: [a], to: {{{to}}}}}]}}\n"
+        );
+        let problems = parse(&text, "a.yaml").unwrap_err().to_string();
+        assert!(problems.contains(&format!("{path}: would not reach the node")), "{problems}");
+    }
+}
