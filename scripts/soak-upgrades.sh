@@ -7,12 +7,15 @@ set -euo pipefail
 bin=$(realpath "$1")
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit
-release=0.39.4
+# 0.39 and 0.40 are not compatible (docs/findings.md).
+old_release=0.39.3
+new_release=0.39.4
 commit=8a47f1d
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-old_cometbft=${NETSPLIT_OLD_COMETBFT:-$("$root/scripts/go-node.sh" cometbft "$release")}
+old_cometbft=${NETSPLIT_OLD_COMETBFT:-$("$root/scripts/go-node.sh" cometbft "$old_release")}
+new_cometbft=$("$root/scripts/go-node.sh" cometbft "$new_release")
 old_node=${NETSPLIT_OLD_NODE:-$cache/old-node-$commit/netsplit-node}
 if [ ! -x "$old_node" ]; then
     echo "building the node of $commit, once" >&2
@@ -40,10 +43,10 @@ metadata: {name: $1}
 spec:
   testnet: $1
   faults:
-    - {name: first, height: 20, upgrade: [v-0, v-2], inTurn: 4s, to: {program: "$4"}}
-    - {name: split, at: 25s, for: 6s, partition: [[v-0, v-1], [v-2, v-3]]}
-    - {name: rest, at: 50s, upgrade: [v-1, v-3], to: {program: "$4"}}
-    - {name: back, at: 70s, upgrade: [v], inTurn: 4s, to: {}}
+    - {name: first, height: 20, upgrade: [v-0, v-2], inTurn: 15s, to: {program: "$4"}}
+    - {name: split, at: 50s, for: 6s, partition: [[v-0, v-1], [v-2, v-3]]}
+    - {name: rest, at: 75s, upgrade: [v-1, v-3], to: {program: "$4"}}
+    - {name: back, at: 95s, upgrade: [v], inTurn: 15s, to: {}}
   expect:
     - recover: {within: 15s, after: first}
     - stall: {within: 3s, after: split}
@@ -57,6 +60,6 @@ EOF
 }
 
 code=0
-run cometbft 'chain: {name: cometbft}' "$old_cometbft" "$("$root/scripts/cometbft.sh")/cometbft" || code=1
+run cometbft 'chain: {name: cometbft}' "$old_cometbft" "$new_cometbft" || code=1
 run built-in 'rules: 1' "$old_node" "$bin/netsplit-node" || code=1
 exit $code
