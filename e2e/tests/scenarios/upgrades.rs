@@ -47,12 +47,16 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         format!("sha256:{}", String::from_utf8_lossy(&sum[..64]))
     );
 
+    script(&lab, "old", &format!("{node} # built anew"));
     let missing =
         lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v], to: {program: ./absent}}", "agreement")]);
     assert!(
         missing.code == Some(exit::USAGE) && missing.stderr.contains("there is no program"),
         "{missing:#?}"
     );
+
+    assert!(missing.stderr.contains("/old has changed since the nodes started"), "{missing:#?}");
+    script(&lab, "old", &node);
 
     // Each logs it in its own turn only.
     let faults = "{name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";

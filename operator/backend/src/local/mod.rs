@@ -57,6 +57,7 @@ pub use network::MAX_NODES;
 pub use preflight::{Demand, preflight};
 pub use refusal::Refusal;
 pub use sandbox::run_sandbox;
+pub use software::digest;
 pub use supervisor::{LocalBackend, LocalConfig, is_program};
 pub use sweeper::run_sweeper;
 pub use warden::run_warden;

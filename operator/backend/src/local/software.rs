@@ -187,7 +187,7 @@ impl Digests {
 }
 
 /// As `sha256sum` prints it, after `sha256:`.
-fn digest(mut file: fs::File) -> io::Result<String> {
+pub fn digest(mut file: fs::File) -> io::Result<String> {
     let mut hasher = Sha256::new();
     let mut buffer = vec![0; 1 << 18];
     loop {

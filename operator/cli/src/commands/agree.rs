@@ -1,10 +1,17 @@
 //! Applies a file to a running testnet.
 
+use std::{collections::BTreeSet, fs::File};
+
 use anyhow::{Context as _, Result};
+use netsplit_backend::local::digest;
 use netsplit_engine::changes;
+use netsplit_proto::control::Node;
 use netsplit_spec::Testnet;
 
-use super::request::{Described, Request};
+use super::{
+    request::{Described, Request},
+    status,
+};
 use crate::{
     documents,
     shutdown::Interrupt,
@@ -82,6 +89,23 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
 /// The testnet of that name, if it runs and does not end with another run.
 pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
+}
+
+/// Prints what the nodes run. After an upgrade or a new build, that is not what the testnet's file names.
+pub fn note_software(nodes: &[Node]) {
+    eprint!("{}", status::software(nodes).trim_start());
+    let is_local =
+        |node: &&Node| node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
+    let programs: BTreeSet<_> =
+        nodes.iter().filter(is_local).map(|node| (&node.program, &node.digest)).collect();
+    for (program, running) in programs {
+        if File::open(program).and_then(digest).is_ok_and(|on_disk| on_disk != *running) {
+            eprintln!(
+                "warning: {program} has changed since the nodes started, and they run the old one: \
+                 `netsplit stop` and `netsplit start` take the new one"
+            );
+        }
+    }
 }
 
 /// That file was not given, and there may be several: its differences are only printed.

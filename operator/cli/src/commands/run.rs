@@ -195,6 +195,7 @@ impl<'a> Run<'a> {
         }
         self.prepare()?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
+        agree::note_software(&found.state.nodes);
         if self.options.report.is_some() {
             match found.handle.current_spec().await {
                 Ok(testnet) => self.testnet = Some(testnet),

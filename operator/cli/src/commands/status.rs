@@ -99,7 +99,7 @@ pub fn text(testnet: &Testnet) -> String {
 }
 
 /// One row for the nodes that run the same; nothing before that is known of any.
-fn software(nodes: &[Node]) -> String {
+pub(super) fn software(nodes: &[Node]) -> String {
     let mut groups: Vec<([&str; 3], Vec<String>)> = Vec::new();
     for node in nodes.iter().filter(|node| !node.digest.is_empty()) {
         let what = if node.image.is_empty() { &node.program } else { &node.image };
