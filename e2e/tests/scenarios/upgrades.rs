@@ -47,7 +47,6 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         format!("sha256:{}", String::from_utf8_lossy(&sum[..64]))
     );
 
-    script(&lab, "old", &format!("{node} # built anew"));
     let missing =
         lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v], to: {program: ./absent}}", "agreement")]);
     assert!(
@@ -55,7 +54,9 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         "{missing:#?}"
     );
 
-    assert!(missing.stderr.contains("/old has changed since the nodes started"), "{missing:#?}");
+    script(&lab, "old", &format!("{node} # built anew"));
+    let stale = lab.run(&["run", &experiment(&lab, "", "agreement")]);
+    assert!(stale.stderr.contains("/old has changed since the nodes started"), "{stale:#?}");
     script(&lab, "old", &node);
 
     // Each logs it in its own turn only.
