@@ -5,6 +5,7 @@
 //! how long it took.
 
 mod case;
+mod crash;
 mod doubts;
 mod finding;
 mod generate;

@@ -70,6 +70,19 @@ impl Trial {
         }
     }
 
+    /// Tells crashes with the same exit status apart. `lines_of` gives a node's errors and last lines, by its name.
+    #[must_use]
+    pub fn with_crash_messages<'a>(mut self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
+        let Self::Failed(failures) = &mut self else { return self };
+        for failure in failures.iter_mut().filter(|failure| failure.symptom.reason == Reason::NodeExited) {
+            let node = failure.detail.split(' ').next().unwrap_or_default();
+            if let Some(message) = lines_of(node).and_then(crate::crash::message) {
+                failure.symptom.what = format!("{}, {message}", failure.symptom.what);
+            }
+        }
+        self
+    }
+
     /// Its failure with this symptom.
     pub(crate) fn shows(&self, symptom: &Symptom) -> Option<&Failure> {
         let Self::Failed(failures) = self else { return None };
@@ -220,6 +233,17 @@ mod tests {
             lasted_ms: 0,
         };
         assert_eq!(Trial::of(&verdict), Trial::Invalid(Reason::NodeNotWatched));
+    }
+
+    #[test]
+    fn another_panic_is_another_failure_although_its_exit_status_is_the_same() {
+        let exit = Trial::Failed(vec![unconditional(&Reason::NodeExited, "n-2 exited, at 3 s: exited (2)")]);
+        let with = |line: &str| {
+            let lines = [line.to_owned()];
+            exit.clone().with_crash_messages(|node| (node == "n-2").then_some(&lines[..]))
+        };
+        assert_eq!(with("panic: no block 7"), with("panic: no block 12"));
+        assert_ne!(with("panic: no block 7"), with("panic: closed channel"));
     }
 
     #[test]

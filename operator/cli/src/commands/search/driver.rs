@@ -119,7 +119,8 @@ impl Driver<'_> {
         if is_interrupted && outcome.verdict.phase != Phase::Failed {
             return Ok(());
         }
-        let trial = Trial::of(&outcome.verdict);
+        let lines_of = |node: &str| Some(&outcome.logs.iter().find(|log| log.node == node)?.lines[..]);
+        let trial = Trial::of(&outcome.verdict).with_crash_messages(lines_of);
         let why = match &trial {
             Trial::Passed => String::new(),
             Trial::Failed(failures) => {

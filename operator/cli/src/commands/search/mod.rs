@@ -23,6 +23,7 @@ use crate::{
 const MOST_LOAD: u64 = 1_000_000;
 
 pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
+    anyhow::ensure!(!args.lasts.0.is_zero(), Usage("--for is 0: write a time such as 10m".to_owned()));
     let Subject { testnet, settings, generator, experiments } = Subject::read(args)?;
     // Their mistakes have a line in the user's file, unlike those of a generated experiment.
     for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
