@@ -170,7 +170,10 @@ fn match_lines(patterns: &mut [Pattern], lines: &[u8]) {
     let text = String::from_utf8_lossy(lines);
     let plain = COLOURS.replace_all(text.as_bytes(), b"");
     // A progress bar ends its lines with a carriage return alone.
-    let lines = || plain.split(|byte| matches!(byte, b'\n' | b'\r'));
+    let lines = || {
+        let whole = plain.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+        whole.flat_map(|line| line.split(|byte| *byte == b'\r'))
+    };
     let timed = |line| LogLine { at_ms: unix_ms(), text: shown(line) };
     for pattern in patterns {
         let mut matching = lines().filter(|line| pattern.regex.is_match(line));
@@ -209,6 +212,7 @@ mod tests {
         for line in [&b"50 %\rA B\n"[..], b"A\xffB\n", b"\x1b[38:5:1mA\x1b(B\x1b[m B\n"] {
             assert!(first(&scanned("^A.B$", &[line])).is_some(), "{line:?}");
         }
+        assert_eq!(first(&scanned("^$", &[b"a\r\nb\r\n"])), None);
         assert_eq!(first(&scanned(r"a\sb", &[b"a\nb\n"])), None);
     }
 

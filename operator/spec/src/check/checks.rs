@@ -253,8 +253,10 @@ pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
     if words.first().is_none_or(String::is_empty) {
         report.problem(&path, "names no program, or has a quote that is not closed");
     } else if let Some(part) = shell::syntax_in(&script.run) {
-        report
-            .problem(&path, format!("no shell runs it, so {part} would be an argument: write `sh -c '...'`"));
+        report.problem(
+            &path,
+            format!("no shell runs it, so {part} would be an argument: write `sh -c '...'`, or quote it"),
+        );
     }
 }
 

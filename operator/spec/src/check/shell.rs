@@ -1,7 +1,7 @@
 //! Commands that would not do what they seem to: no shell runs them, or one does that drops their arguments.
 
 /// Words that only a shell would understand.
-const OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
+pub const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
 const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
 
 /// What to say of `args` for a command that [drops them](drops_arguments).
@@ -11,7 +11,7 @@ pub(super) const DROPPED: &str =
 /// The first part of a command that only a shell would understand, in words.
 pub(super) fn syntax_in(command: &str) -> Option<String> {
     let words = shlex::split(command)?;
-    if let Some(word) = words.iter().find(|word| OPERATORS.contains(&word.as_str())) {
+    if let Some(word) = words.iter().find(|word| SHELL_OPERATORS.contains(&word.as_str())) {
         return Some(format!("`{word}`"));
     }
     // As in `sh -c "echo $HOME"`.
@@ -35,8 +35,8 @@ pub(super) fn syntax_in(command: &str) -> Option<String> {
                 characters.next();
                 false
             }
-            // A line that is indented, or begins with an option, goes on with the command.
-            (None, '\n') if !rest.starts_with([' ', '\t', '\n', '-']) => {
+            // Only a line that begins with an option cannot be a command.
+            (None, '\n') if !rest.trim_start().starts_with('-') => {
                 return Some("its second line".to_owned());
             }
             (None, ';' | '|') => true,
@@ -77,11 +77,11 @@ mod tests {
 
     #[test]
     fn a_second_command_or_a_variable_needs_a_shell() {
-        for command in ["a\nb", "a x; b", "a&&b", "a |b", "test -n $X", "test -n \"${X}\""] {
+        for command in ["a\nb", "a\n  b", "a x; b", "a&&b", "a |b", "test -n $X", "test -n \"${X}\""] {
             assert!(syntax_in(command).is_some(), "{command}");
         }
         for command in
-            ["a\n", "a \\\nb\n  c\n--d", "sh -c 'a; b\nc'", "sh -ec \"a $X\"", "a ?b&c x$ '$X' \\$X"]
+            ["a\n", "a \\\nb\n  -c\n--d", "sh -c 'a; b\nc'", "sh -ec \"a $X\"", "a ?b&c x$ '$X' \\$X"]
         {
             assert_eq!(syntax_in(command), None, "{command}");
         }

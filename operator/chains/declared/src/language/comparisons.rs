@@ -1,12 +1,12 @@
 //! Comparisons as a `query` has them. MiniJinja orders values of different kinds by their kind, so the text `"1"`
 //! is above every number, and `null` is below: a check of such an answer would always pass. Here it is an error.
 
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
 
 use minijinja::{
-    AutoEscape, Environment, Error, ErrorKind, Value,
+    AutoEscape, Environment, Error, ErrorKind, State, Value, filters,
     machinery::{self, CodeGenerator, Instruction, Instructions},
-    value::ValueKind,
+    value::{Rest, ValueKind, ValueOrKwargs},
 };
 
 /// Functions that return their two arguments, if those can be compared. No expression can spell these names.
@@ -14,6 +14,13 @@ const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
+type Select = fn(
+    &mut State,
+    Value,
+    Cow<'_, str>,
+    Option<Cow<'_, str>>,
+    Rest<ValueOrKwargs>,
+) -> Result<Vec<Value>, Error>;
 
 static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = super::environment();
@@ -37,6 +44,22 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     add_test(&["<=", "le"], can_order, Value::le);
     add_test(&[">", "gt", "greaterthan"], can_order, Value::gt);
     add_test(&[">=", "ge"], can_order, Value::ge);
+    for (name, filter) in [("selectattr", filters::selectattr as Select), ("rejectattr", filters::rejectattr)]
+    {
+        environment.add_filter(
+            name,
+            move |state: &mut State,
+                  items: Value,
+                  field: String,
+                  test: Option<String>,
+                  rest: Rest<ValueOrKwargs>| {
+                if !matches!(test.as_deref(), Some("defined" | "undefined")) {
+                    can_select(&items, &field)?;
+                }
+                filter(state, items, field.into(), test.map(Cow::from), rest)
+            },
+        );
+    }
     environment
 });
 
@@ -86,7 +109,24 @@ fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
     if can { Ok(()) } else { Err(mismatch(left, right)) }
 }
 
-/// An API may answer `null` or `false` in place of a value, so to ask for those is fine.
+/// A field that no item has is most likely misspelled.
+fn can_select(items: &Value, field: &str) -> Result<(), Error> {
+    let part = |value: Value, name: &str| match name.parse() {
+        Ok(index) => value.get_item_by_index(index),
+        Err(_) => value.get_attr(name),
+    };
+    let has_field = |item| field.split('.').try_fold(item, part).is_ok_and(|value| !value.is_undefined());
+    let mut items = items.try_iter()?.peekable();
+    if items.peek().is_none() || items.any(has_field) {
+        return Ok(());
+    }
+    let text =
+        format!("no item has `{field}`; if that may be, begin with `selectattr('{field}', 'defined')`");
+    Err(Error::new(ErrorKind::UndefinedError, text))
+}
+
+/// An API may answer `null` or `false` in place of a value, so to ask for those is fine. `none` is on the right then:
+/// on the left, it is an answer that lacks the number.
 fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
     let never_equals = |one: &Value, other: &Value| match one.kind() {
@@ -94,7 +134,12 @@ fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
         Bool => matches!(other.as_str(), Some("true" | "false")),
         _ => false,
     };
-    if never_equals(left, right) || never_equals(right, left) { Err(mismatch(left, right)) } else { Ok(()) }
+    let lacks_number = left.is_none() && right.kind() == Number;
+    if lacks_number || never_equals(left, right) || never_equals(right, left) {
+        Err(mismatch(left, right))
+    } else {
+        Ok(())
+    }
 }
 
 fn mismatch(left: &Value, right: &Value) -> Error {
@@ -123,6 +168,9 @@ mod tests {
             "not nine == 9",
             "nine > ten",
             "null < 2",
+            "null != 0",
+            "null < 1 < 2",
+            "[{'a': 1}] | selectattr('typo') | list | length == 0",
             "list > 50",
             "nine > 100 > one",
             "map.typo != 0",
@@ -143,6 +191,8 @@ mod tests {
             ("one == 1 or nine > 1", true),
             ("(one if one > 5 else 7) >= 7", true),
             ("one is lt 2", true),
+            ("[{'a': {'b': 1}}, {'a': {}}] | selectattr('a.b') | list | length == 1", true),
+            ("[map] | selectattr('a', 'defined') | rejectattr('a') | list | length == 0", true),
         ] {
             assert_eq!(of(text), Some(holds), "{text}");
         }

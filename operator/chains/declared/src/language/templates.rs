@@ -10,7 +10,7 @@ use std::{
 
 use minijinja::{Environment, Value};
 use netsplit_chains::ArtifactsError;
-use netsplit_spec::Declaration;
+use netsplit_spec::{Declaration, SHELL_OPERATORS};
 
 use super::{EXPRESSIONS, environment, explain};
 
@@ -90,10 +90,7 @@ impl<'a> Templates<'a> {
         let line = self.render(&COMMANDS, field, template, scope)?;
         let words =
             shlex::split(&line).ok_or_else(|| self.mistake(field, "has a quote that is not closed"))?;
-        if let Some(word) = words
-            .iter()
-            .find(|word| ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"].contains(&word.as_str()))
-        {
+        if let Some(word) = words.iter().find(|word| SHELL_OPERATORS.contains(&word.as_str())) {
             return Err(self.mistake(
                 field,
                 format!("no shell runs it, so `{word}` would be an argument: write `sh -c '...'`"),
