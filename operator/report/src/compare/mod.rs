@@ -76,13 +76,7 @@ impl Comparison {
             Experiment::of(name, old, new, gate)
         };
         let experiments: Vec<Experiment> = names.into_iter().map(experiment).collect();
-        let mut decision = gate.is_asked().then(|| Decision::of(&experiments, gate));
-        if let Some(passed @ Decision { result: Answer::NoRegression, .. }) = &mut decision
-            && old.share_a_run(new)
-        {
-            passed.result = Answer::CannotTell;
-            passed.reasons.push("OLD and NEW hold the same run".to_owned());
-        }
+        let decision = gate.is_asked().then(|| Decision::of(&experiments, gate, old.share_a_run(new)));
         Self { gate: decision, experiments }
     }
 
@@ -151,7 +145,7 @@ impl Compared {
 }
 
 impl Decision {
-    fn of(experiments: &[Experiment], gate: Gate<'_>) -> Self {
+    fn of(experiments: &[Experiment], gate: Gate<'_>, share_a_run: bool) -> Self {
         let mut regressions = Vec::new();
         let mut open = Vec::new();
         for experiment in experiments {
@@ -179,6 +173,9 @@ impl Decision {
         open.extend(
             asked_in_vain.map(|kind| format!("the gate names {kind}, which no run of OLD has measured")),
         );
+        if share_a_run && regressions.is_empty() && open.is_empty() {
+            open.push("OLD and NEW hold the same run".to_owned());
+        }
         let result = if !regressions.is_empty() {
             Answer::Regression
         } else if open.is_empty() {
