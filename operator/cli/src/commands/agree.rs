@@ -2,18 +2,16 @@
 
 use std::{collections::BTreeSet, fs::File};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use netsplit_backend::local::digest;
 use netsplit_engine::changes;
 use netsplit_proto::control::Node;
-use netsplit_spec::Testnet;
+use netsplit_spec::{Experiment, FaultKind, Testnet};
 
-use super::{
-    request::{Described, Request},
-    status,
-};
+use super::request::{Described, Request};
 use crate::{
     documents,
+    problem::Usage,
     shutdown::Interrupt,
     targets::{Found, Target},
 };
@@ -91,21 +89,28 @@ pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<F
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
 }
 
-/// Prints what the nodes run. After an upgrade or a new build, that is not what the testnet's file names.
-pub fn note_software(nodes: &[Node]) {
-    eprint!("{}", status::software(nodes).trim_start());
+/// After a new build, a verdict about the running nodes would be taken for one about that build.
+pub fn ensure_programs_unchanged(experiment: &Experiment, nodes: &[Node]) -> Result<()> {
+    // Without expectations nothing is judged, and an upgrade is meant to begin with an old version.
+    let upgrades = experiment.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Upgrade { .. }));
+    if experiment.expect.is_empty() || upgrades {
+        return Ok(());
+    }
     let is_local =
         |node: &&Node| node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
     let programs: BTreeSet<_> =
         nodes.iter().filter(is_local).map(|node| (&node.program, &node.digest)).collect();
     for (program, running) in programs {
-        if File::open(program).and_then(digest).is_ok_and(|on_disk| on_disk != *running) {
-            eprintln!(
-                "warning: {program} has changed since the nodes started, and they run the old one: \
-                 `netsplit stop` and `netsplit start` take the new one"
-            );
+        match File::open(program).and_then(digest) {
+            Ok(on_disk) if on_disk == *running => {}
+            Ok(_) => bail!(Usage(format!(
+                "{program} has changed since the nodes started, so the verdict would be about the old one: \
+                 `netsplit stop` and `netsplit start` take the new one, and so does the fault `upgrade`"
+            ))),
+            Err(error) => eprintln!("warning: cannot tell whether the nodes still run {program}: {error}"),
         }
     }
+    Ok(())
 }
 
 /// That file was not given, and there may be several: its differences are only printed.

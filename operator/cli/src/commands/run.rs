@@ -193,9 +193,11 @@ impl<'a> Run<'a> {
         if checks::are_in(&self.asked.experiment) {
             checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
         }
+        agree::ensure_programs_unchanged(&self.asked.experiment, &found.state.nodes)?;
         self.prepare()?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
-        agree::note_software(&found.state.nodes);
+        // After an upgrade that is not what the testnet's file names.
+        eprint!("{}", super::status::software(&found.state.nodes).trim_start());
         if self.options.report.is_some() {
             match found.handle.current_spec().await {
                 Ok(testnet) => self.testnet = Some(testnet),
