@@ -10,7 +10,9 @@ use crate::experiment::{
     Observed, Problem, Reason,
     evidence::Need,
     faults::FaultState,
-    limits::{FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, UNWATCHED_MS},
+    limits::{
+        FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, STOPPED_BLOCKS, STOPPED_MS, UNWATCHED_MS,
+    },
     log::seconds,
     nodes::Fresh,
     record::Record,
@@ -48,6 +50,9 @@ struct Seen {
     /// The highest block that was final on some node before both the limit and the fault's proof had come.
     #[serde(default)]
     proven_height: u64,
+    /// How long the chain had been without a block and without a fault when this one began.
+    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
+    silent_before_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +152,14 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
     format!("stall within {} of `{fault}`", format_duration(within))
 }
 
+/// The time since the last block, or since the end of the last other fault, until this one was asked for.
+fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
+    let others = record.faults.iter().enumerate().filter(|(other, _)| *other != fault);
+    let ends = others.filter_map(|(_, other)| Some(other.span(record.now_ms)?.to_ms));
+    let since_ms = ends.chain(record.nodes.advanced_at_ms).fold(record.running_ms, u64::max);
+    record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
+}
+
 impl Stall {
     pub fn new(within: Duration, fault: usize) -> Self {
         Self { within_ms: within.as_millis() as u64, fault, offence: None, last_ms: None, seen: None }
@@ -157,6 +170,7 @@ impl Stall {
         let seen = self.seen.get_or_insert_default();
         let Some(applied_ms) = fault.applied_at_ms else {
             seen.allowed_height = record.nodes.height;
+            seen.silent_before_ms = silent_without_cause_ms(record, self.fault);
             return;
         };
         let limit_ms = applied_ms.saturating_add(self.within_ms);
@@ -226,6 +240,13 @@ impl Stall {
         let seen = self.seen.as_ref()?;
         if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms)) {
             return Some(Ruling::lacks(doubt));
+        }
+        let had_stopped = seen.silent_before_ms > STOPPED_MS.max(STOPPED_BLOCKS * record.block_time_ms);
+        if had_stopped && self.last_ms.is_none() {
+            let silent = seconds(seen.silent_before_ms);
+            let text =
+                format!("the chain had stopped {silent} before the fault: the silence proves no stall");
+            return Some(Ruling::lacks(Problem::new(Reason::NoProgressInBaseline, text)));
         }
         let evidence = match record.evidence(&[Need::Proof(self.fault), Need::Streams]) {
             // A stream that was just connected again may still deliver blocks.

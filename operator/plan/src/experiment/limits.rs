@@ -23,6 +23,9 @@ pub const BASELINE_WAIT_MS: u64 = 30_000;
 pub const BASELINE_AUDIT_MS: u64 = 5_000;
 /// The greatest age of each node's last block at the end of the baseline; at least 4 block times.
 pub const FRESH_MS: u64 = 2_000;
+/// A chain without a fault has stopped if it makes no block for this time, and for so many block times.
+pub const STOPPED_MS: u64 = 5_000;
+pub const STOPPED_BLOCKS: u64 = 10;
 /// The times that a node reports may differ this much from the configured offset. The least offset is twice
 /// that.
 pub const CLOCK_MS: u64 = 250;

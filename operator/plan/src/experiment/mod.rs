@@ -145,7 +145,7 @@ pub struct State {
 }
 
 /// Such a field is not stored, so that a state of an earlier release is written as it was.
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
