@@ -56,6 +56,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 
     script(&lab, "old", &format!("{node} # built anew"));
     let stale = lab.run(&["run", &experiment(&lab, "", "agreement")]);
+    assert_eq!(stale.code, Some(exit::USAGE), "{stale:#?}");
     assert!(stale.stderr.contains("/old has changed since the nodes started"), "{stale:#?}");
     script(&lab, "old", &node);
 
@@ -92,6 +93,32 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         lab.experiment(&experiment(&lab, "{at: 0, upgrade: [v-3], to: {program: ./newer}}", "agreement"));
     assert!(code == exit::FAILED && outcome.words().contains("v-3 exited"), "{}", outcome.words());
     assert!(lab.report("report.html").contains("this store has an older format"));
+    let (code, outcome) = lab.experiment(&experiment(&lab, "", "agreement"));
+    assert!(
+        code == exit::INVALID && outcome.words().contains("`netsplit restart v-3`"),
+        "{}",
+        outcome.words()
+    );
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn what_the_old_version_does_late_in_its_shutdown_is_its_own() {
+    let lab = Lab::new();
+    let node = format!("{} \"$@\"", programs().join("netsplit-node").display());
+    let shutdown = "sleep 2.5; echo migrated; [ $NETSPLIT_NODE != v-1 ] || kill -ABRT $$";
+    script(&lab, "old", &format!("ulimit -c 0; trap '{shutdown}' TERM\n{node}"));
+    script(&lab, "new", &format!("exec {node}"));
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", TESTNET), "--detach"]);
+    for (node, expect, wanted) in [
+        ("v-0", "{log: {seen: migrated, within: 1s, after: up, of: [v-0]}}", "v-0 logged no such line"),
+        ("v-1", "agreement", "v-1 crashed in its shutdown"),
+    ] {
+        let fault = format!("{{name: up, at: 0, upgrade: [{node}], to: {{program: ./new}}}}");
+        let (code, outcome) = lab.experiment(&experiment(&lab, &fault, expect));
+        assert!(code != exit::PASSED && outcome.words().contains(wanted), "{}", outcome.words());
+    }
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
@@ -102,7 +129,11 @@ fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
     let (code, outcome) =
         lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    assert_eq!(outcome.faults[0].evidence, "`app` of validator-0: no process");
+    assert!(
+        outcome.faults[0].evidence.starts_with("`app` of validator-0: no process"),
+        "{:?}",
+        outcome.faults
+    );
     lab.assert_nothing_left();
 }
 

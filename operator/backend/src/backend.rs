@@ -144,6 +144,13 @@ pub enum NodeState {
     },
 }
 
+impl NodeState {
+    /// Whether its process has aborted, or has done what the processor refuses.
+    pub fn is_crash(&self) -> bool {
+        matches!(*self, Self::Exited { code, signal } if netsplit_node_shim::is_crash(code, signal))
+    }
+}
+
 impl fmt::Display for NodeState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

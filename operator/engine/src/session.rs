@@ -360,6 +360,7 @@ impl Session {
         let processes: Vec<ProcessState> = state.nodes.iter().map(process).collect();
         let mut observed = watch.snapshot(&processes, faults);
         let views = self.views();
+        let mut crashes = self.faults.crashes(owner);
         let by_hand = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
         for ((seen, view), planned) in observed.nodes.iter_mut().zip(&views).zip(&self.plan.nodes) {
             if let Some(status) = state.nodes.iter().find(|status| status.name == seen.name) {
@@ -367,6 +368,7 @@ impl Session {
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.is_held_down = status.held.is_some_and(Hold::is_down);
             }
+            seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
             seen.conduct = match planned.role {
                 _ if !planned.is_honest() => ConductObserved::Byzantine(view.attack_acts),

@@ -22,6 +22,16 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 pub const MAX_LINE: usize = 256;
 /// Longest lease: a longer hold has to be renewed.
 pub const MAX_LEASE: Duration = Duration::from_hours(1);
+/// Added to the number of the signal that ended a process, as a shell does for its exit code.
+pub const BY_SIGNAL: i32 = 128;
+
+/// Whether a process has ended by a signal that only a defect raises, also below a start script. Other exit codes
+/// say nothing: programs answer SIGTERM with 0, 1, 2 or 143.
+pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
+    use nix::libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+    let signal = signal.or(code.map(|code| code.saturating_sub(BY_SIGNAL)));
+    matches!(signal, Some(SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP))
+}
 
 /// The state that a node's process is held in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_node_shim::{Hold, Request, State, Status, kernel::is_stopped};
+use netsplit_node_shim::{BY_SIGNAL, Hold, Request, State, Status, kernel::is_stopped};
 use nix::{
     errno::Errno,
     sys::{
@@ -23,8 +23,6 @@ use super::{
 const FIRST_REQUEST: Duration = Duration::from_secs(3);
 /// From SIGTERM to SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
-/// Added to the number of the signal that ended a process, as a shell does for its exit code.
-const BY_SIGNAL: i32 = 128;
 
 #[derive(Debug)]
 struct Held {

@@ -2,7 +2,7 @@
 //! so what is done to the node reaches each of them.
 //!
 //! A process that ends by itself ends the node. While a fault keeps one process killed, others may end because
-//! they need it: they start again with it, in their order.
+//! they need it: they start again with it, in their order. Nothing excuses a crash.
 
 use std::{
     io,
@@ -26,7 +26,7 @@ use nix::{
 };
 
 use crate::{
-    Hold, kernel,
+    BY_SIGNAL, Hold, is_crash, kernel,
     processes::{self, Held, Process},
 };
 
@@ -36,8 +36,6 @@ const TICK_MS: u8 = 50;
 const READY_WITHIN: Duration = Duration::from_mins(2);
 /// From SIGTERM to SIGKILL, for the others when one process has ended.
 const GRACE: Duration = Duration::from_secs(2);
-/// Added to the number of the signal that ended a process, as a shell does for its exit code.
-const BY_SIGNAL: i32 = 128;
 
 /// One process of the node.
 pub(crate) struct Member {
@@ -180,7 +178,10 @@ fn tend(members: &mut [Member], folder: Option<&Path>, signals: &SignalFd) -> Re
             let Some(status) = member.reap()? else { continue };
             let code = status.code().unwrap_or(BY_SIGNAL + status.signal().unwrap_or_default());
             is_terminated |= is_asked_to_end(signals)?;
-            if is_terminated {
+            if is_crash(status.code(), status.signal()) {
+                eprintln!("netsplit: `{}` has crashed ({status}), which ends the node", member.name);
+                return Ok(code);
+            } else if is_terminated {
                 if place == last {
                     return Ok(code);
                 }

@@ -34,6 +34,8 @@ pub struct Fault {
     pub(super) earlier_faults: Option<Vec<String>>,
     /// For an upgrade: by node, what it ran before.
     pub(super) ran: BTreeMap<String, Runs>,
+    /// By node, how it has crashed when this fault asked it to end.
+    pub(super) crashes: BTreeMap<String, String>,
     pub since_ms: u64,
     /// The planned end; `None`: it lasts until it is healed.
     pub until: Option<(Instant, u64)>,
@@ -67,6 +69,7 @@ impl Fault {
             measured: String::new(),
             earlier_faults: None,
             ran: BTreeMap::new(),
+            crashes: BTreeMap::new(),
             since_ms,
             until: lasts.map(|lasts| (Instant::now() + lasts, since_ms + lasts.as_millis() as u64)),
             applied_at_ms: None,

@@ -233,17 +233,11 @@ impl FaultTable {
             }
             return Err(error);
         }
-        // Their nodes are held now.
-        for fault in &mut entries.active[before..] {
-            if let Some(to) = upgrades::request(fault)
-                && let Err(error) = self.backend.upgrade(fault.nodes(), &to).await
-            {
-                fault.violate(format!("{:#}", anyhow::Error::from(error)));
-            }
-        }
         let now = Instant::now();
         let now_ms = unix_ms();
-        entries.active[before..].iter_mut().for_each(|fault| fault.begin(now, now_ms));
+        for fault in entries.active[before..].iter_mut().filter(|fault| fault.effect.upgrade().is_none()) {
+            fault.begin(now, now_ms);
+        }
         self.publish(entries);
         self.tell_ends(entries)
     }
@@ -290,6 +284,12 @@ impl FaultTable {
     /// The faults of one experiment. Never waits: a hung agent must not delay a verdict.
     pub fn observed(&self, owner: &str) -> Vec<FaultObserved> {
         self.seen.borrow().iter().filter(|fault| fault.owner == owner).map(Fault::observed).collect()
+    }
+
+    /// By node, how it has crashed when a fault of this experiment asked it to end. Never waits.
+    pub fn crashes(&self, owner: &str) -> BTreeMap<String, String> {
+        let seen = self.seen.borrow();
+        seen.iter().filter(|fault| fault.owner == owner).flat_map(|fault| fault.crashes.clone()).collect()
     }
 
     /// Never waits.
@@ -397,7 +397,7 @@ impl FaultTable {
     /// To be called before evidence is judged, too: a fault that has ended by itself at its time is not violated.
     async fn heal_due(&self, entries: &mut Entries) {
         let now = Instant::now();
-        let is_due = |fault: &Fault| fault.until.is_some_and(|(at, _)| at <= now);
+        let is_due = |fault: &Fault| fault.applied_at_ms.and(fault.until).is_some_and(|(at, _)| at <= now);
         if let Err(error) = self.remove(entries, is_due).await {
             tracing::error!(%error, "cannot heal a fault that is due; it expires with its lease");
         }
@@ -419,6 +419,7 @@ impl FaultTable {
         match (nodes, settings) {
             (Ok(nodes), Ok(settings)) if entries.generation == generation => {
                 expired.extend(take_nodes(&mut entries, &nodes, views));
+                self.begin_upgrades(&mut entries, &nodes).await;
                 expired.extend(self.take_settings(&mut entries, &settings, &nodes, views));
                 self.settle_settings(&mut entries).await;
             }

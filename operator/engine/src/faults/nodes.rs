@@ -42,6 +42,7 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
     }
     let mut expired = Vec::new();
     for fault in &mut entries.active {
+        note_crashes(fault, nodes);
         let Some(held) = of_whole_nodes(fault) else { continue };
         if let Some(node) = seen.released(&held) {
             fault.violate(format!("its lease ended before it was renewed: {node} was released"));
@@ -62,6 +63,14 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
         fault.evidence = Some(evidence(fault, state, proof));
     }
     expired
+}
+
+/// No fault is proven before its nodes were seen down, so no crash in a shutdown is missed.
+fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
+    let Some(held) = fault.effect.process().filter(|held| hold(held.what) == Hold::Ended) else { return };
+    for status in nodes.iter().filter(|status| status.state.is_crash() && held.nodes.contains(&status.name)) {
+        fault.crashes.entry(status.name.clone()).or_insert_with(|| status.state.to_string());
+    }
 }
 
 /// Upgrades and faults of single processes have proofs of their own.

@@ -45,6 +45,12 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessHol
     }
     let seen = if hold == Hold::Paused { "stopped, as the kernel reports" } else { "no process" };
     fault.measured = format!("`{process}` of {}: {seen}", fault.nodes().join(", "));
+    for status in nodes.iter().filter(|status| fault.effect.kind().nodes().contains(&status.name)) {
+        let others = status.runs.processes.iter().filter(|other| !other.runs && other.held.is_none());
+        fault
+            .measured
+            .extend(others.map(|other| format!("; `{}` of {} has ended, too", other.name, status.name)));
+    }
     fault.take(evidence(fault, CutState::Active, proof));
 }
 

@@ -1,12 +1,34 @@
 //! Upgrades: the request to the backend, and their proof by what the nodes run afterwards.
 
 use netsplit_backend::{CutState, NodeState, NodeStatus, Proof, Runs, Upgrade};
+use tokio::time::Instant;
 
-use super::{Fault, evidence::evidence};
+use super::{Entries, Fault, FaultTable, evidence::evidence};
 use crate::{software::describe, unix_ms};
 
+impl FaultTable {
+    /// An upgrade begins when the old processes of all its nodes have ended. So it is seen how they did, and its
+    /// `for` separates their last lines from those of the new version.
+    pub(super) async fn begin_upgrades(&self, entries: &mut Entries, nodes: &[NodeStatus]) {
+        let is_down =
+            |name: &String| nodes.iter().any(|it| it.name == *name && it.state != NodeState::Running);
+        let mut has_begun = false;
+        for fault in entries.active.iter_mut().filter(|fault| fault.applied_at_ms.is_none()) {
+            let Some(to) = request(fault).filter(|_| fault.nodes().iter().all(is_down)) else { continue };
+            if let Err(error) = self.backend.upgrade(fault.nodes(), &to).await {
+                fault.violate(format!("{:#}", anyhow::Error::from(error)));
+            }
+            fault.begin(Instant::now(), unix_ms());
+            has_begun = true;
+        }
+        if has_begun && let Err(error) = self.tell_ends(entries) {
+            tracing::error!(%error, "cannot tell when an upgrade ends; it expires with its lease");
+        }
+    }
+}
+
 /// `None` for another fault. The id is the same in each process, and differs between the faults of a run.
-pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
+fn request(fault: &Fault) -> Option<Upgrade> {
     let to = fault.effect.upgrade()?.clone();
     let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
     Some(Upgrade {
@@ -21,6 +43,13 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
 /// Judges an upgrade that is not over. It ends when its nodes run again, which may be long after their release.
 pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus]) {
     let Some(Upgrade { id, .. }) = request(fault) else { return };
+    if fault.applied_at_ms.is_none() {
+        if fault.healed_at_ms.is_some() {
+            let proof = Proof::Unproven("it was healed before its nodes had ended".to_owned());
+            fault.take(evidence(fault, CutState::Open, proof));
+        }
+        return;
+    }
     let judged: Vec<Result<String, Proof>> =
         fault.nodes().iter().map(|node| judge(fault, id, node, nodes)).collect();
     let violated = judged.iter().find(|one| matches!(one, Err(Proof::Violated(_))));
@@ -101,6 +130,7 @@ mod tests {
         };
         let kind = FaultKind::Upgrade { upgrade: vec!["a-0".to_owned()], to: Box::default(), in_turn: None };
         let mut released = Fault::new("e", "up", Effect::of(&kind, None), None);
+        released.applied_at_ms = Some(0);
         released.healed_at_ms = Some(1);
         released.ran.insert("a-0".to_owned(), runs("old", 0));
         let id = request(&released).unwrap().id;

@@ -120,7 +120,12 @@ impl State {
 
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {
         let at = seconds(exit.at_ms.saturating_sub(self.started_ms));
-        let text = format!("{} exited during the run without a fault, at {at}: {}", node.name, exit.how);
+        let what = if exit.is_in_shutdown {
+            "crashed in its shutdown"
+        } else {
+            "exited during the run without a fault"
+        };
+        let text = format!("{} {what}, at {at}: {}", node.name, exit.how);
         Problem::new(Reason::NodeExited, text)
     }
 

@@ -42,6 +42,9 @@ pub(crate) struct NodeState {
     /// When it was last seen down or restarted, or a fault kept it down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interrupted_at_ms: Option<u64>,
+    /// Since when only a user would start it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stays_down_since_ms: Option<u64>,
     /// The highest height that it has reported.
     pub height: u64,
     /// It has reported every height from this one to that.
@@ -81,12 +84,21 @@ enum Ended {
     ByItself,
 }
 
-/// An exit without a fault.
+/// An exit that no fault excuses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exit {
     pub at_ms: u64,
     /// As the backend says it: `killed (9)`.
     pub how: String,
+    /// A fault had asked it to end, and it has crashed in doing so.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub is_in_shutdown: bool,
+}
+
+impl Exit {
+    fn new(at_ms: u64, how: String) -> Self {
+        Self { at_ms, how, is_in_shutdown: false }
+    }
 }
 
 /// What the run's own faults do to a node.
@@ -257,7 +269,7 @@ impl NodeState {
         {
             log.note(TimelineKind::NodeDown, format!("{} exited at its start", self.name));
             self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit { at_ms: log.now_ms, how: format!("{how} at its start") });
+            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, format!("{how} at its start")));
         }
     }
 
@@ -304,11 +316,19 @@ impl NodeState {
             seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
         if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {
             self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit { at_ms: log.now_ms, how: how.to_owned() });
+            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, how.to_owned()));
+        }
+        if let Some(how) = &seen.crash_in_shutdown {
+            self.exit.get_or_insert_with(|| Exit {
+                at_ms: log.now_ms,
+                how: how.clone(),
+                is_in_shutdown: true,
+            });
         }
         if seen.up && !stays_ended && !is_asked_by_others && self.ended != Some(Ended::Asked) {
             self.ended = None;
         }
+        self.stays_down_since_ms = seen.stays_down.then(|| self.stays_down_since_ms.unwrap_or(log.now_ms));
         self.up = seen.up;
         self.was_up |= seen.up;
         if seen.up {

@@ -65,9 +65,15 @@ pub struct NodeObserved {
     /// How its process has ended, if the backend knows that it has: `exited (1)`.
     #[serde(default)]
     pub ending: Option<String>,
+    /// How it has crashed when a fault of this run asked it to end: `killed (6)`.
+    #[serde(default)]
+    pub crash_in_shutdown: Option<String>,
     /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
     #[serde(default)]
     pub is_held_down: bool,
+    /// It has exited, and only a user would start it again.
+    #[serde(default)]
+    pub stays_down: bool,
     /// How often a user has asked for its restart.
     #[serde(default)]
     pub restarts_by_hand: u32,

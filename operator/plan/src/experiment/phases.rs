@@ -3,7 +3,7 @@
 use super::ending::End;
 use super::evidence::Need;
 use super::faults::FaultState;
-use super::limits::{BASELINE_WAIT_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
+use super::limits::{BASELINE_WAIT_MS, EXIT_GRACE_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
 use super::reason::{Problem, Reason};
 use super::record::Record;
@@ -46,7 +46,11 @@ impl State {
                 let what = if node.up { "has not reported its blocks" } else { "does not run" };
                 log.note(TimelineKind::Note, format!("waits for {}, which {what}", node.name));
             }
-            if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
+            if node.stays_down_since_ms.is_some_and(|since_ms| now_ms > since_ms + EXIT_GRACE_MS) {
+                let why =
+                    format!("{0} has exited before the run: `netsplit restart {0}` starts it", node.name);
+                self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
+            } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
                 let what = if node.up { "never answered" } else { "did not run" };
                 let why = format!("{} {what} within {}", node.name, seconds(PENDING_MS));
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));

@@ -122,3 +122,23 @@ fn a_fault_begins_at_its_height_or_not_at_all() {
         "progress",
     );
 }
+
+#[test]
+fn a_crash_in_the_shutdown_fails_the_run() {
+    let crashes = |now, observed: &mut Observed| {
+        observed.nodes[1].crash_in_shutdown = (now >= 5_400).then(|| "killed (6)".to_owned());
+    };
+    let mut world = World { edit: Box::new(crashes), ..World::default() };
+    let run = run(&mut world, &format!("{UPGRADE}\n  expect: [agreement]"));
+    ends(&run, Phase::Failed, &Reason::NodeExited, "validator-1 crashed in its shutdown");
+}
+
+#[test]
+fn a_chain_that_an_upgrade_has_stopped_proves_no_stall() {
+    let fields = "faults: [{at: 5s, for: 2s, upgrade: [validator-1], to: {program: new}}, \
+                           {name: down, at: 20s, for: 8s, kill: [validator-0, validator-1]}]\n  \
+                  expect: [stall: {within: 2s, after: down}]";
+    assert_eq!(run(&mut World::default(), fields).verdict.phase, Phase::Passed);
+    let mut world = World { dead: Box::new(|now| (7_000..28_000).contains(&now)), ..World::default() };
+    ends(&run(&mut world, fields), Phase::Invalid, &Reason::NoProgressInBaseline, "had stopped");
+}
