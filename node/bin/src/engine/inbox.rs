@@ -64,6 +64,11 @@ impl Inbox {
         self.timers.push(Reverse((Instant::now() + after, id)));
     }
 
+    /// Whether frames of consensus wait to be read.
+    pub(crate) fn has_frames(&self) -> bool {
+        !self.consensus.is_empty()
+    }
+
     /// The next event. Blocks the thread until there is one.
     pub(crate) fn next(&mut self) -> Event {
         loop {

@@ -26,6 +26,8 @@ use netsplit_node_runtime::setup::Setup;
 const SLICE: Duration = Duration::from_millis(10);
 /// A miner that was paused does not make up for more.
 const LONGEST_SLICE: Duration = Duration::from_millis(200);
+/// How long a miner waits until it has read all frames: a flood of them must not stop it.
+const FOR_FRAMES: Duration = Duration::from_secs(2);
 /// How long a miner without blocks waits for all its listed peers: the slowest may be the one that has the chain.
 const FOR_ALL_PEERS: Duration = Duration::from_secs(10);
 
@@ -82,6 +84,10 @@ impl<S: Store> Pow<S> {
             return Ok(());
         };
         inbox.set_timer(TimerId(0), SLICE);
+        // They may hold a better tip. A slow miner that read one frame a slice would make its own branch final.
+        if inbox.has_frames() && self.mined_until.elapsed() < FOR_FRAMES {
+            return Ok(());
+        }
         let hashes = |time: Duration| time.div_duration_f64(one_hash) as u32;
         let due = hashes(self.mined_until.elapsed());
         self.mined_until += one_hash * due;
