@@ -50,7 +50,9 @@ impl<S: Store> Chain<S> {
         draft: Draft,
         refused: &mut dyn FnMut(&Arc<SignedTransaction>, Refused),
     ) -> Result<Block, StoreError> {
-        Ok(self.fill(parent, draft, refused)?.0)
+        let (mut block, _) = self.fill(parent, draft, refused)?;
+        block.set_roots();
+        Ok(block)
     }
 
     /// As [`Chain::build_on`] the head and then [`Chain::check`], but each transaction is executed once. A block
@@ -62,13 +64,14 @@ impl<S: Store> Chain<S> {
     ) -> Result<(WholeBlock, Option<CheckedBlock>), StoreError> {
         let parent = self.as_parent();
         let (block, executed) = self.fill(&parent, draft, refused)?;
-        let block = WholeBlock::new(block).expect("the roots were made from this body");
+        let block = WholeBlock::with_roots(block);
         match self.check_with(&parent, &block, u64::MAX, || Ok(executed)) {
             Err(CheckError::Store(error)) => Err(error),
             checked => Ok((block, checked.ok())),
         }
     }
 
+    /// The header lacks the roots of the body.
     fn fill(
         &self,
         parent: &Parent,
@@ -82,7 +85,7 @@ impl<S: Store> Chain<S> {
         evidence.truncate(MAX_EVIDENCE);
         let head = parent.head;
         let validators_hash = self.validators(head.height + 1).hash();
-        let mut header = Header {
+        let header = Header {
             protocol_version: self.revision.number(),
             chain_id: self.id,
             height: head.height + 1,
@@ -93,8 +96,8 @@ impl<S: Store> Chain<S> {
             state_root: head.state_root,
             validators_hash,
             next_validators_hash: validators_hash,
-            last_commit_hash: last_commit.hash(),
-            evidence_root: Block::evidence_root(&evidence),
+            last_commit_hash: Hash::ZERO,
+            evidence_root: Hash::ZERO,
             seal,
         };
         let context = self.context(&header);
@@ -129,7 +132,6 @@ impl<S: Store> Chain<S> {
                 Err(ExecuteError::State(error)) => return Err(error.into()),
             }
         }
-        header.tx_root = Block::tx_root(&included);
         let mut block = Block { header, transactions: included, last_commit, evidence };
         let elected = self.rules.end_block(&mut state, &block, self.revision).map_err(StoreError::Reward)?;
         if let Some(elected) = &elected {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use netsplit_chain::{Chain, CheckError, CheckedBlock, InvalidBlock};
 use netsplit_core::ledger::{Revision, WorkRules};
-use netsplit_core::{Address, Block, Commit, Hash, Header, Height, PublicKey, SignedTransaction, WholeBlock};
+use netsplit_core::{Address, Commit, Hash, Header, Height, PublicKey, SignedTransaction, WholeBlock};
 use netsplit_store::{Store, StoreError};
 
 pub use mine::Strategy;
@@ -114,7 +114,7 @@ impl<S: Store, H: Host> Engine<S, H> {
         };
         // All of them before any becomes final: a losing branch may have more blocks than the best one.
         let mut best = head;
-        for block in stored {
+        for block in stored.into_iter().filter_map(|block| WholeBlock::new(block).ok()) {
             // On any clock: a block that was final before a crash must become so again.
             match engine.check(&block, u64::MAX) {
                 Ok(Some((checked, timing))) => {
@@ -148,7 +148,7 @@ impl<S: Store, H: Host> Engine<S, H> {
     }
 
     /// `None` for a block that is known, or that cannot be judged now.
-    fn check(&self, block: &Block, now_ms: u64) -> Result<Option<(CheckedBlock, Timing)>, CheckError> {
+    fn check(&self, block: &WholeBlock, now_ms: u64) -> Result<Option<(CheckedBlock, Timing)>, CheckError> {
         let header = &block.header;
         if self.tree.knows(&block.id()) || (self.tree.is_full() && header.parent != self.best) {
             return Ok(None);
@@ -158,13 +158,12 @@ impl<S: Store, H: Host> Engine<S, H> {
         let is_verified = |id: &Hash, transaction: &SignedTransaction| {
             self.host.waiting(id.short()).as_deref() == Some(transaction)
         };
-        let block = WholeBlock::new(block.clone()).map_err(InvalidBlock::Body)?;
         let timing = self.timing(header.time_ms, parent.head.time_ms, now_ms);
         // This node's clock may be the wrong one, so it blames no peer.
         if timing == Timing::Early && self.chain.revision() == Revision::First {
             return Ok(None);
         }
-        Ok(Some((self.chain.check_on(&parent, &block, u64::MAX, &is_verified)?, timing)))
+        Ok(Some((self.chain.check_on(&parent, block, u64::MAX, &is_verified)?, timing)))
     }
 
     fn timing(&self, time_ms: u64, parent_ms: u64, now_ms: u64) -> Timing {
@@ -179,7 +178,7 @@ impl<S: Store, H: Host> Engine<S, H> {
     }
 
     /// `from` is `None` for an own block. True if it was new.
-    fn accept(&mut self, block: &Block, from: Option<&PublicKey>) -> Result<bool, StoreError> {
+    fn accept(&mut self, block: &WholeBlock, from: Option<&PublicKey>) -> Result<bool, StoreError> {
         let (checked, timing) = match self.check(block, self.host.now_ms()) {
             Ok(Some(found)) => found,
             Ok(None) => return Ok(false),

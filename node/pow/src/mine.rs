@@ -2,7 +2,7 @@
 
 use netsplit_chain::Draft;
 use netsplit_core::ledger::{Moment, Pace};
-use netsplit_core::{Block, Commit, Hash, Seal};
+use netsplit_core::{Block, Commit, Hash, Seal, WholeBlock};
 use netsplit_store::{Store, StoreError};
 
 use crate::{Engine, Host, work};
@@ -53,7 +53,7 @@ impl<S: Store, H: Host> Engine<S, H> {
             header.seal = Seal::Pow { difficulty: work::difficulty(header), nonce: self.counts.hashes };
             if let Some(found) = self.template.take_if(|template| work::is_solved(&template.block.header)) {
                 self.counts.mined += 1;
-                self.accept(&found.block, None)?;
+                self.accept(&WholeBlock::with_roots(found.block), None)?;
             }
         }
         Ok(())

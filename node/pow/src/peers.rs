@@ -4,7 +4,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
 use netsplit_chain::CheckedBlock;
-use netsplit_core::{Block, Hash, Height, Outline, PublicKey, decode, encode};
+use netsplit_core::{Block, Hash, Height, Outline, PublicKey, WholeBlock, decode, encode};
 use netsplit_store::{Column, Store, StoreError};
 
 use crate::{Engine, Host};
@@ -119,11 +119,16 @@ impl<S: Store, H: Host> Engine<S, H> {
             Message::Want { final_height, final_id, unfinal } => {
                 self.answer(from, final_height, final_id, &unfinal)?;
             }
-            Message::Block(block) => {
-                if self.accept(&block, Some(from))? {
-                    self.peers.entry(*from).and_modify(|peer| peer.is_asked = false);
+            // Several peers answer with the same blocks.
+            Message::Block(block) if self.tree.knows(&block.id()) => {}
+            Message::Block(block) => match WholeBlock::new(block) {
+                Ok(block) => {
+                    if self.accept(&block, Some(from))? {
+                        self.peers.entry(*from).and_modify(|peer| peer.is_asked = false);
+                    }
                 }
-            }
+                Err(mismatch) => self.host.blame(from, &mismatch.into()),
+            },
         }
         Ok(())
     }

@@ -121,6 +121,13 @@ impl Block {
         merkle::root(evidence.iter().map(|item| merkle::leaf(&[&encode(item)])))
     }
 
+    /// Makes the header commit to this body.
+    pub fn set_roots(&mut self) {
+        self.header.tx_root = Self::tx_root(&self.transactions);
+        self.header.last_commit_hash = self.last_commit.hash();
+        self.header.evidence_root = Self::evidence_root(&self.evidence);
+    }
+
     /// Whether the body is the one that the header commits to.
     pub fn check_body(&self) -> Result<(), BodyMismatch> {
         let compare = |field, stated: Hash, actual: Hash| {

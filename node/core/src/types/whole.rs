@@ -20,6 +20,12 @@ impl WholeBlock {
         Ok(Self { bytes: block.to_bytes(), block: Arc::new(block) })
     }
 
+    /// For a block that is being built: writes the roots of its body into its header.
+    pub fn with_roots(mut block: Block) -> Self {
+        block.set_roots();
+        Self { bytes: block.to_bytes(), block: Arc::new(block) }
+    }
+
     /// Keeps `bytes`: decoding is strict, so a block has no other encoding.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let block = Block::from_bytes(&bytes)?;
