@@ -28,7 +28,9 @@ use netsplit_node_runtime::metrics::Metrics;
 use netsplit_node_runtime::setup::Setup;
 use netsplit_node_runtime::tasks::Tasks;
 
-const READY_EVERY: Duration = Duration::from_millis(250);
+/// How often a node looks whether it has become ready, and whether it still is. Each look wakes the engine.
+const UNREADY_EVERY: Duration = Duration::from_millis(250);
+const READY_EVERY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Services<'a> {
     pub about: Arc<About>,
@@ -161,7 +163,8 @@ async fn watch_readiness(
                 info!(ready, "readiness changed");
                 report(&health, ready).await;
             }
-            tokio::time::sleep(READY_EVERY).await;
+            let is_ready = context.ready.load(Ordering::Relaxed);
+            tokio::time::sleep(if is_ready { READY_EVERY } else { UNREADY_EVERY }).await;
         }
     };
     stop.run_until_cancelled(watch).await;
