@@ -58,6 +58,7 @@ pub(crate) fn withhold(class: Class, frame: &[u8]) -> Option<Vec<Bytes>> {
             Message::SyncResponse(Arc::new(SyncResponse::nothing(answer.height)))
         }
         Message::Vote(_)
+        | Message::Decision(_)
         | Message::BlockPart(_)
         | Message::PolkaCertificate(_)
         | Message::RoundCertificate(_) => return Some(Vec::new()),

@@ -2,8 +2,7 @@
 //! are unknown or named twice must be refused here.
 
 use malachitebft_core_types::{RoundCertificateType, ThresholdParam, VoteType};
-use netsplit_core::sign_bytes::VoteKind;
-use netsplit_core::{Address, Commit, Hash, Signature, ValidatorSet};
+use netsplit_core::{Address, Commit, Hash, ValidatorSet};
 
 use crate::Verifier;
 use crate::context::{CertificateError, CoreCommit, CorePolka, CoreRoundCertificate};
@@ -64,15 +63,7 @@ impl Checker<'_> {
         if let Some(pair) = commit.signatures.windows(2).find(|pair| pair[0].0 >= pair[1].0) {
             return Err(Flaw::Duplicate(pair[1].0));
         }
-        let vote = |(validator, signature): &(Address, Signature)| Vote {
-            kind: VoteKind::Precommit,
-            height: commit.height,
-            round: commit.round,
-            block: Some(commit.block),
-            validator: *validator,
-            signature: *signature,
-        };
-        self.check(commit.signatures.iter().map(vote), ThresholdParam::TWO_F_PLUS_ONE)
+        self.check(Vote::all_in(commit), ThresholdParam::TWO_F_PLUS_ONE)
     }
 
     pub fn core_commit(&self, commit: &CoreCommit) -> Result<(), Flaw> {
@@ -117,6 +108,8 @@ impl Flaw {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_core::Signature;
+    use netsplit_core::sign_bytes::VoteKind;
     use netsplit_core::{SecretKey, Validator};
 
     use super::*;

@@ -31,6 +31,10 @@ pub(crate) struct Peer {
     pub round_trip: Duration,
     /// Its last [`Message::Mute`]; `None` from a node of protocol version 1.
     pub mute: Option<(u128, Height)>,
+    /// Its last [`Message::Follow`]; `None` from a node of a protocol version below 3.
+    pub follows_until: Option<Height>,
+    /// Of its last [`Message::Decision`] that was news; not verified.
+    pub pushed_height: Height,
     /// It has delivered a valid vote or a decided block.
     pub has_served: bool,
     status_tokens: u32,
@@ -77,6 +81,8 @@ fn key(message: &Message) -> Option<Key> {
         Message::Have { height, id } => (*height, hash(&[b"have", id.as_ref()])),
         Message::Outline(o) => (o.header().height, hash(&[b"have", o.header().id().as_ref()])),
         Message::Mute { .. }
+        | Message::Follow { .. }
+        | Message::Decision(_)
         | Message::Status(_)
         | Message::Want { .. }
         | Message::SyncRequest { .. }
@@ -97,6 +103,8 @@ impl Gossip {
             height: 0,
             proof: None,
             mute: None,
+            follows_until: None,
+            pushed_height: 0,
             has_served: false,
             validator: None,
             round_trip: Duration::ZERO,
@@ -151,7 +159,10 @@ impl Gossip {
     /// As [`Self::spread`], for the neighbours that `fit`.
     pub fn spread_to(&mut self, message: Message, fit: impl Fn(&PeerId, &Peer) -> bool) {
         let peers = self.peers.iter().filter(|(id, peer)| fit(id, peer)).map(|(id, _)| *id);
-        self.outbox.push((To::Lacking(peers.collect()), message));
+        let peers: Vec<PeerId> = peers.collect();
+        if !peers.is_empty() {
+            self.outbox.push((To::Lacking(peers), message));
+        }
     }
 
     /// Queues a message for one neighbour, even if it has it: after a heal it may need the same bytes again.
@@ -203,6 +214,20 @@ impl Peer {
     /// Whether it takes the votes and blocks of the validator with this index from this node.
     pub fn listens(&self, validator: Option<usize>, height: Height) -> bool {
         validator.is_none_or(|index| self.muted(height) & 1 << index == 0)
+    }
+
+    /// As [`Self::listens`], for this node's own votes and blocks: only a follower is better off without them.
+    pub fn listens_to_signer(&self, validator: Option<usize>, height: Height) -> bool {
+        self.validator.is_some() || self.follows_until.is_none() || self.listens(validator, height)
+    }
+
+    /// Whether it wants the decision of this height from this node.
+    pub fn follows(&self, height: Height) -> bool {
+        self.follows_until.is_some_and(|until| height < until)
+    }
+
+    pub fn knows(&self, message: &Message) -> bool {
+        key(message).is_some_and(|key| self.known.contains(&key))
     }
 
     /// An answer to a status can be a thousand times its size, so answers are limited.

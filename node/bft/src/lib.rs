@@ -35,8 +35,8 @@ pub use engine::{Engine, MissingVotes, RoundState};
 pub use error::Fatal;
 pub use io::{Input, Misbehaviour, Output, PeerId, TimerId};
 pub use message::{
-    BlockPart, Message, MessageError, PolkaCertificate, Proposal, RoundCertificate, RoundVote, Status,
-    SyncResponse, Vote, limits,
+    BlockPart, Decision, Message, MessageError, PolkaCertificate, Proposal, RoundCertificate, RoundVote,
+    Status, SyncResponse, Vote, limits,
 };
 pub use netsplit_core::sign_bytes::VoteKind;
 pub use signing::{Ed25519Verifier, Verifier};

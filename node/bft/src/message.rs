@@ -38,6 +38,20 @@ pub struct Vote {
     pub signature: Signature,
 }
 
+impl Vote {
+    /// The precommits that a commit is made of.
+    pub(crate) fn all_in(commit: &Commit) -> impl Iterator<Item = Self> {
+        commit.signatures.iter().map(|(validator, signature)| Self {
+            kind: VoteKind::Precommit,
+            height: commit.height,
+            round: commit.round,
+            block: Some(commit.block),
+            validator: *validator,
+            signature: *signature,
+        })
+    }
+}
+
 /// A proposer's signed offer of a block. `pol_round` is the earlier round in which the block had a polka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Proposal {
@@ -149,6 +163,14 @@ impl SyncResponse {
     }
 }
 
+/// A block that the sender has just decided, for a neighbour that [follows](Message::Follow) it.
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub struct Decision {
+    pub commit: Commit,
+    /// Left out if it is large, or if the receiver has got it with the proposal.
+    pub outline: Option<Outline>,
+}
+
 /// A message between neighbours. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
@@ -183,6 +205,11 @@ pub enum Message {
         validators: u128,
         until: Height,
     },
+    /// The sender wants each decision below height `until`. The first one of a session shows that it can push them.
+    Follow {
+        until: Height,
+    },
+    Decision(Arc<Decision>),
 }
 
 /// Why bytes are not a valid message.
@@ -220,6 +247,8 @@ impl Message {
             Self::SyncResponse(_) => "sync_response",
             Self::Outline(_) => "outline",
             Self::Mute { .. } => "mute",
+            Self::Follow { .. } => "follow",
+            Self::Decision(_) => "decision",
         }
     }
 
@@ -249,6 +278,7 @@ impl Message {
         let ok = match self {
             Self::PolkaCertificate(c) => c.signatures.len() <= limits::VALIDATORS,
             Self::RoundCertificate(c) => c.votes.len() <= 2 * limits::VALIDATORS,
+            Self::Decision(d) => d.commit.signatures.len() <= limits::VALIDATORS,
             Self::BlockPart(p) => {
                 p.total >= 1
                     && usize::from(p.total) <= limits::PARTS
@@ -286,6 +316,8 @@ impl BorshSerialize for Message {
             Self::SyncResponse(x) => (10u8, &**x).serialize(w),
             Self::Outline(x) => (11u8, &**x).serialize(w),
             Self::Mute { validators, until } => (12u8, validators, until).serialize(w),
+            Self::Follow { until } => (13u8, until).serialize(w),
+            Self::Decision(x) => (14u8, &**x).serialize(w),
         }
     }
 }
@@ -317,6 +349,8 @@ impl BorshDeserialize for Message {
                 let (validators, until) = BorshDeserialize::deserialize_reader(r)?;
                 Self::Mute { validators, until }
             }
+            13 => Self::Follow { until: BorshDeserialize::deserialize_reader(r)? },
+            14 => Self::Decision(Arc::new(BorshDeserialize::deserialize_reader(r)?)),
             tag => {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, format!("unknown message tag {tag}")));
             }
@@ -442,6 +476,8 @@ mod tests {
             })),
             Message::Status(Status::at(7)),
             part(9, 1, 2),
+            Message::Follow { until: 64 },
+            Message::Decision(Arc::new(Decision { commit: commit.clone().unwrap(), outline: None })),
             Message::Have { height: 9, id },
             Message::Want { height: 9, id, parts: 5 },
             Message::SyncRequest { from: 1, count: 2 },

@@ -4,9 +4,9 @@ mod support;
 
 use std::time::Duration;
 
-use netsplit_bft::Message;
-use netsplit_core::Commit;
-use support::{MemoryLog, Net, chain_id, engines};
+use netsplit_bft::{Decision, Input, Message};
+use netsplit_core::{Commit, Outline};
+use support::{MemoryLog, Net, chain_id, engines, peer};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FILLING: usize = 50_000;
@@ -26,11 +26,12 @@ fn settled() -> Net<MemoryLog> {
 }
 
 #[test]
-fn a_node_gets_each_vote_twice_and_a_whole_block_only_if_it_lacks_a_transaction() {
+fn a_follower_gets_no_vote_and_a_whole_block_only_if_it_lacks_a_transaction() {
     let mut net = settled();
     net.run_until(20 * SECOND, |net| net.heights() == [22; 12]);
     let to = |node| net.sent.iter().filter(move |sent| sent.1 == node).map(|sent| &sent.2);
-    let votes = to(10).filter(|message| matches!(message, Message::Vote(_))).count();
+    assert_eq!(to(10).map(Message::kind).collect::<Vec<_>>(), ["decision"; 10 * 2]);
+    let votes = to(0).filter(|message| matches!(message, Message::Vote(_))).count();
     assert!(votes <= 10 * 8 * 2, "{votes}");
     let blocks = |node| to(node).map(|message| message.to_bytes().len()).sum::<usize>() / FILLING;
     assert_eq!((blocks(10), blocks(11)), (0, 10));
@@ -46,4 +47,40 @@ fn a_node_whose_sources_fall_silent_listens_to_all_again() {
     net.sent.clear();
     net.run_until(net.now + 3 * SECOND, |net| net.heights() == [20; 12]);
     assert!(!net.sent.iter().any(|sent| matches!(sent.2, Message::SyncRequest { .. })));
+}
+
+#[test]
+fn votes_stay_on_the_path_between_validators_and_find_another_one() {
+    const PATH: [[usize; 2]; 5] = [[0, 1], [1, 4], [4, 5], [5, 2], [2, 3]];
+    // Node 8 hangs on a longer way, and 9 and 10 on no way at all.
+    const OTHERS: [[usize; 2]; 6] = [[4, 6], [6, 8], [8, 7], [7, 5], [8, 9], [9, 10]];
+    let is_link = |i, j| PATH.iter().chain(&OTHERS).any(|link| *link == [i, j] || *link == [j, i]);
+    let mut net = Net::mesh(engines(&[1; 4], 7, |_, _| {}), Duration::from_millis(5));
+    for (is_cut, without_votes) in [(false, 6), (true, 9)] {
+        net.connect(|i, j| is_link(i, j) && !(is_cut && matches!((i, j), (4, 5) | (5, 4))));
+        let from = net.heights()[0] + 12;
+        net.run_until(net.now + 8 * SECOND, |net| net.heights() == [from; 11]);
+        net.keep_sent = true;
+        net.sent.clear();
+        net.run_until(net.now + 6 * SECOND, |net| net.heights() == [from + 10; 11]);
+        for (_, to, message) in &net.sent {
+            let is_needed = *to < without_votes || message.kind() == "decision";
+            assert!(is_needed && message.kind() != "status", "{to}: {message:?}");
+        }
+    }
+    // A new epoch costs no time.
+    net.run_until(net.now + 20 * SECOND, |net| net.heights() == [70; 11]);
+    assert!(net.blamed.is_empty() && net.sent.iter().all(|sent| sent.2.kind() != "status"));
+}
+
+#[test]
+fn a_decision_without_a_quorum_for_its_block_is_refused() {
+    let mut net = settled();
+    let app = net.engines[10].as_ref().unwrap().app();
+    let last = app.blocks[11].1.clone();
+    let block = app.build(0, last.clone(), 99);
+    let commit = Commit::new(13, 0, block.id(), last.signatures);
+    let decision = Decision { commit, outline: Some(Outline::of(block, |_| false)) };
+    net.input(10, Input::Received { from: peer(9), message: Message::Decision(decision.into()) });
+    assert_eq!((net.heights()[10], &net.blamed[..]), (12, &[(10, peer(9))][..]));
 }

@@ -131,6 +131,7 @@ fn check(config: &NetConfig, class: Class, hello: &wire::Hello) -> Result<PeerHe
         nonce: hello.session_nonce,
         kind: match (max, hello.light) {
             (1, _) => PeerKind::Version1,
+            (2, false) => PeerKind::Version2,
             (_, false) => PeerKind::Full,
             (_, true) => PeerKind::Light,
         },
@@ -196,7 +197,7 @@ mod tests {
 
     #[test]
     fn each_mismatch_has_its_reason() {
-        assert_eq!(reason(&wire::Hello { protocol_min: 3, protocol_max: 3, ..greeting() }), Reason::Protocol);
+        assert_eq!(reason(&wire::Hello { protocol_min: 4, protocol_max: 4, ..greeting() }), Reason::Protocol);
         assert_eq!(reason(&wire::Hello { protocol_min: 0, protocol_max: 0, ..greeting() }), Reason::Protocol);
         assert_eq!(reason(&wire::Hello { chain_id: vec![8; 32].into(), ..greeting() }), Reason::Chain);
         assert_eq!(reason(&wire::Hello { chain_id: vec![9; 31].into(), ..greeting() }), Reason::Malformed);

@@ -44,15 +44,24 @@ pub use dial::Caller;
 pub use queue::SendError;
 
 /// Protocol versions that this crate speaks.
-pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=2;
+pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=3;
 
 /// What a peer's greeting says about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerKind {
     /// A full node of protocol version 1: it knows no outlines, mutes, stems or proofs.
     Version1,
+    /// A full node of protocol version 2: it neither pushes decisions nor follows them.
+    Version2,
     Full,
     Light,
+}
+
+impl PeerKind {
+    /// Whether it takes stems, and serves proofs and files.
+    pub fn is_server(self) -> bool {
+        matches!(self, Self::Version2 | Self::Full)
+    }
 }
 
 /// Longest frame in either direction, in bytes of payload.
@@ -239,9 +248,9 @@ impl NetHandle {
         Self { interceptor: Some(interceptor), ..self }
     }
 
-    /// Keys of the peers of this kind whose session is up.
-    pub fn connected_of(&self, kind: PeerKind) -> Vec<PublicKey> {
-        self.connected().into_iter().filter(|peer| self.kind(peer) == Some(kind)).collect()
+    /// Keys of the [servers](PeerKind::is_server) whose session is up.
+    pub fn servers(&self) -> Vec<PublicKey> {
+        self.connected().into_iter().filter(|peer| self.kind(peer).is_some_and(PeerKind::is_server)).collect()
     }
 
     /// Keys of the peers whose session is up.

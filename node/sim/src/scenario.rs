@@ -121,7 +121,7 @@ impl Scenario {
     pub fn of(seed: u64, mutation: Option<Mutation>) -> Self {
         let mut rng = Rng::new(seed);
         let validators = if rng.percent(25) { 7 } else { 4 };
-        let full_nodes = usize::from(rng.percent(15));
+        let full_nodes = if rng.percent(15) { 1 + (seed % 5) as usize } else { 0 };
         let n = validators + full_nodes;
         let topology = *rng.pick(&[Topology::Mesh, Topology::Ring, Topology::Star]);
         let powers: Vec<u64> = if rng.percent(30) {

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netsplit_bft::{Misbehaviour, PeerId};
-use netsplit_net::{Class, NetHandle, PeerKind};
+use netsplit_net::{Class, NetHandle};
 use rand::seq::SliceRandom as _;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -34,7 +34,7 @@ impl Client {
 
     /// The peers that answer questions, in random order.
     pub(crate) fn servers(&self) -> Vec<PeerId> {
-        let mut peers = self.net.connected_of(PeerKind::Full);
+        let mut peers = self.net.servers();
         peers.shuffle(&mut rand::rng());
         peers
     }

@@ -19,7 +19,7 @@ use crate::wal::record::Record;
 use crate::{Application, Fatal, LogStorage, Verdict};
 
 /// A larger outline is not worth receiving twice, and its block is announced instead.
-const RELAYED_OUTLINE_BYTES: usize = 32 << 10;
+pub(super) const RELAYED_OUTLINE_BYTES: usize = 32 << 10;
 /// What reading a block counts against a peer's rate limit, beside its bytes.
 const READ_COST: usize = 16 << 10;
 
@@ -230,13 +230,13 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.queue.push_back(CoreInput::ProposedValue(value, ValueOrigin::Consensus));
     }
 
-    /// Pushes this node's block to every neighbour.
-    pub(super) fn push_body(&mut self, height: Height, id: &Hash) {
+    /// Pushes this node's block to the neighbours that `fit`.
+    pub(super) fn push_body(&mut self, height: Height, id: &Hash, fit: impl Fn(&PeerId, &Peer) -> bool) {
         let Some(body) = self.bodies.get(height, id).map(|body| body.block.clone()) else { return };
-        let is_outlined = self.push_outline(&body, limits::PART_BYTES, |_, _| true);
+        let is_outlined = self.push_outline(&body, limits::PART_BYTES, &fit);
         for (index, total, bytes) in bodies::cut(body.bytes(), self.config.part_bytes) {
             let part = Message::BlockPart(BlockPart { height, id: *id, index, total, bytes });
-            self.gossip.spread_to(part, |_, peer| !is_outlined || peer.mute.is_none());
+            self.gossip.spread_to(part, |id, peer| fit(id, peer) && (!is_outlined || peer.mute.is_none()));
         }
     }
 
@@ -248,20 +248,29 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         fit: impl Fn(&PeerId, &Peer) -> bool,
     ) -> bool {
         let fit = |id: &PeerId, peer: &Peer| peer.mute.is_some() && fit(id, peer);
+        let Some(outline) = self.outline_for(block, max_bytes, fit) else { return false };
+        self.gossip.spread_to(Message::Outline(Arc::new(outline)), fit);
+        true
+    }
+
+    /// `None` if no neighbour does `fit`, or if it is too large.
+    pub(super) fn outline_for(
+        &self,
+        block: &Block,
+        max_bytes: usize,
+        fit: impl Fn(&PeerId, &Peer) -> bool,
+    ) -> Option<Outline> {
         let round_trips =
             self.gossip.iter().filter(|(id, peer)| fit(id, peer)).map(|(_, peer)| peer.round_trip);
-        let Some(farthest) = round_trips.max() else { return false };
+        let farthest = round_trips.max()?;
         // Before the mempool is asked about each.
         if block.transactions.len() * size_of::<u64>() > max_bytes {
-            return false;
+            return None;
         }
         let outline = Outline::of(block.clone(), |id| self.app.has_relayed(id, farthest));
         let fits =
             borsh::object_length(&outline).is_ok_and(|bytes| bytes <= max_bytes.min(self.config.part_bytes));
-        if fits {
-            self.gossip.spread_to(Message::Outline(Arc::new(outline)), fit);
-        }
-        fits
+        fits.then_some(outline)
     }
 
     /// Requests the missing parts of a block from a neighbour that has it. Without such a neighbour, the next

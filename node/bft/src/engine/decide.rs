@@ -32,6 +32,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.log_body(commit.height, commit.block, block)?;
         self.log.append(&Record::Decided(commit.clone()))?;
         self.log.sync()?;
+        self.push_decision(block, &commit);
         self.apply(block, commit)
     }
 
@@ -48,10 +49,16 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     }
 
     /// Decides without the core, and lets the next height begin.
-    fn end_height(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
+    pub(super) fn end_height(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         let next = commit.height + 1;
+        // A node that fetches the block of a decision may get the next one meanwhile.
+        let is_news =
+            self.gossip.iter().any(|(_, peer)| (commit.height..=next).contains(&peer.pushed_height));
+        if is_news {
+            self.relay_commit(&commit);
+        }
         self.decide(block, commit)?;
-        self.decided_at = None;
+        self.decided_at = is_news.then_some(self.now);
         let next = self.start_input(next);
         self.queue.push_back(next);
         Ok(())
@@ -102,7 +109,6 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         host.mutes.begin_height(height);
         host.send_mutes();
-        host.gossip.prune(height);
         host.bodies.prune(height);
         host.guard.prune(height);
         host.sync.prune(height);
@@ -146,10 +152,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let height = self.height();
         let Some(Ready { bytes, commit, peer }) = self.host.sync.take(height) else { return Ok(()) };
         let host = &mut self.host;
-        let proven = bodies::decode(bytes, height, &commit.block).filter(|_| {
-            commit.height == height
-                && (host.config.mutations.no_certificate_check || host.checker().commit(&commit).is_ok())
-        });
+        let proven = bodies::decode(bytes, height, &commit.block)
+            .filter(|_| commit.height == height && host.is_proof(&commit));
         let Some(block) = proven else {
             host.sync.blame(peer, host.now);
             host.blame(peer, Misbehaviour::WrongSyncAnswer);

@@ -12,6 +12,8 @@ use super::Host;
 use crate::certificates::Flaw;
 use crate::context::{Ctx, SignedProposal, SignedVote};
 use crate::convert;
+use crate::gossip::Peer;
+use crate::io::PeerId;
 use crate::message::{Message, PolkaCertificate, Proposal, RoundCertificate, Vote};
 use crate::timers::Purpose;
 use crate::wal::record::{LoggedInput, Record, Step};
@@ -181,20 +183,23 @@ impl<A: Application, L: LogStorage> Host<A, L> {
 
     fn publish(&mut self, message: SignedConsensusMsg<Ctx>) {
         self.must_sync = true;
+        let own = self.members.set.index_of(&self.address);
         match message {
             SignedConsensusMsg::Vote(vote) => {
                 let vote = Vote::from_core(&vote);
-                if let Some(index) = self.members.set.index_of(&vote.validator) {
+                if let Some(index) = own {
                     self.pool.add_vote(vote, index);
                 }
-                self.gossip.spread(Message::Vote(vote), None);
+                self.gossip
+                    .spread_to(Message::Vote(vote), |_, peer| peer.listens_to_signer(own, vote.height));
             }
             SignedConsensusMsg::Proposal(proposal) => {
                 let proposal = Proposal::from_core(&proposal);
                 self.pool.add_proposal(proposal, self.now);
-                self.gossip.spread(Message::Proposal(proposal), None);
+                let listens = |_: &PeerId, peer: &Peer| peer.listens_to_signer(own, proposal.height);
+                self.gossip.spread_to(Message::Proposal(proposal), listens);
                 if proposal.pol_round.is_none() {
-                    self.push_body(proposal.height, &proposal.block);
+                    self.push_body(proposal.height, &proposal.block, listens);
                 }
             }
         }

@@ -5,6 +5,7 @@ mod bodies;
 mod boot;
 mod decide;
 mod effects;
+mod follow;
 mod receive;
 mod status;
 
@@ -58,7 +59,7 @@ struct Host<A, L> {
     last_commit: Commit,
     /// The highest block that a neighbour has proven final by its commit.
     proven_height: Height,
-    /// When the last height was decided by votes; `None` after value sync, and after a start.
+    /// When the last height was decided by votes or by a feeder; `None` after value sync, and after a start.
     decided_at: Option<Duration>,
     now: Duration,
     timers: Timers,
@@ -136,7 +137,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             queue: VecDeque::new(),
             outputs: Vec::new(),
             gossip,
-            mutes: Mutes::default(),
+            mutes: Mutes::new(config.validator_key.is_none()),
             last_members: None,
             must_sync: false,
             pool: Pool::default(),
@@ -173,6 +174,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 self.host.gossip.up(peer, now);
                 self.send_status(peer, true);
                 self.host.gossip.direct(peer, Message::Mute { validators: 0, until: 0 });
+                self.host.gossip.direct(peer, Message::Follow { until: 0 });
+                self.host.send_mutes();
             }
             Input::PeerDown(peer) => self.host.peer_gone(&peer),
             Input::Received { from, message } => self.receive(from, message)?,
@@ -290,6 +293,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 
     /// Runs until nothing is left to do, makes it durable, and returns the outputs.
     fn settle(&mut self) -> Result<Vec<Output>, Fatal> {
+        let height = self.height();
         let mut synced_blocks = 0;
         loop {
             while let Some(input) = self.host.queue.pop_front() {
@@ -319,6 +323,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         let mut outputs = std::mem::take(&mut self.host.outputs);
         self.host.gossip.release(&mut outputs);
+        // Only now: the step's last messages may be of the height that it has ended.
+        if self.height() > height {
+            self.host.gossip.prune(self.height());
+        }
         self.stopped = false;
         Ok(outputs)
     }
@@ -424,6 +432,11 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
+    /// Whether the validators of this height have signed it.
+    fn is_proof(&self, commit: &Commit) -> bool {
+        self.config.mutations.no_certificate_check || self.checker().commit(commit).is_ok()
+    }
+
     fn blame(&mut self, peer: PeerId, reason: crate::Misbehaviour) {
         tracing::warn!(%peer, reason = reason.label(), "peer misbehaved");
         self.outputs.push(Output::Misbehaved { peer, reason });
@@ -438,7 +451,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     }
 
     fn send_mutes(&mut self) {
-        for (peer, mute) in self.mutes.take_news(self.app.height() + 1) {
+        for (peer, mute) in self.mutes.take_news(&self.gossip, self.app.height() + 1) {
             self.gossip.direct(peer, mute);
         }
     }

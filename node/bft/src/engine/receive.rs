@@ -36,7 +36,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 if let Some(peer) = self.host.gossip.get_mut(&from) {
                     peer.mute = Some((validators, until));
                 }
+                self.host.send_mutes();
             }
+            Message::Follow { until } => self.host.on_follow(from, until),
+            Message::Decision(decision) => self.on_decision(from, &decision)?,
             Message::SyncRequest { from: first, count } => self.on_sync_request(from, first, count)?,
             Message::SyncResponse(response) => {
                 self.on_proof_of_height(from, &response);

@@ -13,6 +13,10 @@ use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncRe
 use crate::timers::Purpose;
 use crate::{Application, LogStorage};
 
+/// In status intervals; longer than a lost round. No vote waits for a passive follower, and many that listened to all
+/// whenever a block is late would make the next one late, too.
+const PASSIVE_GRACE: u32 = 3;
+
 /// Validators, by the kind of vote that has not arrived from them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingVotes {
@@ -75,10 +79,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     pub(super) fn send_status_if_late(&mut self) {
         let host = &self.host;
         let every = host.config.timeouts.status;
-        let late_at = host.decided_at.map(|at| at + host.config.block_time + every / 2);
+        let grace = if host.mutes.is_passive { PASSIVE_GRACE * every } else { every / 2 };
+        let late_at = host.decided_at.map(|at| at + host.config.block_time + grace);
         let left = late_at.map(|at| at.saturating_sub(host.now)).filter(|left| !left.is_zero());
         if left.is_none() {
-            self.host.mutes.lift(self.height());
+            self.host.mutes.late(self.height());
             self.host.send_mutes();
             self.send_status_to_all();
         }
@@ -106,6 +111,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         if !may_ask {
             return;
+        }
+        if status.height < height {
+            self.host.mutes.behind(&from, height);
+            self.host.send_mutes();
         }
         // A neighbour that is behind has to learn that at once.
         if status.reply || status.height < height {

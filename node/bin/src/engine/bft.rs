@@ -144,6 +144,8 @@ impl<S: Store, L: LogStorage> Bft<S, L> {
             match output {
                 Output::Send { to, message: Message::Mute { .. } }
                     if self.net.kind(&to) == Some(PeerKind::Version1) => {}
+                Output::Send { to, message: Message::Follow { .. } }
+                    if self.net.kind(&to) != Some(PeerKind::Full) => {}
                 Output::Send { to, message } => {
                     if matches!(message, Message::SyncRequest { .. }) {
                         self.metrics.sync_requests.inc();

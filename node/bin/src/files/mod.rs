@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use netsplit_bft::{Misbehaviour, PeerId};
 use netsplit_config::NodeConfig;
 use netsplit_files::{Config, FileError, Message, Swarm};
-use netsplit_net::{Class, Inbound, NetEvent, NetHandle, PeerKind};
+use netsplit_net::{Class, Inbound, NetEvent, NetHandle};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
@@ -37,7 +37,7 @@ impl netsplit_files::Host for Host {
     }
 
     fn peers(&self) -> Vec<PeerId> {
-        self.net.connected_of(PeerKind::Full)
+        self.net.servers()
     }
 
     fn send(&self, to: &PeerId, message: Message) {
