@@ -51,18 +51,6 @@ largest_mib() {
     for pid in "${pids[@]}"; do awk '/^Pss:/ {printf "%.1f\n", $2 / 1024}' "/proc/$pid/smaps_rollup"; done | sort -n | tail -n 1
 }
 
-# Transactions of the blocks from $1 to $2 over the time between the first and the last block that hold some.
-per_second() {
-    local at
-    for at in $(seq "$1" "$2"); do
-        rpc "blockchain?minHeight=$at&maxHeight=$at" |
-            jq -r '.result.block_metas[0] | "\(.header.time) \(.num_txs)"'
-    done | while read -r time count; do
-        echo "$(date -d "$time" +%s.%N) $count"
-    done | awk '$2 > 0 { if (!n++) { begin = $1; next } end = $1; sum += $2 }
-                END { printf "%.0f\n", (end > begin) ? sum / (end - begin) : 0 }'
-}
-
 need curl
 need jq
 tools=$("$(dirname "$0")/../scripts/cometbft.sh")
@@ -73,12 +61,10 @@ until [ "$(height 2>/dev/null || echo 0)" -ge 3 ]; do
     sleep 0.2
 done
 idle=$(largest_mib)
-first=$(height)
 # Errors of single submissions show as fewer committed transactions.
 "$tools/load" -c 1 -T "$seconds" -r $((rate / 2)) -s 250 --broadcast-tx-method async --stats-output "$home/stats.csv" \
     --endpoints "ws://${addresses[0]}:26657/websocket,ws://${addresses[1]}:26657/websocket" >"$home/load.log" 2>&1
 loaded=$(largest_mib)
-rate_seen=$(per_second "$first" "$(height)")
 # The report reads the database, which must be closed.
 kill "${pids[@]}"
 wait "${pids[@]}" 2>/dev/null || true
@@ -90,7 +76,6 @@ latency() {
     sed -n -E "s/.*$1 Latency: ([0-9.]+)(µs|ms|s).*/\1 \2/p" "$home/report" |
         awk '{ factor = ($2 == "s") ? 1000 : ($2 == "ms") ? 1 : 0.001; if ($1 * factor > most) most = $1 * factor } END { printf "%.1f\n", most }'
 }
-echo "per_second=$rate_seen"
 echo "latency_mean_ms=$(latency Average)"
 echo "latency_worst_ms=$(latency Maximum)"
 echo "idle_mib=$idle"

@@ -1,4 +1,4 @@
-//! The baseline: four CometBFT validators with its key-value store, which checks no signature and executes
+//! The baseline of latency and memory: four CometBFT validators with its key-value store, which checks no signature and executes
 //! nothing.
 
 use std::collections::HashMap;
@@ -10,7 +10,6 @@ use anyhow::{Context as _, Result, ensure};
 /// What one run of the baseline gave. Latency in milliseconds, memory in MiB a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Baseline {
-    pub per_second: f64,
     pub latency_mean: f64,
     pub latency_worst: f64,
     pub idle_mib: f64,
@@ -38,7 +37,6 @@ fn read(text: &str) -> Result<Baseline> {
         value.parse().with_context(|| format!("the baseline's {key} is {value}"))
     };
     Ok(Baseline {
-        per_second: number("per_second")?,
         latency_mean: number("latency_mean_ms")?,
         latency_worst: number("latency_worst_ms")?,
         idle_mib: number("idle_mib")?,
@@ -52,10 +50,10 @@ mod tests {
 
     #[test]
     fn figures_are_read_by_name() {
-        let text = "per_second=4300\nlatency_mean_ms=297.5\nlatency_worst_ms=566\nidle_mib=17\nloaded_mib=125\nother=1\n";
+        let text = "latency_mean_ms=297.5\nlatency_worst_ms=566\nidle_mib=17\nloaded_mib=125\nother=1\n";
         let baseline = read(text).unwrap();
         assert!((baseline.latency_mean - 297.5).abs() < f64::EPSILON);
-        assert!(read("per_second=4300\n").is_err());
+        assert!(read("idle_mib=17\n").is_err());
         assert!(read(&text.replace("=17", "=")).is_err());
     }
 }

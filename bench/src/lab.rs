@@ -177,6 +177,16 @@ impl Testnet<'_> {
         Ok(self.nodes()?.iter().map(|node| node.http).collect())
     }
 
+    /// The address of each node's API.
+    pub fn api_addresses(&self) -> Result<Vec<String>> {
+        Ok(self.nodes()?.into_iter().map(|node| node.api).collect())
+    }
+
+    /// The process of each node.
+    pub fn pids(&self) -> Result<Vec<u32>> {
+        Ok(self.nodes()?.iter().map(|node| node.pid).collect())
+    }
+
     /// Signed transfers from the testnet's 1,000 accounts.
     pub fn load(&self, rate: u32, seconds: u64) -> Result<Load> {
         let output =

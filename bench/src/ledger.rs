@@ -7,7 +7,7 @@ use crate::report::{Goal, Row, progress};
 
 pub fn rows(lab: &Lab) -> [Row; 2] {
     [
-        ("calls of a counter (baseline: transfers)", 0.5, ["mix: {transfers: 1}", "mix: {calls: 1}"]),
+        ("calls of a counter (baseline: transfers)", 0.6, ["mix: {transfers: 1}", "mix: {calls: 1}"]),
         // Two equal runs differ by a tenth.
         (
             "fills among 10,000 open offers (baseline: among 10)",

@@ -6,6 +6,7 @@
 
 mod chains;
 mod cometbft;
+mod comparison;
 mod consensus;
 mod cut;
 mod explore;
@@ -19,6 +20,7 @@ mod measures;
 mod news;
 mod peers;
 mod report;
+mod scale;
 mod sleepers;
 
 use std::path::PathBuf;
@@ -43,13 +45,13 @@ struct Cli {
     /// The folder of netsplit and netsplit-node [default: where this program is]
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
-    /// The script that runs the baseline
+    /// The script that runs the baseline of latency and memory
     #[arg(long, value_name = "FILE", default_value = "bench/cometbft.sh")]
     baseline: PathBuf,
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, latency, cut, heal, peers, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

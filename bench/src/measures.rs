@@ -24,10 +24,12 @@ const SPLIT: Duration = Duration::from_secs(10);
 pub enum Part {
     Up,
     Throughput,
+    Comparison,
     Latency,
     Cut,
     Heal,
     Peers,
+    Scale,
     News,
     Consensus,
     Ledger,
@@ -46,6 +48,7 @@ pub struct Plan {
     loads: usize,
     load_seconds: u64,
     heals: usize,
+    splits: u32,
     search_minutes: u32,
     links: links::Plan,
     kubernetes: kubernetes::Plan,
@@ -58,6 +61,7 @@ impl Plan {
             loads: 5,
             load_seconds: 15,
             heals: 20,
+            splits: 5,
             search_minutes: 3,
             links: links::Plan::FULL,
             kubernetes: kubernetes::Plan::FULL,
@@ -70,6 +74,7 @@ impl Plan {
             loads: 3,
             load_seconds: 8,
             heals: 3,
+            splits: 1,
             search_minutes: 1,
             links: links::Plan::QUICK,
             kubernetes: kubernetes::Plan::QUICK,
@@ -83,11 +88,13 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     let mut rows = Vec::new();
     if wanted(Part::Up) {
         rows.push(up(lab, plan, 4, 1.5));
-        rows.push(up(lab, plan, 20, 4.0));
+        rows.push(up(lab, plan, 20, 1.0));
     }
     if wanted(Part::Throughput) {
-        let baseline = script.and_then(|script| baseline(script, plan, SATURATING));
-        rows.extend(throughput(lab, plan, baseline));
+        rows.extend(throughput(lab, plan));
+    }
+    if wanted(Part::Comparison) && script.is_some() {
+        rows.extend(crate::comparison::rows(lab, plan.loads, Duration::from_secs(plan.load_seconds)).await);
     }
     if wanted(Part::Latency) {
         let baseline = script.and_then(|script| baseline(script, plan, STEADY));
@@ -101,6 +108,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Peers) {
         rows.extend(peers::rows(lab));
+    }
+    if wanted(Part::Scale) {
+        rows.extend(crate::scale::rows(lab, plan.splits));
     }
     if wanted(Part::News) {
         rows.extend(news::rows(lab));
@@ -158,15 +168,13 @@ fn up(lab: &Lab, plan: &Plan, nodes: usize, seconds: f64) -> Row {
     }
 }
 
-fn throughput(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> [Row; 2] {
-    let mut rate = Row::new(
+fn throughput(lab: &Lab, plan: &Plan) -> [Row; 2] {
+    let rate = Row::new(
         &format!("transfers final, 4 validators, 1,000 accounts, {SATURATING}/s offered"),
         "/s",
         Goal::AtLeast,
         12_000.0,
     );
-    rate.baseline = baseline.map(|baseline| baseline.per_second);
-    rate.beats_baseline = true;
     progress(&rate.measure);
     // Two cores have 2,000,000 us a second; 12,000 transfers may use 166 each, load included.
     let cost = Row::new("processor time of a transfer, 4 validators together", "us", Goal::AtMost, 130.0);

@@ -13,7 +13,7 @@ const VALIDATORS: usize = 4;
 const IDLE: Duration = Duration::from_secs(10);
 
 pub fn rows(lab: &Lab) -> Vec<Row> {
-    let mut rows = vec![start(lab, 50, 5.0)];
+    let mut rows = vec![start(lab, 100, 5.0)];
     let cpu = Row::new("idle node of 100: processor, mean", "% of a core", Goal::AtMost, 0.3);
     let memory = Row::new("idle node of 100: memory (PSS), mean", "MiB", Goal::AtMost, 12.0);
     rows.extend(match idle(lab, 100) {
