@@ -40,7 +40,7 @@ planted() {
 clean() {
     scripts/setup.sh chains
     search none 'runs >= 100 and not sizes' e2e/chains/flawed.yaml --for 15m --jobs 2
-    search etcd 'runs >= 100 and not sizes' examples/etcd.yaml --for 20m --jobs 2
+    search etcd 'runs >= 100 and not sizes' examples/etcd.yaml --for 15m --jobs 3 --load 30
 }
 
 published() {
