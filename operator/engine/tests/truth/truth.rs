@@ -203,10 +203,18 @@ impl Past<'_> {
         self.world.expect.iter().any(is_void)
     }
 
+    /// Its defect had stopped the chain about five seconds before the fault, or earlier.
+    fn had_stopped_before(&self, fault: usize) -> bool {
+        let Some(Defect::Stall(stall)) = &self.world.defect else { return false };
+        self.history.applied_ms[fault]
+            .is_some_and(|at_ms| stall.start + 4_000 <= at_ms && at_ms < stall.end + 1_000)
+    }
+
     /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
     /// to show.
     fn has_void_fault(&self) -> bool {
         let void_expectation = |expect: &Expect| match *expect {
+            Expect::Stall(fault) if self.had_stopped_before(fault) => true,
             // Nodes need a moment until they are seen running again.
             Expect::Stall(fault) => self.time_to_go_on_ms(fault) < 2 * BLOCK_MS + 4 * STEP_MS,
             Expect::Recover(fault) => self.history.healed_ms[fault].is_some_and(|healed_ms| {
