@@ -30,7 +30,9 @@ fn a_follower_gets_no_vote_and_a_whole_block_only_if_it_lacks_a_transaction() {
     let mut net = settled();
     net.run_until(20 * SECOND, |net| net.heights() == [22; 12]);
     let to = |node| net.sent.iter().filter(move |sent| sent.1 == node).map(|sent| &sent.2);
-    assert_eq!(to(10).map(Message::kind).collect::<Vec<_>>(), ["decision"; 10 * 2]);
+    // One of them is the second source of the validators.
+    let passive = (4..11).filter(|node| to(*node).map(Message::kind).eq(["decision"; 10 * 2]));
+    assert_eq!(passive.count(), 6);
     let votes = to(0).filter(|message| matches!(message, Message::Vote(_))).count();
     assert!(votes <= 10 * 8 * 2, "{votes}");
     let blocks = |node| to(node).map(|message| message.to_bytes().len()).sum::<usize>() / FILLING;
