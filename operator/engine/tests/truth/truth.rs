@@ -207,7 +207,7 @@ impl Past<'_> {
     fn had_stopped_before(&self, fault: usize) -> bool {
         let Some(Defect::Stall(stall)) = &self.world.defect else { return false };
         self.history.applied_ms[fault]
-            .is_some_and(|at_ms| stall.start + 4_000 <= at_ms && at_ms < stall.end + 1_000)
+            .is_some_and(|at_ms| stall.start + 4_000 <= at_ms && at_ms < stall.end.saturating_add(1_000))
     }
 
     /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
