@@ -129,11 +129,9 @@ fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
     let (code, outcome) =
         lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    assert!(
-        outcome.faults[0].evidence.starts_with("`app` of validator-0: no process"),
-        "{:?}",
-        outcome.faults
-    );
+    // CometBFT ends for want of its application, on a slow host only after the fault.
+    let evidence = outcome.faults[0].evidence.replace("; `node` of validator-0 has ended, too", "");
+    assert_eq!(evidence, "`app` of validator-0: no process");
     lab.assert_nothing_left();
 }
 

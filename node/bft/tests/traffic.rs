@@ -33,8 +33,10 @@ fn a_follower_gets_no_vote_and_a_whole_block_only_if_it_lacks_a_transaction() {
     // One of them is the second source of the validators.
     let passive = (4..11).filter(|node| to(*node).map(Message::kind).eq(["decision"; 10 * 2]));
     assert_eq!(passive.count(), 6);
-    let votes = to(0).filter(|message| matches!(message, Message::Vote(_))).count();
-    assert!(votes <= 10 * 8 * 2, "{votes}");
+    for node in [0, 10] {
+        let votes = to(node).filter(|message| matches!(message, Message::Vote(_))).count();
+        assert!(votes <= 10 * 8 * 2, "{node}: {votes}");
+    }
     let blocks = |node| to(node).map(|message| message.to_bytes().len()).sum::<usize>() / FILLING;
     assert_eq!((blocks(10), blocks(11)), (0, 10));
     assert!(net.blamed.is_empty());
