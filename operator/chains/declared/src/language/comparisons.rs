@@ -38,8 +38,9 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
             });
         }
     };
-    add_test(&["==", "eq", "equalto"], can_equate, Value::eq);
-    add_test(&["!=", "ne"], can_equate, Value::ne);
+    let can_match: Guard = |item, wanted| if wanted.is_none() { Ok(()) } else { can_equate(item, wanted) };
+    add_test(&["==", "eq", "equalto"], can_match, Value::eq);
+    add_test(&["!=", "ne"], can_match, Value::ne);
     add_test(&["<", "lt", "lessthan"], can_order, Value::lt);
     add_test(&["<=", "le"], can_order, Value::le);
     add_test(&[">", "gt", "greaterthan"], can_order, Value::gt);
@@ -79,13 +80,18 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
 /// MiniJinja has no hook for its operators. Each comparison moves behind the end of the program, after its guard,
 /// so that the targets of all other jumps stay as they are.
 fn add_guards(program: &mut Instructions<'_>) {
-    use Instruction::{CallFunction, CompareAndPreserve, Eq, Gt, Gte, Jump, Lt, Lte, Ne, UnpackList};
+    use Instruction::{
+        CallFunction, CompareAndPreserve, Eq, Gt, Gte, Jump, LoadConst, Lt, Lte, Ne, UnpackList,
+    };
     let end = program.add(Jump(u32::MAX));
     let mut last = end;
     for place in 0..end {
+        let before = place.checked_sub(1).and_then(|before| program.get(before));
+        let asks_for_none = matches!(before, Some(LoadConst(value)) if value.is_none());
         let Some(instruction) = program.get_mut(place) else { break };
         let guard = match instruction {
             Lt | Lte | Gt | Gte => GUARD_OF_ORDER,
+            Eq | Ne if asks_for_none => continue,
             // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
             Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
             _ => continue,
@@ -125,21 +131,16 @@ fn can_select(items: &Value, field: &str) -> Result<(), Error> {
     Err(Error::new(ErrorKind::UndefinedError, text))
 }
 
-/// An API may answer `null` or `false` in place of a value, so to ask for those is fine. `none` is on the right then:
-/// on the left, it is an answer that lacks the number.
+/// An API may answer `false` in place of a value, so to ask for that is fine. A `null` here is an answer, and no
+/// written `none`.
 fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
     let never_equals = |one: &Value, other: &Value| match one.kind() {
-        Number => matches!(other.kind(), String | Seq | Iterable | Map),
+        Number => matches!(other.kind(), String | Seq | Iterable | Map | ValueKind::None),
         Bool => matches!(other.as_str(), Some("true" | "false")),
         _ => false,
     };
-    let lacks_number = left.is_none() && right.kind() == Number;
-    if lacks_number || never_equals(left, right) || never_equals(right, left) {
-        Err(mismatch(left, right))
-    } else {
-        Ok(())
-    }
+    if never_equals(left, right) || never_equals(right, left) { Err(mismatch(left, right)) } else { Ok(()) }
 }
 
 fn mismatch(left: &Value, right: &Value) -> Error {
@@ -169,6 +170,8 @@ mod tests {
             "nine > ten",
             "null < 2",
             "null != 0",
+            "0 != null",
+            "one != null",
             "null < 1 < 2",
             "[{'a': 1}] | selectattr('typo') | list | length == 0",
             "list > 50",
@@ -191,6 +194,7 @@ mod tests {
             ("one == 1 or nine > 1", true),
             ("(one if one > 5 else 7) >= 7", true),
             ("one is lt 2", true),
+            ("[one, null] | select('ne', none) | list | length == 1", true),
             ("[{'a': {'b': 1}}, {'a': {}}] | selectattr('a.b') | list | length == 1", true),
             ("[map] | selectattr('a', 'defined') | rejectattr('a') | list | length == 0", true),
         ] {
