@@ -24,11 +24,11 @@ metadata: {name: application}
 spec:
   testnet: sidecar
   faults:
-    - {name: crash, at: 2s, for: 2s, kill: [validator-0], process: app}
     # Half of the applications hang, so no block can be made.
-    - {name: hang, at: 15s, for: 4s, pause: [validator-1, validator-2], process: app}
+    - {name: hang, at: 2s, for: 11s, pause: [validator-1, validator-2], process: app}
+    # Meanwhile, since CometBFT can hang for good if its application dies in the middle of a block.
+    - {name: crash, at: 6s, for: 4s, kill: [validator-0], process: app}
   expect:
-    - recover: {within: 10s, after: crash}
     - stall: {within: 2s, after: hang}
     - recover: {within: 10s, after: hang}
     - agreement: {}
