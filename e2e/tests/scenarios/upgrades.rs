@@ -55,9 +55,11 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     );
 
     script(&lab, "old", &format!("{node} # built anew"));
-    let stale = lab.run(&["run", &experiment(&lab, "", "agreement")]);
-    assert_eq!(stale.code, Some(exit::USAGE), "{stale:#?}");
-    assert!(stale.stderr.contains("/old has changed since the nodes started"), "{stale:#?}");
+    for faults in ["", "{at: 0, upgrade: [v-0], to: {program: ./new}}"] {
+        let stale = lab.run(&["run", &experiment(&lab, faults, "agreement")]);
+        assert_eq!(stale.code, Some(exit::USAGE), "{stale:#?}");
+        assert!(stale.stderr.contains("/old has changed since the nodes started"), "{stale:#?}");
+    }
     script(&lab, "old", &node);
 
     // Each logs it in its own turn only.
@@ -124,14 +126,31 @@ fn what_the_old_version_does_late_in_its_shutdown_is_its_own() {
 }
 
 #[test]
+fn a_sidecar_that_crashes_fails_the_run() {
+    let lab = Lab::new();
+    script(&lab, "old", &format!("exec {} \"$@\"", programs().join("netsplit-node").display()));
+    let sign = lab.work().join("crash");
+    script(&lab, "helper", &format!("until [ -e {} ]; do sleep 0.1; done; kill -SEGV $$", sign.display()));
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &TESTNET.replace("sleep 600", "./helper")), "--detach"]);
+    // Only an end in order is excused while another of its processes is killed.
+    let file = experiment(&lab, "{at: 0, for: 5s, kill: [f], process: node}", "agreement");
+    let mut run = lab.start(&["run", &file, "--json"]);
+    run.wait_for("fault-proven", std::time::Duration::from_mins(1));
+    fs::write(sign, "").unwrap();
+    let (code, outcome) = run.verdict();
+    assert!(code == exit::FAILED && outcome.words().contains("f-0 exited"), "{}", outcome.words());
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
 fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
     let lab = Lab::with_cometbft();
     let (code, outcome) =
         lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
     assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    // CometBFT ends for want of its application, on a slow host only after the fault.
-    let evidence = outcome.faults[0].evidence.replace("; `node` of validator-0 has ended, too", "");
-    assert_eq!(evidence, "`app` of validator-0: no process");
+    let killed = "`app` of validator-0: no process; `node` of validator-0 has ended, too";
+    assert!(outcome.faults.iter().any(|fault| fault.evidence == killed), "{:?}", outcome.faults);
     lab.assert_nothing_left();
 }
 
