@@ -131,6 +131,12 @@ fn is_stopped(pid: u32) -> bool {
     stat.rsplit_once(") ").unwrap().1.starts_with('T')
 }
 
+/// A process loses its arguments before it closes its sockets; only a zombie has done both.
+fn has_ended(pid: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with('Z'))
+}
+
 pub(crate) async fn paused_nodes_are_resumed_even_if_the_sandbox_hangs() {
     let lease = Duration::from_secs(2);
     let lab = Lab::new(2).await;
@@ -146,9 +152,7 @@ pub(crate) async fn paused_nodes_are_resumed_even_if_the_sandbox_hangs() {
             // A killed watchdog is replaced.
             for watchdog in children_of(lab.backend.sandbox_pid(), "__watchdog") {
                 send(watchdog, Signal::SIGKILL);
-                // An ended process has no arguments, and after it is reaped no file.
-                let arguments = format!("/proc/{watchdog}/cmdline");
-                until("it is gone", async || fs::read(&arguments).unwrap_or_default().is_empty()).await;
+                until("it is gone", async || has_ended(watchdog)).await;
             }
         }
     }
