@@ -92,6 +92,8 @@ fn tests_run_without_programs_that_cannot_be_built() {
     };
     program("go", "exit 1");
     program("micromamba", "exit 1");
+    // Or it would install a browser's driver and Grafana's packages again, and keep the disk busy for its neighbours.
+    program("flock", "exit 1");
     let path = std::env::var("PATH").expect("a path to programs");
     let make = Command::new("make")
         // The test run has done these steps already.
@@ -109,7 +111,7 @@ fn tests_run_without_programs_that_cannot_be_built() {
         .expect("make can be started");
     let (said, warned) = (String::from_utf8_lossy(&make.stdout), String::from_utf8_lossy(&make.stderr));
     assert!(said.contains("\ncargo nextest run "), "{said}\n{warned}");
-    for part in ["setup-cluster", "cometbft"] {
+    for part in ["setup-cluster", "setup-observe", "cometbft"] {
         assert!(warned.contains(&format!("*** make {part} FAILED")), "{warned}");
     }
 }
