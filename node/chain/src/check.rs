@@ -1,7 +1,7 @@
 //! Whether a block may follow the head: cheap rules first, then signatures, then execution.
 
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
@@ -221,9 +221,10 @@ impl<S: Store> Chain<S> {
                 Err(field("body", "without votes", "one with votes").into())
             };
         }
+        let verified = self.verified_commit.read().unwrap_or_else(PoisonError::into_inner).clone();
         block
             .last_commit
-            .verify(&self.id, head.height, &head.id, &self.validators(head.height))
+            .verify_beside(verified.as_ref(), &self.id, head.height, &head.id, &self.validators(head.height))
             .map_err(InvalidBlock::LastCommit)?;
         // By the state, since nodes keep the validators of different past heights.
         let slashable = self.slashable(&block.evidence)?;

@@ -61,6 +61,7 @@ impl<S: Store> Chain<S> {
         record::put(&mut batch, &HeadRecord::from(head));
         self.store.commit(batch)?;
         *self.head.write().unwrap_or_else(PoisonError::into_inner) = head;
+        *self.verified_commit.write().unwrap_or_else(PoisonError::into_inner) = Some(commit.clone());
         Ok(Applied { head, next_validators: self.validators(height + 1), transactions: checked.ids })
     }
 }

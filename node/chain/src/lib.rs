@@ -69,6 +69,8 @@ pub struct Chain<S> {
     /// For the verification of many signatures.
     threads: NonZeroUsize,
     head: RwLock<HeadInfo>,
+    /// The last one that this process has stored. The next block repeats most of its signatures.
+    verified_commit: RwLock<Option<Commit>>,
     /// Held for the whole of a write, so that two writers cannot both see one head.
     writer: Mutex<Writer>,
 }
@@ -105,6 +107,7 @@ impl<S: Store> Chain<S> {
             tip: RwLock::default(),
             threads,
             head: RwLock::new(head),
+            verified_commit: RwLock::default(),
             writer: Mutex::new(Writer { pruned }),
         })
     }

@@ -174,6 +174,16 @@ fn a_blocks_time_is_after_its_parents_and_near_the_clock() {
 }
 
 #[test]
+fn a_signature_of_the_stored_commit_counts_only_for_its_signer_and_round() {
+    let of_other_round = rejected(|block| block.last_commit.round += 1);
+    let of_other_signer =
+        rejected(|block| block.last_commit.signatures[0].1 = block.last_commit.signatures[1].1);
+    for reason in [of_other_round, of_other_signer] {
+        assert!(matches!(reason, InvalidBlock::LastCommit(CommitError::Signature(1))), "{reason:?}");
+    }
+}
+
+#[test]
 fn each_rule_of_the_body_is_checked() {
     let chain = chain();
     let mut block = build(&chain, vec![transfer(0, 0, 1, 5)]);

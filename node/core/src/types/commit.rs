@@ -90,6 +90,18 @@ impl Commit {
         block: &Hash,
         validators: &ValidatorSet,
     ) -> Result<(), CommitError> {
+        self.verify_beside(None, chain_id, height, block, validators)
+    }
+
+    /// As [`Self::verify`], but trusts the signatures that it shares with a `verified` commit of the same chain.
+    pub fn verify_beside(
+        &self,
+        verified: Option<&Self>,
+        chain_id: &Hash,
+        height: Height,
+        block: &Hash,
+        validators: &ValidatorSet,
+    ) -> Result<(), CommitError> {
         if self.height != height {
             return Err(CommitError::Height { expected: height, actual: self.height });
         }
@@ -114,9 +126,13 @@ impl Commit {
             return Err(CommitError::Power { height, power, quorum: validators.quorum() });
         }
         let message = sign_bytes::vote(chain_id, VoteKind::Precommit, height, self.round, Some(block));
+        let signs_the_same =
+            |other: &&Self| other.height == height && other.round == self.round && other.block == *block;
+        let trusted = verified.filter(signs_the_same).map_or(&[][..], |other| &other.signatures);
         let checks: Vec<Check<'_>> = self
             .signatures
             .iter()
+            .filter(|signed| !trusted.contains(signed))
             .map(|(key, signature)| Check { key, message: &message, signature })
             .collect();
         if all_valid(&checks) { Ok(()) } else { Err(CommitError::Signature(height)) }
