@@ -4,7 +4,7 @@
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
 use netsplit_chain::CheckedBlock;
-use netsplit_core::{Block, Hash, Height, Outline, PublicKey, WholeBlock, decode, encode};
+use netsplit_core::{Block, Hash, Header, Height, Outline, PublicKey, WholeBlock, decode, encode};
 use netsplit_store::{Column, Store, StoreError};
 
 use crate::{Engine, Host};
@@ -99,6 +99,11 @@ impl<S: Store, H: Host> Engine<S, H> {
         self.is_newcomer &= self.chain.height() == 0 || self.is_behind();
     }
 
+    /// Whether the block is new, and its parent is known.
+    fn can_judge(&self, header: &Header) -> bool {
+        !self.tree.knows(&header.id()) && self.tree.knows(&header.parent)
+    }
+
     pub fn receive(&mut self, from: &PublicKey, message: Message) -> Result<(), StoreError> {
         match message {
             Message::Tip { height, id } => {
@@ -108,7 +113,7 @@ impl<S: Store, H: Host> Engine<S, H> {
             Message::Outline(outline) => {
                 let height = outline.header().height;
                 let id = outline.header().id();
-                if !self.tree.knows(&id)
+                if self.can_judge(outline.header())
                     && let Some(block) =
                         outline.fill(self.chain.limits().max_block_bytes, |id| self.host.waiting(id))
                 {
@@ -119,8 +124,8 @@ impl<S: Store, H: Host> Engine<S, H> {
             Message::Want { final_height, final_id, unfinal } => {
                 self.answer(from, final_height, final_id, &unfinal)?;
             }
-            // Several peers answer with the same blocks.
-            Message::Block(block) if self.tree.knows(&block.id()) => {}
+            // Before its body is hashed: several peers answer with the same blocks.
+            Message::Block(block) if !self.can_judge(&block.header) => {}
             Message::Block(block) => match WholeBlock::new(block) {
                 Ok(block) => {
                     if self.accept(&block, Some(from))? {
