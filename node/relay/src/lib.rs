@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ahash::HashSet;
 use bytes::Bytes;
 use netsplit_bft::PeerId;
 use netsplit_core::{Hash, SignedTransaction};
@@ -215,8 +216,10 @@ impl Relay {
 
     fn on_announce(&mut self, from: PeerId, ids: &[Hash]) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        for id in ids {
-            peer.known.insert(id);
+        // Neighbours get a transaction at about the same time, and only the first of two needs to announce it.
+        let crossed: HashSet<&Hash> = ids.iter().filter(|id| !peer.known.insert(id)).collect();
+        if !crossed.is_empty() {
+            peer.news.retain(|id| !crossed.contains(id));
         }
         let deadline = Instant::now() + ANSWER + self.net.round_trip(&from);
         let unknown = self.pool.unknown(ids);
