@@ -31,7 +31,8 @@ pub(crate) struct Mutes {
     settled: u128,
     /// They stay until others are chosen: votes that begin to flow within a height may not decide it.
     feeders: Vec<PeerId>,
-    /// It has feeders, and relays no votes.
+    /// It is a follower, and no validator is known to take votes from it. Followers that do so do not count: one that
+    /// is late would make its neighbours impatient, and those theirs.
     pub is_passive: bool,
     /// What each neighbour was told in this epoch.
     told: BTreeMap<PeerId, Wish>,
@@ -129,14 +130,16 @@ impl Mutes {
             self.feeders = feeders;
         }
         let mut taken: BTreeMap<PeerId, u128> = BTreeMap::new();
+        let mut serves_validator = !is_fed && gossip.iter().any(|(_, peer)| peer.validator.is_some());
         for (validator, source) in self.settled() {
-            if !is_fed
-                || gossip.iter().any(|(id, peer)| id != source && peer.listens(Some(validator), height))
-            {
+            let takers =
+                || gossip.iter().filter(|(id, peer)| *id != source && peer.listens(Some(validator), height));
+            serves_validator |= takers().any(|(_, peer)| peer.validator.is_some());
+            if !is_fed || takers().next().is_some() {
                 *taken.entry(*source).or_default() |= 1 << validator;
             }
         }
-        self.is_passive = is_fed && taken.is_empty();
+        self.is_passive = self.is_follower && !serves_validator;
         let until = (height + 1).next_multiple_of(EPOCH);
         let mut news = Vec::new();
         for (peer, _) in gossip.iter() {

@@ -78,6 +78,22 @@ fn votes_stay_on_the_path_between_validators_and_find_another_one() {
 }
 
 #[test]
+fn a_late_block_does_not_make_all_followers_listen() {
+    // The followers are a line that begins at validator 3.
+    let is_link = |i: usize, j: usize| i.max(j) < 4 || i.abs_diff(j) == 1;
+    let mut net = Net::mesh(engines(&[1; 4], 6, |_, _| {}), Duration::from_millis(5));
+    net.connect(is_link);
+    net.run_until(10 * SECOND, |net| net.heights() == [12; 10]);
+    net.keep_sent = true;
+    net.connect(|i, j| is_link(i, j) && i.min(j) >= 2);
+    // As from the last follower, when it is late.
+    net.input(8, Input::Received { from: peer(9), message: Message::Mute { validators: 0, until: 64 } });
+    net.run_to(net.now + 3 * SECOND / 2);
+    let is_late = |node| net.sent.iter().any(|sent| sent.0 == node && sent.2.kind() == "status");
+    assert!(is_late(3) && !(5..10).any(is_late));
+}
+
+#[test]
 fn a_decision_without_a_quorum_for_its_block_is_refused() {
     let mut net = settled();
     let app = net.engines[10].as_ref().unwrap().app();

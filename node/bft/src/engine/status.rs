@@ -13,8 +13,8 @@ use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncRe
 use crate::timers::Purpose;
 use crate::{Application, LogStorage};
 
-/// In status intervals; longer than a lost round. No vote waits for a passive follower, and many that listened to all
-/// whenever a block is late would make the next one late, too.
+/// In status intervals; longer than a lost round. Many followers that listened to all whenever a block is late
+/// would make the next one late, too.
 const PASSIVE_GRACE: u32 = 3;
 
 /// Validators, by the kind of vote that has not arrived from them.
