@@ -49,6 +49,10 @@ impl Timers {
         self.pending.len() < before
     }
 
+    pub fn is_pending(&self, id: TimerId) -> bool {
+        self.pending.contains_key(&id)
+    }
+
     pub fn is_set(&self, purpose: Purpose) -> bool {
         self.pending.values().any(|pending| *pending == purpose)
     }

@@ -87,9 +87,10 @@ fn node(file: &Path) -> anyhow::Result<()> {
     let genesis = Genesis::load(&config.genesis_file)?;
     let identity = Identity::load(&config)?;
     start_log(&config.log)?;
-    // Two threads carry what a node does beside consensus and signatures, which have their own.
+    // One thread carries what a node does beside consensus and signatures, which have their own: a seventh of its work
+    // under full load. A second one would be woken for most packets, and find nothing to do.
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(1)
         .max_blocking_threads(4)
         .enable_all()
         .build()

@@ -222,6 +222,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.host.gossip.get(peer).is_some_and(|peer| peer.has_served)
     }
 
+    /// False once the timer is cancelled or replaced; its end then has no effect.
+    pub fn awaits(&self, timer: crate::TimerId) -> bool {
+        self.host.timers.is_pending(timer)
+    }
+
     pub fn app(&self) -> &A {
         &self.host.app
     }

@@ -54,6 +54,7 @@ impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
             Stimulus::Restore(snapshot) => self.restore(*snapshot)?,
         };
         self.perform(outputs, inbox);
+        inbox.retain_timers(|timer| self.engine.awaits(timer));
         Ok(())
     }
 

@@ -3,14 +3,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use netsplit_bft::TimerId;
 use netsplit_net::NetEvent;
 use netsplit_node_runtime::engine::Control;
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::time::timeout_at;
 
 const TICK: Duration = Duration::from_secs(1);
 /// Consensus frames after which one of bulk is taken, if there is one: value sync must not starve.
@@ -31,7 +32,7 @@ pub(crate) struct Inbox {
     controls: mpsc::Receiver<Control>,
     consensus: mpsc::Receiver<NetEvent>,
     bulk: mpsc::Receiver<NetEvent>,
-    runtime: Handle,
+    waker: Waker,
     timers: BinaryHeap<Reverse<(Instant, TimerId)>>,
     next_tick: Instant,
     /// The last event was the clock's. An engine that continues at once, as while it applies blocks of value
@@ -42,17 +43,17 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
+    /// To be called on the thread that reads it.
     pub(crate) fn new(
         controls: mpsc::Receiver<Control>,
         consensus: mpsc::Receiver<NetEvent>,
         bulk: mpsc::Receiver<NetEvent>,
-        runtime: Handle,
     ) -> Self {
         Self {
             controls,
             consensus,
             bulk,
-            runtime,
+            waker: Arc::new(Unpark(thread::current())).into(),
             timers: BinaryHeap::new(),
             next_tick: Instant::now() + TICK,
             clock_was_last: false,
@@ -62,6 +63,11 @@ impl Inbox {
 
     pub(crate) fn set_timer(&mut self, id: TimerId, after: Duration) {
         self.timers.push(Reverse((Instant::now() + after, id)));
+    }
+
+    /// Drops the other timers, so that they wake no thread.
+    pub(crate) fn retain_timers(&mut self, keep: impl Fn(TimerId) -> bool) {
+        self.timers.retain(|Reverse((_, id))| keep(*id));
     }
 
     /// Whether frames of consensus wait to be read.
@@ -110,24 +116,32 @@ impl Inbox {
         self.bulk.try_recv().ok().map(Event::Bulk)
     }
 
-    /// The first event that arrives; `None` when a timer is due before.
+    /// An event that has arrived. Without one it sleeps until one does or a timer is due, and gives `None`.
     fn wait(&mut self) -> Option<Event> {
         let deadline =
             self.timers.peek().map_or(self.next_tick, |Reverse((due, _))| self.next_tick.min(*due));
-        // Without work and without a timer of the runtime.
-        if deadline <= Instant::now() {
-            return None;
+        let left = deadline.checked_duration_since(Instant::now())?;
+        let context = &mut Context::from_waker(&self.waker);
+        if let Poll::Ready(control) = self.controls.poll_recv(context) {
+            return Some(control.map_or(Event::Closed, Event::Control));
         }
-        let Self { controls, consensus, bulk, runtime, .. } = self;
-        let first = async {
-            tokio::select! {
-                biased;
-                control = controls.recv() => control.map_or(Event::Closed, Event::Control),
-                event = consensus.recv() => event.map_or(Event::Closed, Event::Consensus),
-                event = bulk.recv() => event.map_or(Event::Closed, Event::Bulk),
-            }
-        };
-        runtime.block_on(async { timeout_at(deadline.into(), first).await.ok() })
+        if let Poll::Ready(event) = self.consensus.poll_recv(context) {
+            return Some(event.map_or(Event::Closed, Event::Consensus));
+        }
+        if let Poll::Ready(event) = self.bulk.poll_recv(context) {
+            return Some(event.map_or(Event::Closed, Event::Bulk));
+        }
+        // A timer of the runtime would wake one of its threads to be set, and again when it ends.
+        thread::park_timeout(left);
+        None
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
     }
 }
 
@@ -142,21 +156,17 @@ mod tests {
     }
 
     struct Ends {
-        _runtime: tokio::runtime::Runtime,
         controls: mpsc::Sender<Control>,
         consensus: mpsc::Sender<NetEvent>,
         bulk: mpsc::Sender<NetEvent>,
     }
 
     fn inbox() -> (Inbox, Ends) {
-        // Only a runtime with threads of its own drives timers for others.
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
         let (controls, control_queue) = mpsc::channel(64);
         let (consensus, consensus_queue) = mpsc::channel(64);
         let (bulk, bulk_queue) = mpsc::channel(64);
-        let inbox = Inbox::new(control_queue, consensus_queue, bulk_queue, runtime.handle().clone());
-        (inbox, Ends { _runtime: runtime, controls, consensus, bulk })
+        let inbox = Inbox::new(control_queue, consensus_queue, bulk_queue);
+        (inbox, Ends { controls, consensus, bulk })
     }
 
     /// A step of value sync sets a timer that is due at once, as long as there are blocks.
@@ -200,6 +210,8 @@ mod tests {
         let (mut inbox, ends) = inbox();
         inbox.set_timer(TimerId(2), Duration::from_millis(20));
         inbox.set_timer(TimerId(1), Duration::from_millis(10));
+        inbox.set_timer(TimerId(3), Duration::ZERO);
+        inbox.retain_timers(|id| id != TimerId(3));
         assert!(matches!(inbox.next(), Event::Timer(TimerId(1))));
         assert!(matches!(inbox.next(), Event::Timer(TimerId(2))));
         drop(ends.controls);

@@ -18,7 +18,6 @@ use netsplit_bft::{Fatal, RoundState, TimerId};
 use netsplit_chain::CheckedSnapshot;
 use netsplit_net::{Frame, NetEvent, NetHandle, PeerKind};
 use netsplit_proto::node as wire;
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{debug, error, info, warn};
 
@@ -81,9 +80,8 @@ pub(crate) fn spawn<C: Consensus>(
     let (lag, lags) = watch::channel(0);
     let (handle, controls) = EngineHandle::new(lags);
     let Links { consensus, bulk, proofs, net, metrics } = links;
-    let mut driver =
-        Driver { inbox: Inbox::new(controls, consensus, bulk, Handle::current()), proofs, net, metrics, lag };
     let thread = std::thread::Builder::new().name("engine".into()).spawn(move || {
+        let mut driver = Driver { inbox: Inbox::new(controls, consensus, bulk), proofs, net, metrics, lag };
         let result = make().and_then(|consensus| driver.run(consensus));
         if let Err(fatal) = &result {
             error!(error = %netsplit_node_runtime::chain_of(fatal), "consensus stopped");
