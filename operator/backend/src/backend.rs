@@ -436,6 +436,11 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// The observed state of all faults except shaped links.
     async fn observe(&self) -> Observed;
 
+    /// The same while no fault is about a node: nodes and settings may be left empty.
+    async fn observe_cuts(&self) -> Observed {
+        self.observe().await
+    }
+
     /// Measures the shaped links. Separate from [`Self::observe`], since it is slow with very many links.
     async fn links(&self) -> Result<LinksEvidence, BackendError>;
 

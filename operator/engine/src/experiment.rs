@@ -123,7 +123,7 @@ async fn drive(
     loop {
         tick.tick().await;
         let look = Look::take(session, valid).await;
-        let mut observed = session.observe(&mut watch, &valid.name).await;
+        let mut observed = session.observe(&mut watch, &look.views, &valid.name).await;
         journal.add_to(&mut observed);
         for collector in &mut collectors {
             collector.collect(&look, &mut state, &mut observed);

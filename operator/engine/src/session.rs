@@ -343,7 +343,7 @@ impl Session {
     }
 
     /// The observations for an experiment's next step; `owner` is the owner of its faults.
-    pub(crate) async fn observe(&self, watch: &mut Watch, owner: &str) -> Observed {
+    pub(crate) async fn observe(&self, watch: &mut Watch, views: &[NodeView], owner: &str) -> Observed {
         let faults = self.faults.observed(owner);
         // A node's exit may be what has violated a fault, and is then what the verdict is about.
         if faults.iter().any(|fault| !fault.violations.is_empty())
@@ -359,11 +359,11 @@ impl Session {
         };
         let processes: Vec<ProcessState> = state.nodes.iter().map(process).collect();
         let mut observed = watch.snapshot(&processes, faults);
-        let views = self.views();
+        let statuses: BTreeMap<_, _> = state.nodes.iter().map(|status| (&status.name, status)).collect();
         let mut crashes = self.faults.crashes(owner);
         let by_hand = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
-        for ((seen, view), planned) in observed.nodes.iter_mut().zip(&views).zip(&self.plan.nodes) {
-            if let Some(status) = state.nodes.iter().find(|status| status.name == seen.name) {
+        for ((seen, view), planned) in observed.nodes.iter_mut().zip(views).zip(&self.plan.nodes) {
+            if let Some(status) = statuses.get(&seen.name) {
                 let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.is_held_down = status.held.is_some_and(Hold::is_down);
@@ -378,7 +378,7 @@ impl Session {
         }
         observed.guesses = self.extras.spies.as_ref().map(|spies| spies.guesses()).unwrap_or_default();
         let links = self.faults.links_seen();
-        observed.link_problem = self.identities.exchanged(&views).or(links.review.base_problem);
+        observed.link_problem = self.identities.exchanged(views).or(links.review.base_problem);
         observed.emulation_faults = links.emulation_faults;
         observed.abort = match state.phase {
             Phase::Running => None,

@@ -1,5 +1,6 @@
 //! The observer of one testnet, and the watches that read from it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -244,9 +245,10 @@ impl Watch {
     ///
     /// Blocks that did not fit the observer's buffer between two snapshots are counted in `lost_blocks`.
     pub fn snapshot(&mut self, processes: &[ProcessState], faults: Vec<FaultObserved>) -> Observed {
+        let processes: BTreeMap<_, _> = processes.iter().map(|process| (&process.node, process)).collect();
         let nodes = self.shared.nodes.iter().zip(&mut self.cursors).map(|(node, cursor)| {
             let news = node.news(cursor);
-            let process = processes.iter().find(|process| process.node == news.view.name);
+            let process = processes.get(&news.view.name).copied();
             NodeObserved {
                 up: process.is_some_and(|process| process.up),
                 restarts: process.map_or(0, |process| process.restarts),

@@ -1,6 +1,7 @@
 //! A testnet on this machine: its session, its directory, and the loopback ports that lead to its nodes.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -280,9 +281,10 @@ impl Testnet {
         let forwards = members.forwards.get();
         let software = members.session.software(u64::MAX);
         let unknown = Ran::default();
+        let statuses: BTreeMap<_, _> = state.nodes.iter().map(|status| (&status.name, status)).collect();
         let node = |(index, planned): (usize, &netsplit_plan::PlannedNode)| {
-            let status = state.nodes.iter().find(|status| status.name == planned.name);
-            let view = views.iter().find(|view| view.name == planned.name);
+            let status = statuses.get(&planned.name).copied();
+            let view = views.get(index);
             let (api, http) = forwards
                 .and_then(|all| all.get(index))
                 .map_or_else(Default::default, |forwards| (forwards.api.clone(), forwards.http.clone()));

@@ -482,6 +482,10 @@ impl Backend for LocalBackend {
         Observed { cuts, nodes, settings: Ok(self.settings.seen()) }
     }
 
+    async fn observe_cuts(&self) -> Observed {
+        Observed { cuts: self.cuts().await, nodes: Ok(Vec::new()), settings: Ok(self.settings.seen()) }
+    }
+
     async fn exec(&self, node: &str, argv: Vec<String>, stdio: ExecStdio) -> Result<ExecExit, BackendError> {
         let request = Request::Exec { node: node.to_owned(), argv, tty: stdio.tty };
         match self.client.call(request, vec![stdio.stdin, stdio.stdout, stdio.stderr]).await?.0 {

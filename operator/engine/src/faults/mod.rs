@@ -369,8 +369,11 @@ impl FaultTable {
                     tracing::error!(%error, "cannot renew the leases");
                 }
             }
-            let observed = self.backend.observe().await;
-            self.take(observed, generation, &observer.nodes()).await;
+            if self.has_only_faults_of_links().await {
+                self.take(self.backend.observe_cuts().await, generation, &[]).await;
+            } else {
+                self.take(self.backend.observe().await, generation, &observer.nodes()).await;
+            }
             let started = Instant::now();
             if shaped && started >= measure_from {
                 let measured = self.backend.links().await;
@@ -392,6 +395,12 @@ impl FaultTable {
                 measure_from = Instant::now() + rest_after(started.elapsed());
             }
         }
+    }
+
+    async fn has_only_faults_of_links(&self) -> bool {
+        let entries = self.entries.lock().await;
+        let is_of_links = |fault: &Fault| fault.effect.cut().is_some() || fault.effect.link().is_some();
+        entries.given.is_empty() && entries.active.iter().chain(&entries.healed).all(is_of_links)
     }
 
     /// To be called before evidence is judged, too: a fault that has ended by itself at its time is not violated.

@@ -160,7 +160,9 @@ impl Nodes {
         let gone = NodeObserved::default();
         let mut fresh = Vec::new();
         for (index, node) in self.list.iter_mut().enumerate() {
-            let seen = observed.nodes.iter().find(|seen| seen.name == node.name).unwrap_or(&gone);
+            // As a rule both are in the same order.
+            let mut candidates = observed.nodes.get(index).into_iter().chain(&observed.nodes);
+            let seen = candidates.find(|seen| seen.name == node.name).unwrap_or(&gone);
             let hold = holds.get(index).copied().unwrap_or_default();
             node.see(log, seen, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
