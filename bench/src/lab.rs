@@ -196,12 +196,12 @@ impl Testnet<'_> {
 
     /// Memory of each node in MiB, shared pages in proportion.
     pub fn memory_mib(&self) -> Result<Vec<f64>> {
-        self.nodes()?.iter().map(|node| pss_mib(node.pid)).collect()
+        self.pids()?.into_iter().map(pss_mib).collect()
     }
 
     /// Processor time of all nodes so far, in seconds.
     pub fn processor_seconds(&self) -> Result<f64> {
-        self.nodes()?.iter().map(|node| processor_seconds(node.pid)).sum()
+        self.pids()?.into_iter().map(processor_seconds).sum()
     }
 
     /// Splits the four validators in two halves, heals after `lasts`, and returns how long after the command

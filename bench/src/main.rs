@@ -9,6 +9,7 @@ mod cometbft;
 mod comparison;
 mod consensus;
 mod cut;
+mod earlier;
 mod explore;
 mod files;
 mod inside;
@@ -48,10 +49,13 @@ struct Cli {
     /// The script that runs the baseline of latency and memory
     #[arg(long, value_name = "FILE", default_value = "bench/cometbft.sh")]
     baseline: PathBuf,
+    /// The netsplit-node of an earlier commit, for the row `earlier`
+    #[arg(long, value_name = "FILE")]
+    old_node: Option<PathBuf>,
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }
@@ -83,7 +87,7 @@ fn bench(cli: &Cli) -> Result<()> {
     let baseline = (!cli.no_baseline).then_some(cli.baseline.as_path());
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
     let lab = lab::Lab::new(&programs)?;
-    let rows = runtime.block_on(measures::all(&lab, &plan, &cli.only, baseline));
+    let rows = runtime.block_on(measures::all(&lab, &plan, &cli.only, baseline, cli.old_node.as_deref()));
     if cli.json {
         println!("{}", serde_json::to_string_pretty(&rows)?);
     } else {

@@ -24,6 +24,7 @@ const SPLIT: Duration = Duration::from_secs(10);
 pub enum Part {
     Up,
     Throughput,
+    Earlier,
     Comparison,
     Latency,
     Cut,
@@ -83,7 +84,13 @@ impl Plan {
 }
 
 /// Measures the parts named in `only`, all if none is.
-pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -> Vec<Row> {
+pub async fn all(
+    lab: &Lab,
+    plan: &Plan,
+    only: &[Part],
+    script: Option<&Path>,
+    old_node: Option<&Path>,
+) -> Vec<Row> {
     let wanted = |part| only.is_empty() || only.contains(&part);
     let mut rows = Vec::new();
     if wanted(Part::Up) {
@@ -92,6 +99,9 @@ pub async fn all(lab: &Lab, plan: &Plan, only: &[Part], script: Option<&Path>) -
     }
     if wanted(Part::Throughput) {
         rows.extend(throughput(lab, plan));
+    }
+    if only.contains(&Part::Earlier) || only.is_empty() && old_node.is_some() {
+        rows.push(crate::earlier::row(lab, old_node, plan.loads, plan.load_seconds));
     }
     if wanted(Part::Comparison) && script.is_some() {
         rows.extend(crate::comparison::rows(lab, plan.loads, Duration::from_secs(plan.load_seconds)).await);

@@ -8,54 +8,48 @@ use anyhow::Result;
 use crate::lab::{Lab, processor_seconds, pss_mib};
 use crate::report::{Goal, Row, progress};
 
-const FEW: usize = 30;
-const MANY: usize = 300;
-/// How much more netsplit itself may take for the many.
-const GROWTH: f64 = 12.0;
+const FEW: u32 = 30;
+/// Tried in this order, until a run does not pass.
+const MORE: [u32; 5] = [60, 100, 150, 200, GOAL];
+const GOAL: u32 = 300;
+/// How much more netsplit itself may take for one node of many than for one of few.
+const GROWTH: f64 = 1.2;
 const SPLIT: &str = "faults: [{at: 5s, for: 10s, partition: [[validator-0, validator-1, left], [validator-2, validator-3, right]]}], \
                      expect: [{stall: {within: 3s}}, {recover: {within: 10s}}, agreement]";
 
-/// Of the runs on one testnet; the costs are those of netsplit's own processes.
-struct Runs {
-    passed: u32,
+/// A testnet on which all runs have passed; the costs are those of netsplit's own processes.
+#[derive(Clone, Copy)]
+struct Passed {
+    nodes: u32,
     percent: f64,
     mib: f64,
 }
 
 pub fn rows(lab: &Lab, count: u32) -> Vec<Row> {
-    let few = runs(lab, FEW, 1);
-    let many = runs(lab, MANY, count);
-    let name = |what: &str| format!("split of {MANY} nodes: {what}");
-    let growth = |what: &str, unit, figure: fn(&Runs) -> f64| {
-        let name = name(&format!("netsplit's own {what} (baseline: {FEW} nodes)"));
-        let baseline = few.as_ref().ok().map(figure);
-        let measured = few.as_ref().and(many.as_ref()).map(figure);
-        Row {
-            baseline,
-            ..Row::once(&name, unit, Goal::AtMost, GROWTH * baseline.unwrap_or_default(), measured)
-        }
+    let name = format!("largest testnet on which {count} of {count} splits pass");
+    let size = Row::new(&name, "nodes", Goal::AtLeast, GOAL.into());
+    let few = match runs(lab, FEW, count) {
+        Ok(few) => few,
+        Err(error) => return vec![size.failed(&error)],
+    };
+    let passed = |nodes| runs(lab, nodes, count).inspect_err(|error| eprintln!("{error:#}")).ok();
+    let most = MORE.into_iter().map_while(passed).last().unwrap_or(few);
+    let growth = |what: &str, unit, figure: fn(Passed) -> f64| {
+        let name = format!("netsplit's own {what} there (baseline: {FEW} nodes)");
+        let limit = GROWTH * figure(few) * f64::from(most.nodes) / f64::from(FEW);
+        Row { baseline: Some(figure(few)), ..Row::new(&name, unit, Goal::AtMost, limit) }
+            .median_of(vec![figure(most)])
     };
     vec![
-        Row::once(
-            &name("passed"),
-            "runs",
-            Goal::AtLeast,
-            count.into(),
-            many.as_ref().map(|runs| runs.passed.into()),
-        ),
-        Row::once(
-            &name("netsplit's own time"),
-            "% of a core",
-            Goal::AtMost,
-            25.0,
-            many.as_ref().map(|runs| runs.percent),
-        ),
-        growth("time", "% of a core", |runs| runs.percent),
-        growth("memory", "MiB", |runs| runs.mib),
+        size.median_of(vec![most.nodes.into()]),
+        Row::new("netsplit's own time there", "% of a core", Goal::AtMost, 25.0)
+            .median_of(vec![most.percent]),
+        growth("time", "% of a core", |passed| passed.percent),
+        growth("memory", "MiB", |passed| passed.mib),
     ]
 }
 
-fn runs(lab: &Lab, nodes: usize, count: u32) -> Result<Runs> {
+fn runs(lab: &Lab, nodes: u32, count: u32) -> Result<Passed> {
     progress(&format!("splits of {nodes} nodes"));
     let half = (nodes - 4) / 2;
     let groups = format!(
@@ -66,15 +60,11 @@ fn runs(lab: &Lab, nodes: usize, count: u32) -> Result<Runs> {
     let sum = |figure: fn(u32) -> Result<f64>| own.iter().copied().map(figure).sum::<Result<f64>>();
     let before = sum(processor_seconds)?;
     let began = Instant::now();
-    let mut passed = 0;
     for _ in 0..count {
-        match testnet.experiment(SPLIT) {
-            Ok(()) => passed += 1,
-            Err(error) => eprintln!("{error:#}"),
-        }
+        testnet.experiment(SPLIT)?;
     }
     let percent = 100.0 * (sum(processor_seconds)? - before) / began.elapsed().as_secs_f64();
-    Ok(Runs { passed, percent, mib: sum(pss_mib)? })
+    Ok(Passed { nodes, percent, mib: sum(pss_mib)? })
 }
 
 /// A process and all below it, without the nodes.

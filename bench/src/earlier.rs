@@ -1,0 +1,47 @@
+//! Today's node and an earlier one in turns, since figures of two runs cannot be compared.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+
+use crate::lab::{Lab, SATURATING};
+use crate::report::{Goal, Row, progress, quantile};
+
+/// Of the earlier node's time.
+const GOAL: f64 = 0.7;
+
+pub fn row(lab: &Lab, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Row {
+    let name = "processor time of a transfer (baseline: the earlier node)";
+    let row = Row::new(name, "us", Goal::AtMost, 0.0);
+    match in_turns(lab, earlier, rounds, seconds) {
+        Ok([today, before]) => {
+            eprintln!("by round: {today:.0?} us today, {before:.0?} us before");
+            let baseline = quantile(&before, 0.5);
+            Row { baseline, to_reach: GOAL * baseline.unwrap_or_default(), ..row }.median_of(today)
+        }
+        Err(error) => row.failed(&error),
+    }
+}
+
+fn in_turns(lab: &Lab, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Result<[Vec<f64>; 2]> {
+    let earlier = earlier.context("give --old-node; scripts/old-node.sh builds one and prints its path")?;
+    let program = format!("program: {}", serde_json::to_string(&std::path::absolute(earlier)?)?);
+    let mut today = Vec::new();
+    let mut before = Vec::new();
+    for _ in 0..rounds {
+        progress("transfers on today's node and on the earlier one");
+        today.push(micros(lab, "", seconds)?);
+        before.push(micros(lab, &program, seconds)?);
+    }
+    Ok([today, before])
+}
+
+/// Of all four validators. `fields` are further ones of their group.
+fn micros(lab: &Lab, fields: &str, seconds: u64) -> Result<f64> {
+    let group = format!("{{name: validator, role: validator, count: 4, {fields}}}");
+    // The earlier node knows no later rules.
+    let testnet = lab.launch("bft: {blockTime: 100ms}", &group, "rules: 1")?;
+    let used_before = testnet.processor_seconds()?;
+    let committed = testnet.load(SATURATING, seconds)?.committed;
+    Ok((testnet.processor_seconds()? - used_before) * 1e6 / committed as f64)
+}
