@@ -6,25 +6,15 @@
 set -euo pipefail
 bin=$(realpath "$1")
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit
 # 0.39 and 0.40 are not compatible (docs/findings.md).
 old_release=0.39.3
 new_release=0.39.4
-commit=8a47f1d
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 old_cometbft=${NETSPLIT_OLD_COMETBFT:-$("$root/scripts/go-node.sh" cometbft "$old_release")}
 new_cometbft=$("$root/scripts/go-node.sh" cometbft "$new_release")
-old_node=${NETSPLIT_OLD_NODE:-$cache/old-node-$commit/netsplit-node}
-if [ ! -x "$old_node" ]; then
-    echo "building the node of $commit, once" >&2
-    mkdir "$work/source"
-    git -C "$root" archive "$commit" | tar -x -C "$work/source"
-    [ ! -f "$root/.cargo/rocksdb.toml" ] || cp "$root/.cargo/rocksdb.toml" "$work/source/.cargo"
-    (cd "$work/source" && CARGO_TARGET_DIR=$work/target "${CARGO:-cargo}" build --locked --release --package netsplit-node)
-    install -D "$work/target/release/netsplit-node" "$old_node"
-fi
+old_node=${NETSPLIT_OLD_NODE:-$("$root/scripts/old-node.sh")}
 
 run() { # NAME FIELD_OF_THE_SPEC OLD NEW
     cat >"$work/$1.yaml" <<EOF
@@ -59,7 +49,37 @@ EOF
     NETSPLIT_STATE_DIR=$work/state "$bin/netsplit" run "$work/$1.yaml"
 }
 
+# In a ring, votes reach the validators only through full nodes: of today, and of the earlier commit.
+ring() {
+    cat >"$work/ring.yaml" <<EOF
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: ring}
+spec:
+  rules: 1
+  topology: ring
+  nodes:
+    - {name: new, role: validator, count: 2}
+    - {name: east, role: full, count: 3}
+    - {name: old, role: validator, count: 2, program: "$old_node"}
+    - {name: west, role: full}
+    - {name: relic, role: full, program: "$old_node"}
+    - {name: north, role: full}
+  load: {transfersPerSecond: 20}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: ring}
+spec:
+  testnet: ring
+  faults: [{at: 8s, for: 12s, pause: [east-1]}, {at: 30s, for: 12s, kill: [relic]}]
+  expect: [{progress: {within: 8s}}, {recover: {within: 10s}}, agreement, validity]
+EOF
+    NETSPLIT_STATE_DIR=$work/state "$bin/netsplit" run "$work/ring.yaml"
+}
+
 code=0
 run cometbft 'chain: {name: cometbft}' "$old_cometbft" "$new_cometbft" || code=1
 run built-in 'rules: 1' "$old_node" "$bin/netsplit-node" || code=1
+ring || code=1
 exit $code
