@@ -12,6 +12,10 @@ use minijinja::{
 /// Functions that return their two arguments, if those can be compared. No expression can spell these names.
 const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
+const GUARD_OF_SEARCH: &str = "can search";
+/// The same for the one argument of a filter.
+const GUARD_OF_CONVERSION: &str = "can convert";
+const GUARD_OF_EXTREME: &str = "can order all";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
 type Select = fn(
@@ -24,12 +28,26 @@ type Select = fn(
 
 static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = super::environment();
-    for (name, guard) in [(GUARD_OF_ORDER, can_order as Guard), (GUARD_OF_EQUALITY, can_equate)] {
+    for (name, guard) in
+        [(GUARD_OF_ORDER, can_order as Guard), (GUARD_OF_EQUALITY, can_equate), (GUARD_OF_SEARCH, can_search)]
+    {
         // `UnpackList` leaves the first item on top of the stack.
         environment.add_function(name, move |left: Value, right: Value| {
             guard(&left, &right).map(|()| Value::from(vec![right, left]))
         });
     }
+    environment.add_function(GUARD_OF_CONVERSION, |value: Value| {
+        let lack = || Error::new(ErrorKind::InvalidOperation, "null is no number");
+        if value.is_none() { Err(lack()) } else { Ok(value) }
+    });
+    environment.add_function(GUARD_OF_EXTREME, |items: Value| {
+        let items: Vec<Value> = items.try_iter()?.collect();
+        items.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))?;
+        Ok::<_, Error>(Value::from(items))
+    });
+    environment.add_test("none", |value: &Value| {
+        if value.is_undefined() { Err(mismatch(value, value)) } else { Ok(value.is_none()) }
+    });
     // As in `select('gt', 5)`.
     let mut add_test = |names: &[&'static str], guard: Guard, holds: fn(&Value, &Value) -> bool| {
         for name in names {
@@ -81,7 +99,8 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
 /// so that the targets of all other jumps stay as they are.
 fn add_guards(program: &mut Instructions<'_>) {
     use Instruction::{
-        CallFunction, CompareAndPreserve, Eq, Gt, Gte, Jump, LoadConst, Lt, Lte, Ne, UnpackList,
+        ApplyFilter, CallFunction, CompareAndPreserve, Eq, Gt, Gte, In, Jump, LoadConst, Lt, Lte, Ne,
+        UnpackList,
     };
     let end = program.add(Jump(u32::MAX));
     let mut last = end;
@@ -89,15 +108,20 @@ fn add_guards(program: &mut Instructions<'_>) {
         let before = place.checked_sub(1).and_then(|before| program.get(before));
         let asks_for_none = matches!(before, Some(LoadConst(value)) if value.is_none());
         let Some(instruction) = program.get_mut(place) else { break };
+        let of_two = |guard| vec![CallFunction(guard, Some(2)), UnpackList(2)];
         let guard = match instruction {
-            Lt | Lte | Gt | Gte => GUARD_OF_ORDER,
+            Lt | Lte | Gt | Gte => of_two(GUARD_OF_ORDER),
             Eq | Ne if asks_for_none => continue,
             // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
-            Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
+            Eq | Ne | CompareAndPreserve(_) => of_two(GUARD_OF_EQUALITY),
+            In => of_two(GUARD_OF_SEARCH),
+            // MiniJinja makes 0 of null. A further argument is a default that the user has chosen.
+            ApplyFilter("float" | "int", Some(1), _) => vec![CallFunction(GUARD_OF_CONVERSION, Some(1))],
+            ApplyFilter("min" | "max", Some(1), _) => vec![CallFunction(GUARD_OF_EXTREME, Some(1))],
             _ => continue,
         };
         let comparison = std::mem::replace(instruction, Jump(last + 1));
-        for moved in [CallFunction(guard, Some(2)), UnpackList(2), comparison, Jump(place + 1)] {
+        for moved in guard.into_iter().chain([comparison, Jump(place + 1)]) {
             last = program.add(moved);
         }
     }
@@ -112,7 +136,23 @@ fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
         kind => kind == ValueKind::Seq,
     };
     let can = left.kind() == right.kind() && has_order(left) && has_order(right);
-    if can { Ok(()) } else { Err(mismatch(left, right)) }
+    if can { guard_items(left, right, can_order) } else { Err(mismatch(left, right)) }
+}
+
+/// Two lists are compared item by item.
+fn guard_items(left: &Value, right: &Value, guard: Guard) -> Result<(), Error> {
+    if left.kind() != ValueKind::Seq || right.kind() != ValueKind::Seq {
+        return Ok(());
+    }
+    left.try_iter()?.zip(right.try_iter()?).try_for_each(|(left, right)| guard(&left, &right))
+}
+
+/// `wanted in list`: some item must be of a kind that can equal it.
+fn can_search(wanted: &Value, list: &Value) -> Result<(), Error> {
+    if list.kind() != ValueKind::Seq {
+        return Ok(());
+    }
+    list.try_iter()?.map(|item| can_equate(wanted, &item)).reduce(Result::or).unwrap_or(Ok(()))
 }
 
 /// A field that no item has is most likely misspelled.
@@ -137,10 +177,14 @@ fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
     let never_equals = |one: &Value, other: &Value| match one.kind() {
         Number => matches!(other.kind(), String | Seq | Iterable | Map | ValueKind::None),
-        Bool => matches!(other.as_str(), Some("true" | "false")),
+        Bool => other.is_none() || matches!(other.as_str(), Some("true" | "false")),
         _ => false,
     };
-    if never_equals(left, right) || never_equals(right, left) { Err(mismatch(left, right)) } else { Ok(()) }
+    if never_equals(left, right) || never_equals(right, left) {
+        Err(mismatch(left, right))
+    } else {
+        guard_items(left, right, can_equate)
+    }
 }
 
 fn mismatch(left: &Value, right: &Value) -> Error {
@@ -171,6 +215,15 @@ mod tests {
             "null < 2",
             "null != 0",
             "0 != null",
+            "null != false",
+            "null | float < 5",
+            "null | int < 5",
+            "null not in [0, 1]",
+            "nine not in [9]",
+            "[null, 1] | max < 5",
+            "[null] < [5]",
+            "[null] != [0]",
+            "map.typo is not none",
             "one != null",
             "null < 1 < 2",
             "[{'a': 1}] | selectattr('typo') | list | length == 0",
@@ -194,6 +247,8 @@ mod tests {
             ("one == 1 or nine > 1", true),
             ("(one if one > 5 else 7) >= 7", true),
             ("one is lt 2", true),
+            ("nine | float == 9 and null | int(7) == 7 and [one, 3] | max == 3", true),
+            ("null in [0, none] and one not in [] and '1' in ten and null is none and [one] < [2]", true),
             ("[one, null] | select('ne', none) | list | length == 1", true),
             ("[{'a': {'b': 1}}, {'a': {}}] | selectattr('a.b') | list | length == 1", true),
             ("[map] | selectattr('a', 'defined') | rejectattr('a') | list | length == 0", true),
