@@ -77,6 +77,11 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     assert!(lab.report("report.html").contains("What the nodes ran"));
     assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
 
+    // To go back starts no new build of what the others keep running.
+    script(&lab, "new", &format!("{node} # built anew"));
+    let stale = lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v-0], to: {}}", "agreement")]);
+    assert!(stale.code == Some(exit::USAGE) && stale.stderr.contains("/new has changed"), "{stale:#?}");
+
     lab.ok(&["stop", "mixed"]);
     lab.ok(&["start", "mixed"]);
     assert_eq!(["v-0", "v-2", "f-0"].map(runs), ["new", "old", "new"]);

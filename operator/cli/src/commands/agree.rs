@@ -1,18 +1,12 @@
 //! Applies a file to a running testnet.
 
-use std::{collections::BTreeSet, fs::File};
-
-use anyhow::{Context as _, Result, bail};
-use netsplit_backend::local::digest;
+use anyhow::{Context as _, Result};
 use netsplit_engine::changes;
-use netsplit_proto::control::Node;
-use netsplit_spec::{Experiment, FaultKind, Testnet, ValidExperiment};
-use netsplit_supervisor::upgrades;
+use netsplit_spec::Testnet;
 
 use super::request::{Described, Request};
 use crate::{
     documents,
-    problem::Usage,
     shutdown::Interrupt,
     targets::{Found, Target},
 };
@@ -88,43 +82,6 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
 /// The testnet of that name, if it runs and does not end with another run.
 pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
-}
-
-/// After a new build, a verdict about the running nodes would be taken for one about that build.
-pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -> Result<()> {
-    let is_local =
-        |node: &&Node| node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
-    let mut nodes: Vec<&Node> = found.state.nodes.iter().filter(is_local).collect();
-    // Without expectations nothing is judged.
-    if experiment.expect.is_empty() || nodes.is_empty() {
-        return Ok(());
-    }
-    if experiment.upgrades().next().is_some() {
-        let valid = upgrades::validate(experiment, &found.handle.current_spec().await?)?;
-        nodes.retain(|node| !is_meant_to_be_old(node, &found.state.nodes, &valid));
-    }
-    let programs: BTreeSet<_> = nodes.iter().map(|node| (&node.program, &node.digest)).collect();
-    for (program, running) in programs {
-        match File::open(program).and_then(digest) {
-            Ok(on_disk) if on_disk == *running => {}
-            Ok(_) => bail!(Usage(format!(
-                "{program} has changed since the nodes started, so the verdict would be about the old one: \
-                 `netsplit stop` and `netsplit start` take the new one, and so does the fault `upgrade`"
-            ))),
-            Err(error) => eprintln!("warning: cannot tell whether the nodes still run {program}: {error}"),
-        }
-    }
-    Ok(())
-}
-
-/// The node is upgraded, or it runs beside nodes that are upgraded to the new build of its program.
-fn is_meant_to_be_old(node: &Node, all: &[Node], valid: &ValidExperiment) -> bool {
-    valid.faults.iter().any(|fault| {
-        let FaultKind::Upgrade { upgrade, to, .. } = &fault.kind else { return false };
-        let is_upgraded = |other: &Node| upgrade.iter().any(|index| valid.nodes[*index] == other.name);
-        let gets_new_build = |other: &Node| *to.program.as_ref().unwrap_or(&other.program) == node.program;
-        is_upgraded(node) || all.iter().any(|other| is_upgraded(other) && gets_new_build(other))
-    })
 }
 
 /// That file was not given, and there may be several: its differences are only printed.

@@ -18,7 +18,7 @@ use netsplit_report::{
 use netsplit_spec::Testnet;
 
 use super::{
-    agree, page,
+    agree, page, rebuilt,
     request::{self, Request, Selection},
     start,
     story::Story,
@@ -193,7 +193,7 @@ impl<'a> Run<'a> {
         if checks::are_in(&self.asked.experiment) {
             checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
         }
-        agree::ensure_programs_unchanged(&self.asked.experiment, found).await?;
+        rebuilt::ensure_programs_unchanged(&self.asked.experiment, found).await?;
         self.prepare()?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
         // After an upgrade that is not what the testnet's file names.
