@@ -6,7 +6,10 @@ const RUST_PANIC: &str = "panicked at ";
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
 /// A word that has one of these begins such a message only in the last line: nodes go on after most errors.
 const LAST_MARKS: [&str; 5] = ["error", "exception", "fatal", "panic", "crash"];
-const MAX_WORDS: usize = 12;
+/// A line of its own, between a Rust program's error and its causes.
+const CAUSES: &str = "Caused by:";
+/// The cause of an error stands at its end.
+const MAX_WORDS: usize = 40;
 
 /// `lines` end with the last one of a node that has exited.
 pub(crate) fn message(lines: &[String]) -> Option<String> {
@@ -15,6 +18,8 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
         return Some(format!("{RUST_PANIC}{}", place.trim_end_matches(':')));
     }
     let marked = lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]));
+    let marked =
+        marked.or(lines.last().map(String::as_str).filter(|_| lines.iter().any(|line| line == CAUSES)));
     let is_mark = |word: &str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
     let words = marked.unwrap_or(lines.last()?).split_whitespace();
     let words = words.skip_while(|word| marked.is_none() && !is_mark(word));
@@ -34,6 +39,11 @@ mod tests {
             ("thread 'a' (71) panicked at src/a.rs:3:9:\nno block 7", Some("panicked at src/a.rs:3:9")),
             ("12:01 panic: index [5] of n-2 is out\nmain.go:7 +0x1d", Some("panic: index of is out")),
             ("  File \"a.py\", line 3\nKeyError: 'tip'", Some("KeyError: 'tip'")),
+            ("Error: no store\nCaused by:\n    0: no log\n    1: disk full", Some("disk full")),
+            (
+                "ERROR a: b: c: d: e: f: g: h: i: j: k: full",
+                Some("ERROR a: b: c: d: e: f: g: h: i: j: k: full"),
+            ),
             ("ERROR peer lost\nINFO new block", None),
         ] {
             let lines: Vec<String> = log.lines().map(str::to_owned).collect();

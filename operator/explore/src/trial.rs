@@ -167,6 +167,8 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
 
 fn unconditional(reason: &Reason, text: &str) -> Failure {
     let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
+    // Whether the process was seen running first is chance.
+    let how = how.map(|how| how.trim_end_matches(" at its start"));
     Failure {
         symptom: Symptom { reason: reason.clone(), what: how.unwrap_or_default().to_owned() },
         detail: text.to_owned(),
@@ -258,7 +260,10 @@ mod tests {
 
     #[test]
     fn an_exit_comes_before_the_recovery_that_it_prevents_and_names_no_node() {
-        let exit = (Reason::NodeExited, "n-2 exited during the run without a fault, at 3.1 s: exited (7)");
+        let exit = (
+            Reason::NodeExited,
+            "n-2 exited during the run without a fault, at 3.1 s: exited (7) at its start",
+        );
         assert_eq!(
             titles(vec![recover("10s", "a", Outcome::Failed)], &[exit]),
             ["NodeExited (exited (7))", "NotRecovered (recover within 10s)"]
