@@ -57,6 +57,7 @@ kind: Testnet
 metadata: {name: ring}
 spec:
   rules: 1
+  consensus: {bft: {blockTime: 500ms}}
   topology: ring
   nodes:
     - {name: new, role: validator, count: 2}
