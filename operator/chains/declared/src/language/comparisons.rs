@@ -6,7 +6,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
 use minijinja::{
     AutoEscape, Environment, Error, ErrorKind, State, Value, filters,
     machinery::{self, CodeGenerator, Instruction, Instructions},
-    value::{Rest, ValueKind, ValueOrKwargs},
+    value::{Kwargs, Rest, ValueKind, ValueOrKwargs},
 };
 
 /// Functions that return their two arguments, if those can be compared. No expression can spell these names.
@@ -14,7 +14,6 @@ const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
 const GUARD_OF_SEARCH: &str = "can search";
 /// The same for the one argument of a filter.
-const GUARD_OF_CONVERSION: &str = "can convert";
 const GUARD_OF_EXTREME: &str = "can order all";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
@@ -36,10 +35,17 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
             guard(&left, &right).map(|()| Value::from(vec![right, left]))
         });
     }
-    environment.add_function(GUARD_OF_CONVERSION, |value: Value| {
-        let lack = || Error::new(ErrorKind::InvalidOperation, "null is no number");
-        if value.is_none() { Err(lack()) } else { Ok(value) }
+    environment.add_filter("float", |state: &State, value: &Value, default: Option<Value>, named: Kwargs| {
+        can_convert(value, default.as_ref(), &named)?;
+        filters::float(state, value, default, named)
     });
+    environment.add_filter(
+        "int",
+        |state: &State, value: &Value, default: Option<Value>, base: Option<u32>, named: Kwargs| {
+            can_convert(value, default.as_ref(), &named)?;
+            filters::int(state, value, default, base, named)
+        },
+    );
     environment.add_function(GUARD_OF_EXTREME, |items: Value| {
         let items: Vec<Value> = items.try_iter()?.collect();
         items.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))?;
@@ -115,8 +121,6 @@ fn add_guards(program: &mut Instructions<'_>) {
             // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
             Eq | Ne | CompareAndPreserve(_) => of_two(GUARD_OF_EQUALITY),
             In => of_two(GUARD_OF_SEARCH),
-            // MiniJinja makes 0 of null. A further argument is a default that the user has chosen.
-            ApplyFilter("float" | "int", Some(1), _) => vec![CallFunction(GUARD_OF_CONVERSION, Some(1))],
             ApplyFilter("min" | "max", Some(1), _) => vec![CallFunction(GUARD_OF_EXTREME, Some(1))],
             _ => continue,
         };
@@ -137,6 +141,14 @@ fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
     };
     let can = left.kind() == right.kind() && has_order(left) && has_order(right);
     if can { guard_items(left, right, can_order) } else { Err(mismatch(left, right)) }
+}
+
+/// MiniJinja makes 0 of null, unless the user has chosen a default.
+fn can_convert(value: &Value, default: Option<&Value>, named: &Kwargs) -> Result<(), Error> {
+    if value.is_none() && default.is_none() && !named.has("default") {
+        return Err(Error::new(ErrorKind::InvalidOperation, "null is no number"));
+    }
+    Ok(())
 }
 
 /// Two lists are compared item by item.
@@ -218,6 +230,8 @@ mod tests {
             "null != false",
             "null | float < 5",
             "null | int < 5",
+            "null | int(base=16) < 5",
+            "[null] | map('float') | sum < 5",
             "null not in [0, 1]",
             "nine not in [9]",
             "[null, 1] | max < 5",
