@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::lab::{Lab, SATURATING};
+use crate::lab::Lab;
 use crate::report::{Goal, Row, progress, quantile};
 
 /// Of the earlier node's time.
@@ -41,7 +41,5 @@ fn micros(lab: &Lab, fields: &str, seconds: u64) -> Result<f64> {
     let group = format!("{{name: validator, role: validator, count: 4, {fields}}}");
     // The earlier node knows no later rules.
     let testnet = lab.launch("bft: {blockTime: 100ms}", &group, "rules: 1")?;
-    let used_before = testnet.processor_seconds()?;
-    let committed = testnet.load(SATURATING, seconds)?.committed;
-    Ok((testnet.processor_seconds()? - used_before) * 1e6 / committed as f64)
+    Ok(testnet.saturate(seconds)?.micros)
 }

@@ -63,6 +63,14 @@ pub struct Latency {
     pub p99: f64,
 }
 
+/// What a testnet makes of more load than it takes.
+#[derive(Debug)]
+pub struct Saturated {
+    pub per_second: f64,
+    /// Processor time of all nodes for one transaction.
+    pub micros: f64,
+}
+
 impl Lab {
     /// `programs` holds `netsplit` and `netsplit-node`.
     pub fn new(programs: &Path) -> Result<Self> {
@@ -192,6 +200,17 @@ impl Testnet<'_> {
         let output =
             self.run(&["load", "--rate", &format!("{rate}/s"), "--for", &format!("{seconds}s"), "--json"])?;
         serde_json::from_slice(&output.stdout).context("the load's figures cannot be read")
+    }
+
+    /// Offers [`SATURATING`] transactions a second.
+    pub fn saturate(&self, seconds: u64) -> Result<Saturated> {
+        let before = self.processor_seconds()?;
+        let load = self.load(SATURATING, seconds)?;
+        let used = self.processor_seconds()? - before;
+        Ok(Saturated {
+            per_second: load.committed_per_second,
+            micros: used * 1e6 / load.committed.max(1) as f64,
+        })
     }
 
     /// Memory of each node in MiB, shared pages in proportion.

@@ -193,11 +193,9 @@ fn throughput(lab: &Lab, plan: &Plan) -> [Row; 2] {
         testnet.load(STEADY, 2)?;
         let (mut rates, mut costs) = (Vec::new(), Vec::new());
         for _ in 0..plan.loads {
-            let before = testnet.processor_seconds()?;
-            let load = testnet.load(SATURATING, plan.load_seconds)?;
-            let used = testnet.processor_seconds()? - before;
-            rates.push(load.committed_per_second);
-            costs.push(used * 1e6 / load.committed.max(1) as f64);
+            let saturated = testnet.saturate(plan.load_seconds)?;
+            rates.push(saturated.per_second);
+            costs.push(saturated.micros);
         }
         Ok((rates, costs))
     };
