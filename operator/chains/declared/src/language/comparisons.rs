@@ -13,8 +13,6 @@ use minijinja::{
 const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
 const GUARD_OF_SEARCH: &str = "can search";
-/// The same for the one argument of a filter.
-const GUARD_OF_EXTREME: &str = "can order all";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
 type Select = fn(
@@ -46,10 +44,17 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
             filters::int(state, value, default, base, named)
         },
     );
-    environment.add_function(GUARD_OF_EXTREME, |items: Value| {
-        let items: Vec<Value> = items.try_iter()?.collect();
-        items.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))?;
-        Ok::<_, Error>(Value::from(items))
+    environment.add_filter("min", |state: &State, items: Value, named: Kwargs| {
+        can_order_all(&items, &named)?;
+        filters::min(state, items, named)
+    });
+    environment.add_filter("max", |state: &State, items: Value, named: Kwargs| {
+        can_order_all(&items, &named)?;
+        filters::max(state, items, named)
+    });
+    environment.add_test("in", |state: &State, wanted: &Value, list: &Value| {
+        can_search(wanted, list)?;
+        minijinja::tests::is_in(state, wanted, list)
     });
     environment.add_test("none", |value: &Value| {
         if value.is_undefined() { Err(mismatch(value, value)) } else { Ok(value.is_none()) }
@@ -105,8 +110,7 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
 /// so that the targets of all other jumps stay as they are.
 fn add_guards(program: &mut Instructions<'_>) {
     use Instruction::{
-        ApplyFilter, CallFunction, CompareAndPreserve, Eq, Gt, Gte, In, Jump, LoadConst, Lt, Lte, Ne,
-        UnpackList,
+        CallFunction, CompareAndPreserve, Eq, Gt, Gte, In, Jump, LoadConst, Lt, Lte, Ne, UnpackList,
     };
     let end = program.add(Jump(u32::MAX));
     let mut last = end;
@@ -114,18 +118,16 @@ fn add_guards(program: &mut Instructions<'_>) {
         let before = place.checked_sub(1).and_then(|before| program.get(before));
         let asks_for_none = matches!(before, Some(LoadConst(value)) if value.is_none());
         let Some(instruction) = program.get_mut(place) else { break };
-        let of_two = |guard| vec![CallFunction(guard, Some(2)), UnpackList(2)];
         let guard = match instruction {
-            Lt | Lte | Gt | Gte => of_two(GUARD_OF_ORDER),
+            Lt | Lte | Gt | Gte => GUARD_OF_ORDER,
             Eq | Ne if asks_for_none => continue,
             // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
-            Eq | Ne | CompareAndPreserve(_) => of_two(GUARD_OF_EQUALITY),
-            In => of_two(GUARD_OF_SEARCH),
-            ApplyFilter("min" | "max", Some(1), _) => vec![CallFunction(GUARD_OF_EXTREME, Some(1))],
+            Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
+            In => GUARD_OF_SEARCH,
             _ => continue,
         };
         let comparison = std::mem::replace(instruction, Jump(last + 1));
-        for moved in guard.into_iter().chain([comparison, Jump(place + 1)]) {
+        for moved in [CallFunction(guard, Some(2)), UnpackList(2), comparison, Jump(place + 1)] {
             last = program.add(moved);
         }
     }
@@ -161,19 +163,34 @@ fn guard_items(left: &Value, right: &Value, guard: Guard) -> Result<(), Error> {
 
 /// `wanted in list`: some item must be of a kind that can equal it.
 fn can_search(wanted: &Value, list: &Value) -> Result<(), Error> {
-    if list.kind() != ValueKind::Seq {
+    if !matches!(list.kind(), ValueKind::Seq | ValueKind::Iterable) {
         return Ok(());
     }
     list.try_iter()?.map(|item| can_equate(wanted, &item)).reduce(Result::or).unwrap_or(Ok(()))
 }
 
-/// A field that no item has is most likely misspelled.
-fn can_select(items: &Value, field: &str) -> Result<(), Error> {
+fn can_order_all(items: &Value, named: &Kwargs) -> Result<(), Error> {
+    let field = named.peek::<Option<Value>>("attribute")?;
+    let key = |item| match &field {
+        Some(field) => field_of(item, &field.to_string()),
+        None => Ok(item),
+    };
+    let keys = items.try_iter()?.map(key).collect::<Result<Vec<Value>, Error>>()?;
+    keys.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
+}
+
+/// `field` is a path such as `peers.0.id`.
+fn field_of(item: Value, field: &str) -> Result<Value, Error> {
     let part = |value: Value, name: &str| match name.parse() {
         Ok(index) => value.get_item_by_index(index),
         Err(_) => value.get_attr(name),
     };
-    let has_field = |item| field.split('.').try_fold(item, part).is_ok_and(|value| !value.is_undefined());
+    field.split('.').try_fold(item, part)
+}
+
+/// A field that no item has is most likely misspelled.
+fn can_select(items: &Value, field: &str) -> Result<(), Error> {
+    let has_field = |item| field_of(item, field).is_ok_and(|value| !value.is_undefined());
     let mut items = items.try_iter()?.peekable();
     if items.peek().is_none() || items.any(has_field) {
         return Ok(());
@@ -230,6 +247,9 @@ mod tests {
             "null != false",
             "null | float < 5",
             "null | int < 5",
+            "null is not in [0, 1]",
+            "null not in range(3)",
+            "([{'a': null}, {'a': 1}] | max(attribute='a')).a < 5",
             "null | int(base=16) < 5",
             "[null] | map('float') | sum < 5",
             "null not in [0, 1]",
@@ -261,6 +281,10 @@ mod tests {
             ("one == 1 or nine > 1", true),
             ("(one if one > 5 else 7) >= 7", true),
             ("one is lt 2", true),
+            (
+                "one is in [1] and one in range(3) and ([{'a': 2}, {'a': 1}] | min(attribute='a')).a == 1",
+                true,
+            ),
             ("nine | float == 9 and null | int(7) == 7 and [one, 3] | max == 3", true),
             ("null in [0, none] and one not in [] and '1' in ten and null is none and [one] < [2]", true),
             ("[one, null] | select('ne', none) | list | length == 1", true),
