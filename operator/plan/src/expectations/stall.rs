@@ -174,7 +174,7 @@ impl Stall {
             return;
         };
         let limit_ms = applied_ms.saturating_add(self.within_ms);
-        let heal_ms = fault.heal_requested_at_ms.unwrap_or(u64::MAX);
+        let heal_ms = fault.heals_from_ms().unwrap_or(u64::MAX);
         for block in fresh.iter().filter(|block| block.at_ms <= limit_ms) {
             if block.height >= seen.allowed_height && block.at_ms >= applied_ms {
                 self.last_ms = self.last_ms.max(Some(block.at_ms));
@@ -213,7 +213,7 @@ impl Stall {
         let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
         let unwatched = record.unwatched();
-        let heal_ms = fault.heal_requested_at_ms;
+        let heal_ms = fault.heal_requested_at_ms.and(fault.heals_from_ms());
         let is_given_up =
             heal_ms.is_some_and(|heal_ms| record.now_ms >= heal_ms.saturating_add(UNWATCHED_MS));
         // The heal, once the blocks from before it have had their time to arrive.

@@ -121,6 +121,13 @@ impl FaultState {
         Some(self.applied_at_ms? + self.plan.lasts_ms.saturating_sub(EARLY_MS))
     }
 
+    /// From this time on it may be healed. The caller's own timer begins the heal when the fault's time is over, and
+    /// a freed node can report a block before that heal is observed or requested.
+    pub(crate) fn heals_from_ms(&self) -> Option<u64> {
+        let planned_ms = self.applied_at_ms?.saturating_add(self.plan.lasts_ms);
+        Some(self.heal_requested_at_ms.map_or(planned_ms, |requested_ms| requested_ms.min(planned_ms)))
+    }
+
     /// The longest time without proof.
     fn proof_ms(&self) -> u64 {
         PROOF_MS + self.kind().extra_proof_ms()

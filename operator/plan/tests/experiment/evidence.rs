@@ -1,7 +1,8 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
 use netsplit_plan::experiment::{
-    Branches, ConductObserved, Fall, HostPressure, Observed, Phase, Reason, Replaced, Verdict,
+    Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome, Phase, Reason, Replaced,
+    Verdict,
 };
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
@@ -159,6 +160,31 @@ fn an_overloaded_host_excuses_a_late_block_but_not_a_chain_that_goes_on() {
     ends(&verdict(slow, fields), Phase::Invalid, &Reason::HostOverloaded, "still finalized");
     let unharmed = World { ignores_cuts: true, host: Box::new(move |_| busy), ..World::default() };
     ends(&verdict(unharmed, fields), Phase::Failed, &Reason::NotStalled, "still finalized");
+}
+
+#[test]
+fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
+    let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [{{stall: {{within: 2s}}}}]");
+    // The fault is applied at 5,005 ms, and its heal is requested at the first step after 10,005 ms.
+    let block_at = |at_ms: u64| {
+        let report = move |now, observed: &mut Observed| {
+            if now == 10_000 + STEP {
+                let node = &mut observed.nodes[1];
+                node.final_height += 1;
+                node.new_blocks.push(FinalBlock {
+                    height: node.final_height,
+                    id: format!("a{:04}", node.final_height),
+                    at_ms: EPOCH + at_ms,
+                    is_timed_on_arrival: false,
+                    state_root: None,
+                });
+            }
+        };
+        let mut world = World { edit: Box::new(report), ..World::default() };
+        world.run(&experiment(&fields), &|_| false).verdict.expectations.remove(0).outcome
+    };
+    assert_eq!(block_at(10_004), Outcome::Failed);
+    assert_eq!(block_at(10_006), Outcome::Passed);
 }
 
 #[test]
