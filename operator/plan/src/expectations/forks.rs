@@ -49,15 +49,14 @@ impl Forks {
             record.at_end.then_some(self.seen.unwrap_or_default())?;
         let detail = format!("{stale} of {mined} blocks have lost, at most {deepest} in a row");
         let millionths = |share: Share| u64::from(share.as_millionths());
+        let too_deep = self.limits.deepest.map_or(0, |limit| deepest.saturating_sub(limit.into()));
+        let allowed = |limit| mined * millionths(limit) / millionths(Share::ALL);
+        let too_many = self.limits.stale.map_or(0, |limit| stale.saturating_sub(allowed(limit)));
         let reason = if mined == 0 {
             return Some(Ruling::invalid(Reason::BlocksNotCompared, "no block was mined: raise `settle`"));
-        } else if self.limits.deepest.is_some_and(|limit| deepest > limit.into()) {
+        } else if too_deep > 0 {
             Reason::ForkTooDeep
-        } else if self
-            .limits
-            .stale
-            .is_some_and(|limit| stale * millionths(Share::ALL) > mined * millionths(limit))
-        {
+        } else if too_many > 0 {
             Reason::TooManyStaleBlocks
         } else if unseen > 0 {
             let why = format!(
@@ -69,6 +68,9 @@ impl Forks {
             let needs = [Need::Driven { longest_gap_ms: 0 }, Need::Blocks];
             return Some(Ruling::passed_with(record, &needs, detail, None));
         };
-        Some(Ruling::missed(record, record.so_far(), reason, detail, None))
+        // A busy host explains no more losses than blocks were mined meanwhile.
+        let run = record.so_far();
+        let mining_ms = too_deep.max(too_many) * run.lasts_ms() / mined;
+        Some(Ruling::unless(record.excuse_lasting(run, mining_ms), reason, detail))
     }
 }

@@ -61,7 +61,8 @@ impl Ruling {
         Self::unless(record.excuse_of_delay(window), reason, detail)
     }
 
-    fn unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
+    /// Failed, or Invalid with this excuse.
+    pub fn unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
         match excuse {
             Some(excuse) => Self::invalid(excuse.reason, format!("{}; {detail}", excuse.text)),
             None => Self::broken(reason, detail),

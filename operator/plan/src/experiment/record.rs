@@ -111,16 +111,18 @@ impl Record<'_> {
 
     /// The same for something that had all of this time to happen, and did not.
     pub fn excuse_of_delay(&self, window: Span) -> Option<Problem> {
-        self.excuse_lasting(window, BUSY_MS.max(window.lasts_ms() / BUSY_PARTS))
+        self.excuse_lasting(window, window.lasts_ms() / BUSY_PARTS)
     }
 
-    fn excuse_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
+    /// The same for a miss that CPUs explain only if they were short for `busy_ms`, and for [`BUSY_MS`].
+    pub fn excuse_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
         // Also when the blocks have their times: no fault began or ended at its time.
         if let Some(gap) = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS) {
             return Some(self.not_driven(gap));
         }
         self.other_fault(window).or_else(|| {
-            let overload = self.pressure.excuse_lasting(window.from_ms, window.to_ms, busy_ms)?;
+            let overload =
+                self.pressure.excuse_lasting(window.from_ms, window.to_ms, busy_ms.max(BUSY_MS))?;
             Some(Problem::new(Reason::HostOverloaded, overload))
         })
     }
