@@ -4,18 +4,29 @@ use std::process::{Child, Command, Stdio};
 
 use crate::{Lab, exit};
 
-/// Two busy loops at normal priority. Dropping it ends them.
+/// Busy loops. Dropping it ends them.
 #[derive(Debug)]
-pub struct BusyLoops([Child; 2]);
+pub struct BusyLoops(Vec<Child>);
 
 impl BusyLoops {
+    /// Two at normal priority.
     pub fn start() -> Self {
-        let spin = || {
-            let mut command = Command::new("sh");
-            command.args(["-c", "while :; do :; done"]).stdin(Stdio::null());
-            command.spawn().expect("a machine has a shell")
+        Self::with_policy("--other", 2)
+    }
+
+    /// One for each CPU, which runs only while nothing else does. A virtual CPU that halts has to wait for its host at
+    /// each wake-up, and that counts as steal on a machine that is nearly idle.
+    pub fn keep_cpus_awake() -> Self {
+        Self::with_policy("--idle", std::thread::available_parallelism().map_or(1, usize::from))
+    }
+
+    fn with_policy(policy: &str, count: usize) -> Self {
+        let spin = |_| {
+            let mut command = Command::new("chrt");
+            command.args([policy, "0", "sh", "-c", "while :; do :; done"]).stdin(Stdio::null());
+            command.spawn().expect("Debian has chrt")
         };
-        Self([spin(), spin()])
+        Self((0..count).map(spin).collect())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Miners and elected validators.
 
-use netsplit_e2e::observe_script;
+use netsplit_e2e::{BusyLoops, observe_script};
 
 use crate::{
     everywhere::{consensus, page},
@@ -18,6 +18,8 @@ fn a_split_forks_a_mined_chain_and_one_side_loses() {
 
 #[test]
 fn miners_that_withhold_blocks_fail_the_run() {
+    // Miners wake hundreds of times a second.
+    let _awake = BusyLoops::keep_cpus_awake();
     consensus::miners_that_withhold_blocks_fail_the_run(&Here::new());
 }
 
