@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the summary of a JUnit report: the slowest tests, repeated runs, skipped tests, and the counts.
+"""Prints the summary of a JUnit report: the slowest tests, repeated runs, skipped and failed tests, and the counts.
 
 A scenario notes on standard error that it was skipped, or has repeated a run (e2e/src/summary.rs).
 Usage: results.py JUNIT.xml
@@ -11,6 +11,9 @@ from xml.etree import ElementTree
 
 # The most tests that a list names: a filter may have left out a thousand.
 LISTED = 40
+# A log that is cut to its end still says why the first tests have failed.
+EXPLAINED = 4
+MESSAGE_LINES = 6
 
 
 @dataclass(frozen=True)
@@ -18,6 +21,8 @@ class Test:
     name: str
     seconds: float
     has_failed: bool
+    # The beginning of its first panic.
+    message: list[str]
     # Why it did not run.
     skipped: str | None
     repeats: int
@@ -36,6 +41,7 @@ def read(case: ElementTree.Element) -> Test:
         name=f"{case.get('classname')} {case.get('name')}",
         seconds=float(case.get("time", 0)),
         has_failed=has_failed,
+        message=case.findtext("system-err", "").partition("panicked at ")[2].splitlines()[:MESSAGE_LINES],
         skipped=reasons[0] if reasons and not has_failed else None,
         repeats=len(noted("REPEATED: ")),
     )
@@ -59,8 +65,10 @@ def main() -> None:
     )
     skipped = [f"{test.name}: {test.skipped}" for test in tests if test.skipped is not None]
     section(f"skipped: {len(skipped)}", skipped)
-    failed = sum(test.has_failed for test in ran)
-    print(f"\n{len(ran) - failed} passed, {failed} failed, {len(skipped)} skipped")
+    failed = [test for test in ran if test.has_failed]
+    for test in failed[:EXPLAINED]:
+        section(f"failed: {test.name}", test.message)
+    print(f"\n{len(ran) - len(failed)} passed, {len(failed)} failed, {len(skipped)} skipped")
 
 
 if __name__ == "__main__":
