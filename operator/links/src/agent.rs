@@ -25,7 +25,7 @@ use crate::{
     frame::{self, Frame},
     model::{Cut, CutEvidence, PeerPorts},
     probe::{ProbeError, Prober},
-    shape::{LinkUpdate, ShapeError, ShapeOptions},
+    shape::{LinkUpdate, ShapeError, ShapeOptions, system},
     track::random,
     tracker::Tracker,
 };
@@ -91,6 +91,10 @@ pub(crate) const INSPECTION: Duration = Duration::from_millis(500);
 
 /// Serves requests until the other end of `control` is closed.
 pub fn run(control: &OwnedFd, options: Options) -> Result<(), AgentError> {
+    // This thread probes N * N links just when N nodes reconnect, and the share of one node is too small for that.
+    if let Err(error) = system::raise_share() {
+        tracing::debug!(%error, "the agent keeps the priority of the nodes");
+    }
     let mut agent = Agent {
         family: options.family,
         table: CutTable::open(options.ports, options.family, options.renewal)?,

@@ -26,7 +26,9 @@ use crate::{
 pub const PACKETS_PER_SECOND: u32 = 2_000;
 /// The same while a watch is new and some of its links have too few counts.
 const NEW_PACKETS_PER_SECOND: u32 = 60_000;
+/// A watch is new for this time, and for so many rounds: on a busy machine the time can pass without one.
 const NEW: Duration = Duration::from_secs(2);
+const NEW_ROUNDS: usize = 2 * MIN_CONTROLS as usize;
 /// Pairs of one watch that are probed in one round, in addition to new ones.
 const PAIRS_PER_ROUND: usize = 256;
 /// Pairs of all watches together; beyond this limit a new watch still gets [`PAIRS_PER_ROUND`].
@@ -99,7 +101,8 @@ struct Watch {
 
 impl Watch {
     fn is_new(&self, now: Instant) -> bool {
-        now.duration_since(self.began) < NEW && self.pairs.iter().any(Pair::has_too_few)
+        let is_young = now.duration_since(self.began) < NEW || self.round <= NEW_ROUNDS;
+        is_young && self.pairs.iter().any(Pair::has_too_few)
     }
 
     /// The next pair of this round.
@@ -412,6 +415,22 @@ mod tests {
         let came = until_each_has(4 * MIN_CONTROLS);
         let most = came.iter().max().unwrap();
         assert!(*most <= 4 * MIN_CONTROLS + 2, "some links have more probes than others: {came:?}");
+    }
+
+    #[test]
+    fn a_watch_is_new_until_it_has_had_its_rounds_however_late() {
+        let [from, to] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]));
+        let pairs =
+            vec![Pair { from, to, probe: Track::default(), control: Track::default(), send_errors: 0 }];
+        let began = Instant::now();
+        let mut watch = Watch { pairs, began, until: None, next_pair: 1, round: 0, round_started: None };
+        let mut now = began + NEW;
+        for _ in 0..=NEW_ROUNDS {
+            assert!(watch.is_new(now));
+            assert_eq!(watch.next(now), Some(0));
+            now += ROUND;
+        }
+        assert!(!watch.is_new(now), "a link that carries nothing must not keep the rate high");
     }
 
     #[test]

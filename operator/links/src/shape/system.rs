@@ -1,4 +1,4 @@
-//! System calls of the shaping thread that have no safe wrapper.
+//! System calls of the agent's threads that have no safe wrapper.
 
 use std::{
     io,
@@ -10,6 +10,8 @@ const SOL_NETLINK: i32 = 270;
 const NETLINK_NO_ENOBUFS: i32 = 5;
 /// The lowest real-time priority: above every ordinary thread, and below the machine's own real-time threads.
 const PRIORITY: i32 = 1;
+/// The share of some thirty ordinary threads.
+const NICE: i32 = -15;
 /// The shortest slice that the kernel allows.
 const SLICE: Duration = Duration::from_micros(100);
 
@@ -44,6 +46,14 @@ pub(super) fn run_in_time() -> io::Result<()> {
             &raw const parameters,
         )
     };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Gives the calling thread a larger share of a busy processor. Needs the same privilege.
+#[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
+pub(crate) fn raise_share() -> io::Result<()> {
+    // SAFETY: the call takes three numbers; 0 is the calling thread.
+    let result = unsafe { nix::libc::setpriority(nix::libc::PRIO_PROCESS, 0, NICE) };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
