@@ -273,11 +273,11 @@ impl Genesis {
         let mut seen = BTreeSet::new();
         let mut supply = 0_u128;
         for (index, account) in self.accounts.iter().enumerate() {
-            checks.require(
-                seen.insert(account.address),
-                format!("accounts[{index}].address"),
-                format!("{} is listed before", account.address),
-            );
+            // There are thousands, and an address is slow to write out.
+            if !seen.insert(account.address) {
+                let text = format!("{} is listed before", account.address);
+                checks.require(false, format!("accounts[{index}].address"), text);
+            }
             supply += u128::from(account.balance);
         }
         checks.require(
