@@ -141,10 +141,12 @@ impl Lab {
             .with_context(|| format!("cannot run {}", self.netsplit.display()))?;
         ensure!(
             output.status.success(),
-            "`netsplit {}` ended with {}: {}",
+            "`netsplit {}` ended with {}: {}\n{}",
             arguments.join(" "),
             output.status,
-            String::from_utf8_lossy(&output.stderr).trim()
+            String::from_utf8_lossy(&output.stderr).trim(),
+            // The last paragraph has the reasons of a verdict.
+            String::from_utf8_lossy(&output.stdout).trim().rsplit("\n\n").next().unwrap_or_default()
         );
         Ok(output)
     }
