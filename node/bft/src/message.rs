@@ -110,7 +110,7 @@ pub struct RoundCertificate {
 pub struct Status {
     /// The height being decided: one above the last final block.
     pub height: Height,
-    /// `None` before the height's first round.
+    /// `None` before the height's first round, and from a follower that wants only blocks.
     pub round: Option<u32>,
     pub prevotes: u128,
     pub precommits: u128,

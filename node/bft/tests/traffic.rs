@@ -4,7 +4,7 @@ mod support;
 
 use std::time::Duration;
 
-use netsplit_bft::{Decision, Input, Message};
+use netsplit_bft::{Decision, Input, Message, SyncResponse};
 use netsplit_core::{Commit, Outline};
 use support::{MemoryLog, Net, chain_id, engines, peer};
 
@@ -91,6 +91,34 @@ fn a_late_block_does_not_make_all_followers_listen() {
     net.run_to(net.now + 3 * SECOND / 2);
     let is_late = |node| net.sent.iter().any(|sent| sent.0 == node && sent.2.kind() == "status");
     assert!(is_late(3) && !(5..10).any(is_late));
+}
+
+#[test]
+fn a_slow_follower_asks_for_votes_only_once_no_block_comes() {
+    let is_link = |i: usize, j: usize| i.max(j) < 4 || i.abs_diff(j) == 1;
+    let mut net = Net::mesh(engines(&[1; 4], 3, |_, _| {}), Duration::from_millis(5));
+    net.connect(is_link);
+    net.run_until(10 * SECOND, |net| net.heights() == [12; 7]);
+    net.connect(|from, to| is_link(from, to) && to != 6);
+    net.run_until(net.now + 2 * SECOND, |net| net.heights()[5] == 15);
+    net.keep_sent = true;
+
+    // It learns of block 15 from its feeder, and fetches block 13.
+    let blocks = &net.engines[5].as_ref().unwrap().app().blocks;
+    let decision = Decision { commit: blocks[14].1.clone(), outline: None };
+    let (bytes, commit) = blocks[12].clone();
+    let fetched = SyncResponse { height: 13, index: 0, total: 1, commit: Some(commit), bytes };
+    for message in [Message::Decision(decision.into()), Message::SyncResponse(fetched.into())] {
+        net.input(6, Input::Received { from: peer(5), message });
+    }
+    assert_eq!(net.heights()[6], 13);
+    for wants_votes in [false, true] {
+        net.run_to(net.now + 3 * SECOND / 2);
+        let sent = || net.sent.iter().filter(|sent| sent.0 == 6).map(|sent| &sent.2);
+        let listens = sent().any(|message| matches!(message, Message::Mute { validators: 0, .. }));
+        let asks = sent().any(|message| matches!(message, Message::Status(status) if status.round.is_some()));
+        assert_eq!([listens, asks], [wants_votes; 2]);
+    }
 }
 
 #[test]

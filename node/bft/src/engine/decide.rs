@@ -32,6 +32,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.log_body(commit.height, commit.block, block)?;
         self.log.append(&Record::Decided(commit.clone()))?;
         self.log.sync()?;
+        self.advanced_at = Some(self.now);
         self.push_decision(block, &commit);
         self.apply(block, commit)
     }

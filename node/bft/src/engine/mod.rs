@@ -7,6 +7,7 @@ mod decide;
 mod effects;
 mod follow;
 mod receive;
+mod round_state;
 mod status;
 
 use std::collections::{HashSet, VecDeque};
@@ -20,11 +21,11 @@ use malachitebft_core_types::{
 };
 use netsplit_core::{Address, Commit, Domain, Hash, Height, SecretKey, ValidatorSet};
 
+pub use self::round_state::RoundState;
 pub use self::status::MissingVotes;
 use crate::bodies::Bodies;
 use crate::certificates::Checker;
 use crate::context::{Addr, At, Ctx, Members};
-use crate::convert;
 use crate::gossip::{Gossip, Peer};
 use crate::guard::Guard;
 use crate::io::{Input, Output, PeerId};
@@ -61,6 +62,8 @@ struct Host<A, L> {
     proven_height: Height,
     /// When the last height was decided by votes or by a feeder; `None` after value sync, and after a start.
     decided_at: Option<Duration>,
+    /// When it was decided in any way.
+    advanced_at: Option<Duration>,
     now: Duration,
     timers: Timers,
     /// Inputs for the core that arose while it was busy.
@@ -88,30 +91,6 @@ struct Host<A, L> {
     round_started: Option<(Height, u32)>,
 }
 
-/// The state of the current height, for status pages and metrics.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RoundState {
-    /// The height being decided.
-    pub height: Height,
-    /// `None` before the height's first round.
-    pub round: Option<u32>,
-    /// `unstarted`, `propose`, `prevote`, `precommit` or `commit`.
-    pub step: &'static str,
-    pub proposer: Address,
-    /// Power of the prevotes and precommits held for this round, and the set's total.
-    pub prevote_power: u64,
-    pub precommit_power: u64,
-    pub total_power: u64,
-    /// Rounds of the locked and the valid block.
-    pub locked_round: Option<u32>,
-    pub valid_round: Option<u32>,
-    /// Neighbours with a session, and the greatest height that one of them has proven to decide.
-    pub peers: usize,
-    pub best_peer_height: Height,
-    /// Times that the sign guard refused a second message. Anything but 0 is a defect.
-    pub guard_refusals: u64,
-}
-
 impl<A: Application, L: LogStorage> Engine<A, L> {
     /// Touches neither log nor application; [`Self::boot`] does.
     pub fn new(config: EngineConfig, app: A, log: L) -> Self {
@@ -132,6 +111,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             last_commit,
             proven_height: 0,
             decided_at: None,
+            advanced_at: None,
             now: Duration::ZERO,
             timers: Timers::default(),
             queue: VecDeque::new(),
@@ -238,32 +218,6 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     /// The log's storage, for tests and metrics.
     pub fn log_storage(&self) -> &L {
         self.host.log.storage()
-    }
-
-    /// Height, round and step as in [`RoundState`], cheap enough to ask after every input.
-    pub fn position(&self) -> (Height, Option<u32>, &'static str) {
-        (self.height(), self.core.driver.round().as_u32(), step_name(&self.core))
-    }
-
-    pub fn round_state(&self) -> RoundState {
-        let (driver, host) = (&self.core.driver, &self.host);
-        let round = driver.round();
-        let power = |kind| driver.votes().per_round(round).map_or(0, |votes| votes.votes().weight_sum(kind));
-        let state = driver.round_state();
-        RoundState {
-            height: self.height(),
-            round: round.as_u32(),
-            step: step_name(&self.core),
-            proposer: host.members.proposer(self.height(), convert::round(round)),
-            prevote_power: power(VoteType::Prevote),
-            precommit_power: power(VoteType::Precommit),
-            total_power: host.members.set.total_power(),
-            locked_round: state.locked.as_ref().and_then(|value| value.round.as_u32()),
-            valid_round: state.valid.as_ref().and_then(|value| value.round.as_u32()),
-            peers: host.gossip.len(),
-            best_peer_height: host.proven_height + 1,
-            guard_refusals: host.guard.refused,
-        }
     }
 
     fn height(&self) -> Height {
@@ -478,17 +432,6 @@ fn new_core(address: Address, height: Height, members: Members) -> Core {
     };
     // Messages of later heights wait in this crate's own pools, so the core's queue stays empty.
     State::new(Ctx, At(height), members, params, 2, 2 * limits::VALIDATORS)
-}
-
-fn step_name(core: &Core) -> &'static str {
-    let driver = &core.driver;
-    match () {
-        () if driver.step_is_propose() => "propose",
-        () if driver.step_is_prevote() => "prevote",
-        () if driver.step_is_precommit() => "precommit",
-        () if driver.step_is_commit() => "commit",
-        () => "unstarted",
-    }
 }
 
 impl<A, L> fmt::Debug for Engine<A, L> {

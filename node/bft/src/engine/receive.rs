@@ -147,6 +147,10 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             return Ok(());
         }
         let core = certificate.to_core();
+        // Each neighbour relays it. One that still lacks it says so in its status.
+        if self.core.polka_certificate(core.round, &core.value_id).is_some() {
+            return Ok(());
+        }
         if !self.host.config.mutations.no_certificate_check && self.host.checker().polka(&core).is_err() {
             self.host.blame(from, Misbehaviour::ForgedCertificate);
             return Ok(());

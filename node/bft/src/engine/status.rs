@@ -25,6 +25,17 @@ pub struct MissingVotes {
 }
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
+    /// It is a passive follower that is only slow: its height is decided already, or its feeders keep it going. Votes
+    /// would slow it further, and each neighbour that fetches them for it. This ends when no block comes,
+    /// since validators may then need it as a path.
+    fn needs_no_votes(&self) -> bool {
+        let host = &self.host;
+        let patience = host.config.block_time + PASSIVE_GRACE * host.config.timeouts.status;
+        let is_advancing = host.advanced_at.is_some_and(|at| host.now < at + patience);
+        let is_fed = || host.gossip.iter().any(|(_, peer)| peer.pushed_height >= host.last_commit.height);
+        host.mutes.is_passive && is_advancing && (self.lag() > 0 || is_fed())
+    }
+
     fn status(&self, reply: bool) -> Status {
         let (height, round) = (self.height(), self.core.round());
         let host = &self.host;
@@ -46,7 +57,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         };
         Status {
             height,
-            round: round.as_u32(),
+            // Neighbours supply nothing to a node without a round.
+            round: round.as_u32().filter(|_| !self.needs_no_votes()),
             prevotes,
             precommits,
             has_proposal: proposals.iter().any(|p| host.bodies.get(height, &p.block).is_some()),
@@ -83,7 +95,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let late_at = host.decided_at.map(|at| at + host.config.block_time + grace);
         let left = late_at.map(|at| at.saturating_sub(host.now)).filter(|left| !left.is_zero());
         if left.is_none() {
-            self.host.mutes.late(self.height());
+            if !self.needs_no_votes() {
+                self.host.mutes.late(self.height());
+            }
             self.host.send_mutes();
             self.send_status_to_all();
         }
@@ -112,7 +126,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         if !may_ask {
             return;
         }
-        if status.height < height {
+        if status.height < height && status.round.is_some() {
             self.host.mutes.behind(&from, height);
             self.host.send_mutes();
         }
