@@ -218,6 +218,23 @@ async fn a_node_that_falls_silent_costs_only_its_share() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_transfer_that_no_node_took_adds_no_latency() {
+    let net = Net::start(2, 40);
+    net.chain.produce(Duration::from_millis(100));
+    let load = net.load(LoadConfig::new(100));
+    until(&load, "a start", |report| report.committed >= 100).await;
+    net.nodes[1].set_link(Link::Down);
+    until(&load, "4 s of drops", |report| report.dropped_total() >= 200).await;
+    let meanwhile = load.live().borrow().clone();
+    assert!(meanwhile.unanswered > 0, "{meanwhile:?}");
+    net.nodes[1].set_link(Link::Up);
+    until(&load, "each account again", |report| report.committed >= meanwhile.committed + 500).await;
+    load.stop();
+    let report = load.finish().await;
+    assert!(report.latency.max_ms < 1_000.0, "{report:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn starts_without_any_node_and_goes_on_when_one_is_there() {
     let net = Net::start(1, 10);
     net.chain.produce(Duration::from_millis(100));

@@ -318,7 +318,9 @@ impl Lane {
             match outcome {
                 Submission::Accepted(_) => accepted += 1,
                 Submission::Refused(refusal) => {
-                    if !matches!(refusal.kind, RefusalKind::Duplicate | RefusalKind::StaleNonce) {
+                    if matches!(refusal.kind, RefusalKind::Duplicate | RefusalKind::StaleNonce) {
+                        self.tracker.repeated(signed.transfer.id);
+                    } else {
                         refused_ids.push(signed.transfer.id);
                     }
                     self.refused(signed, &refusal);
@@ -366,7 +368,7 @@ impl Lane {
 
     /// The call failed: any of these may have been accepted.
     fn unanswered(&mut self, batch: &[Signed]) {
-        self.tracker.count(|counters| counters.unanswered += batch.len() as u64);
+        self.tracker.unanswered(batch.iter().map(|signed| signed.transfer.id));
         for signed in batch {
             let account = &mut self.accounts[signed.slot];
             if account.epoch == signed.epoch {

@@ -39,6 +39,34 @@ struct Flight {
     place: Place,
     sent: Instant,
     kind: Option<&'static str>,
+    first_sent: Instant,
+    custody: Custody,
+}
+
+/// Whether a node has ever had a transfer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Custody {
+    /// Its call is open, or has succeeded.
+    Assumed,
+    /// All its calls have failed. It waits for its account's next turn, which is no time of the chain.
+    Unknown,
+    /// A node has taken it before, whatever becomes of later calls.
+    Known,
+}
+
+impl Flight {
+    fn new(place: Place, sent: Instant, kind: Option<&'static str>) -> Self {
+        Self { place, sent, kind, first_sent: sent, custody: Custody::Assumed }
+    }
+
+    fn send_again(&mut self, now: Instant) {
+        if self.custody == Custody::Unknown {
+            self.sent = now;
+            self.custody = Custody::Assumed;
+        } else {
+            self.custody = Custody::Known;
+        }
+    }
 }
 
 /// When and where a transaction became final.
@@ -111,7 +139,8 @@ impl Tracker {
         let state = self.lock();
         let mut waiting = Spread::default();
         // One whose nonce the chain has passed is final, though this load's stream has not shown it.
-        for flight in state.flights.values().filter(|flight| !self.is_passed(flight)) {
+        let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
+        for flight in state.flights.values().filter(waits) {
             waiting.record(now.saturating_duration_since(flight.sent).as_micros() as u64, 1);
         }
         LoadReport {
@@ -142,16 +171,13 @@ impl Tracker {
     }
 
     /// Records transfers before they are sent, so that no block can be earlier. One that is sent again keeps
-    /// its first time.
+    /// its first time, if a node had taken it.
     pub fn sending<'a>(&self, transfers: impl Iterator<Item = (&'a SignedTransfer, usize, u64)>) {
         let sent = Instant::now();
         let mut state = self.lock();
         for (transfer, account, nonce) in transfers {
-            state.flights.entry(transfer.id).or_insert(Flight {
-                place: Place::Nonce { account, nonce },
-                sent,
-                kind: transfer.kind,
-            });
+            let first = Flight::new(Place::Nonce { account, nonce }, sent, transfer.kind);
+            state.flights.entry(transfer.id).and_modify(|flight| flight.send_again(sent)).or_insert(first);
             state.counters.submitted += 1;
         }
     }
@@ -165,16 +191,28 @@ impl Tracker {
             let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
             state.counters.commit(final_at - sent, since_start);
         } else {
-            state.flights.entry(id).or_insert(Flight {
-                place: Place::After(self.height()),
-                sent,
-                kind: None,
-            });
+            state.flights.entry(id).or_insert(Flight::new(Place::After(self.height()), sent, None));
         }
     }
 
     fn is_passed(&self, flight: &Flight) -> bool {
         matches!(flight.place, Place::Nonce { account, nonce } if nonce < self.confirmed(account))
+    }
+
+    /// The call with these has failed. One that becomes final all the same counts as any other.
+    pub fn unanswered(&self, ids: impl Iterator<Item = Id>) {
+        let mut state = self.lock();
+        for id in ids {
+            state.counters.unanswered += 1;
+            if let Some(flight) = state.flights.get_mut(&id).filter(|it| it.custody == Custody::Assumed) {
+                flight.custody = Custody::Unknown;
+            }
+        }
+    }
+
+    /// The node had this one from an earlier call.
+    pub fn repeated(&self, id: Id) {
+        self.lock().flights.entry(id).and_modify(|flight| flight.sent = flight.first_sent);
     }
 
     /// The node refused these.
