@@ -318,7 +318,7 @@ fn stalls() {
         );
         of(&faults, "{stall: {within: 1s, after: kill}}")
     };
-    for lasts in ["6s", "4700ms", "4600ms"] {
+    for lasts in ["6s", "4600ms", "4500ms"] {
         let stands = World { dead: between(5_200..11_400), ..w() };
         runs.add(&format!("another fault holds the validators for {lasts}"), &beside(lasts), stands);
     }
