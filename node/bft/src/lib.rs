@@ -25,6 +25,7 @@ mod message;
 mod mutes;
 mod pool;
 mod signing;
+mod slowdown;
 mod sync;
 mod timers;
 pub mod wal;

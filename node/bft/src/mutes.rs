@@ -5,6 +5,7 @@
 //! from it. So votes stay on the paths between validators. For itself, a follower gets each decision from its feeders.
 //!
 //! Liveness does not rest on this. A late block lifts all mutes, and the status exchange ignores them.
+//! Followers off the paths wait longer for a block; for them a [slowdown](crate::slowdown) is the sign to choose anew.
 
 use std::collections::BTreeMap;
 

@@ -78,14 +78,36 @@ fn votes_stay_on_the_path_between_validators_and_find_another_one() {
 }
 
 #[test]
-fn a_late_block_does_not_make_all_followers_listen() {
-    // The followers are a line that begins at validator 3.
-    let is_link = |i: usize, j: usize| i.max(j) < 4 || i.abs_diff(j) == 1;
+fn votes_leave_relays_that_become_slow_for_a_longer_path() {
+    // Nodes 4 and 5 each join the two pairs of validators, and so does the line from 6 to 9.
+    const PATHS: [&[usize]; 3] = [&[0, 1, 4, 2, 3], &[1, 5, 2], &[1, 6, 7, 8, 9, 2]];
+    let links = || PATHS.iter().flat_map(|path| path.windows(2));
     let mut net = Net::mesh(engines(&[1; 4], 6, |_, _| {}), Duration::from_millis(5));
-    net.connect(is_link);
+    net.connect(|i, j| links().any(|link| link == [i, j] || link == [j, i]));
     net.run_until(10 * SECOND, |net| net.heights() == [12; 10]);
+    net.slow.extend([4, 5].map(|relay| (relay, Duration::from_millis(300))));
+    net.run_until(net.now + 10 * SECOND, |net| net.heights()[0] == 19);
+    // Each block takes its half second again.
+    net.run_until(net.now + 16 * SECOND, |net| net.heights()[0] == 19 + 30);
+}
+
+/// The validators are a mesh, and the followers a line that begins at validator 3.
+fn is_in_line(i: usize, j: usize) -> bool {
+    i.max(j) < 4 || i.abs_diff(j) == 1
+}
+
+fn settled_line(followers: usize) -> Net<MemoryLog> {
+    let mut net = Net::mesh(engines(&[1; 4], followers, |_, _| {}), Duration::from_millis(5));
+    net.connect(is_in_line);
+    net.run_until(10 * SECOND, |net| net.heights() == vec![12; 4 + followers]);
+    net
+}
+
+#[test]
+fn a_late_block_does_not_make_all_followers_listen() {
+    let mut net = settled_line(6);
     net.keep_sent = true;
-    net.connect(|i, j| is_link(i, j) && i.min(j) >= 2);
+    net.connect(|i, j| is_in_line(i, j) && i.min(j) >= 2);
     // As from the last follower, when it is late.
     net.input(8, Input::Received { from: peer(9), message: Message::Mute { validators: 0, until: 64 } });
     net.run_to(net.now + 3 * SECOND / 2);
@@ -95,11 +117,8 @@ fn a_late_block_does_not_make_all_followers_listen() {
 
 #[test]
 fn a_slow_follower_asks_for_votes_only_once_no_block_comes() {
-    let is_link = |i: usize, j: usize| i.max(j) < 4 || i.abs_diff(j) == 1;
-    let mut net = Net::mesh(engines(&[1; 4], 3, |_, _| {}), Duration::from_millis(5));
-    net.connect(is_link);
-    net.run_until(10 * SECOND, |net| net.heights() == [12; 7]);
-    net.connect(|from, to| is_link(from, to) && to != 6);
+    let mut net = settled_line(3);
+    net.connect(|from, to| is_in_line(from, to) && to != 6);
     net.run_until(net.now + 2 * SECOND, |net| net.heights()[5] == 15);
     net.keep_sent = true;
 

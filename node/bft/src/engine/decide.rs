@@ -34,6 +34,9 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.log.sync()?;
         self.advanced_at = Some(self.now);
         self.push_decision(block, &commit);
+        if self.slowdown.see(commit.height, block.header.time_ms) {
+            self.mutes.lift(commit.height + 1);
+        }
         self.apply(block, commit)
     }
 

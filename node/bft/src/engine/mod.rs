@@ -32,6 +32,7 @@ use crate::io::{Input, Output, PeerId};
 use crate::message::{Message, limits};
 use crate::mutes::Mutes;
 use crate::pool::Pool;
+use crate::slowdown::Slowdown;
 use crate::sync::Sync;
 use crate::timers::{Purpose, Timers};
 use crate::wal::Log;
@@ -71,6 +72,7 @@ struct Host<A, L> {
     outputs: Vec<Output>,
     gossip: Gossip,
     mutes: Mutes,
+    slowdown: Slowdown,
     /// The validators of `last_commit`; `None` after a start or a snapshot.
     last_members: Option<Members>,
     /// This step sends a message that this node signed: sync the log first.
@@ -118,6 +120,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             outputs: Vec::new(),
             gossip,
             mutes: Mutes::new(config.validator_key.is_none()),
+            slowdown: Slowdown::new(config.block_time),
             last_members: None,
             must_sync: false,
             pool: Pool::default(),

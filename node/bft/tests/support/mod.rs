@@ -1,6 +1,7 @@
 //! A few engines on one virtual clock, with a chain that is only a list of blocks.
 #![allow(dead_code, clippy::unwrap_used)] // each test file uses a part; a panic is a failure
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -44,6 +45,8 @@ pub struct ListApp {
     pub refuses: bool,
     pub blocks: Vec<(Bytes, Commit)>,
     pub proposals: u64,
+    /// The time of [`Net`].
+    now_ms: Cell<u64>,
     pub mempool: Vec<Arc<SignedTransaction>>,
 }
 
@@ -56,6 +59,7 @@ impl ListApp {
             refuses: false,
             blocks: Vec::new(),
             proposals: 0,
+            now_ms: Cell::new(0),
             mempool: Vec::new(),
         }
     }
@@ -101,8 +105,12 @@ impl Application for ListApp {
         assert_eq!(height, self.height() + 1);
         assert_eq!(last_commit.height, self.height());
         self.proposals += 1;
-        Ok(WholeBlock::new(self.build(self.proposer, last_commit.clone(), self.proposals))
-            .expect("its roots are right"))
+        Ok(WholeBlock::new(self.build(
+            self.proposer,
+            last_commit.clone(),
+            self.now_ms.get() + self.proposals,
+        ))
+        .expect("its roots are right"))
     }
 
     fn check(&mut self, block: &WholeBlock) -> Result<Verdict, Fatal> {
@@ -197,6 +205,8 @@ pub struct Net<L> {
     pub engines: Vec<Option<Engine<ListApp, L>>>,
     pub now: Duration,
     pub latency: Duration,
+    /// What these nodes send takes this long in its place.
+    pub slow: BTreeMap<usize, Duration>,
     ids: Vec<PeerId>,
     links: Vec<(usize, usize)>,
     up: Vec<(usize, usize)>,
@@ -236,6 +246,7 @@ impl<L: LogStorage> Net<L> {
             engines: engines.into_iter().map(Some).collect(),
             now: Duration::ZERO,
             latency,
+            slow: BTreeMap::new(),
             links,
             up: Vec::new(),
             queue: BTreeMap::new(),
@@ -287,6 +298,7 @@ impl<L: LogStorage> Net<L> {
     pub fn input(&mut self, node: usize, input: Input) {
         let now = self.now;
         let Some(engine) = self.engines[node].as_mut() else { return };
+        engine.app().now_ms.set(now.as_millis() as u64);
         let outputs = engine.step(now, input).expect("step");
         self.perform(node, outputs);
     }
@@ -303,7 +315,8 @@ impl<L: LogStorage> Net<L> {
                         self.sent.push((node, to, message.clone()));
                     }
                     if self.up.contains(&(node, to)) {
-                        self.push(self.now + self.latency, Event::Deliver { to, from: node, message });
+                        let latency = self.slow.get(&node).unwrap_or(&self.latency);
+                        self.push(self.now + *latency, Event::Deliver { to, from: node, message });
                     }
                 }
                 Output::SetTimer { id, after } => self.push(self.now + after, Event::Timer { node, id }),
