@@ -213,11 +213,13 @@ impl Stall {
         let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
         let unwatched = record.unwatched();
-        let heal_ms = fault.heal_requested_at_ms.and(fault.heals_from_ms());
-        let is_given_up =
-            heal_ms.is_some_and(|heal_ms| record.now_ms >= heal_ms.saturating_add(UNWATCHED_MS));
+        // From the request, not from the planned end: a judge that was away meanwhile has read no report yet.
+        let has_waited = |wait_ms| {
+            fault.heal_requested_at_ms.is_some_and(|at_ms| record.now_ms >= at_ms.saturating_add(wait_ms))
+        };
+        let is_given_up = has_waited(UNWATCHED_MS);
         // The heal, once the blocks from before it have had their time to arrive.
-        let reported_ms = heal_ms.filter(|heal_ms| record.now_ms >= heal_ms.saturating_add(REPORT_GRACE_MS));
+        let reported_ms = fault.heals_from_ms().filter(|_| has_waited(REPORT_GRACE_MS));
         // A node whose stream is disconnected may have had the block in time.
         if let Some(offence) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
             let detail = |Offence { node, height, at_ms }| {

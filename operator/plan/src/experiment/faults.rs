@@ -351,8 +351,7 @@ impl FaultState {
             self.unanswered = self.upgraded().to_vec();
             self.is_covered = self.plan.effect.link().is_some();
         }
-        let over = |applied_at_ms: u64| now_ms >= applied_at_ms.saturating_add(self.plan.lasts_ms);
-        if self.heal_requested_at_ms.is_none() && self.applied_at_ms.is_some_and(over) {
+        if self.heals_from_ms().is_some_and(|from_ms| now_ms >= from_ms) {
             self.heal(now_ms);
         }
     }

@@ -166,9 +166,9 @@ fn an_overloaded_host_excuses_a_late_block_but_not_a_chain_that_goes_on() {
 fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
     let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [{{stall: {{within: 2s}}}}]");
     // The fault is applied at 5,105 ms, and its heal is requested at the first step after 10,105 ms.
-    let block_at = |at_ms: u64| {
+    let block_at = |at_ms: u64, asleep_ms: u64| {
         let report = move |now, observed: &mut Observed| {
-            if now == 10_100 + STEP {
+            if now == 10_100 + asleep_ms + STEP {
                 let node = &mut observed.nodes[1];
                 node.final_height += 1;
                 node.new_blocks.push(FinalBlock {
@@ -180,11 +180,14 @@ fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
                 });
             }
         };
-        let mut world = World { edit: Box::new(report), ..World::default() };
+        let asleep = Box::new(move |now| (10_100..10_100 + asleep_ms).contains(&now));
+        let mut world = World { edit: Box::new(report), asleep, ..World::default() };
         world.run(&experiment(&fields), &|_| false).verdict.expectations.remove(0).outcome
     };
-    assert_eq!(block_at(10_104), Outcome::Failed);
-    assert_eq!(block_at(10_106), Outcome::Passed);
+    assert_eq!(block_at(10_104, 0), Outcome::Failed);
+    assert_eq!(block_at(10_106, 0), Outcome::Passed);
+    // A judge that is late still waits for reports.
+    assert_ne!(block_at(10_104, 1_100), Outcome::Passed);
 }
 
 #[test]
