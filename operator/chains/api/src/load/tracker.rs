@@ -266,3 +266,25 @@ impl Tracker {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transfer_whose_answer_was_lost_keeps_its_age_only_if_the_node_had_it() {
+        let source =
+            LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
+        let tracker = Tracker::new(&source, Finals::default());
+        let transfer = SignedTransfer { id: Id([1; 32]), bytes: Vec::new().into(), kind: None };
+        let send = || tracker.sending([(&transfer, 0, 0)].into_iter());
+        let age = || tracker.lock().flights[&transfer.id].sent.elapsed().as_secs();
+        send();
+        tracker.unanswered([transfer.id].into_iter());
+        tokio::time::advance(Duration::from_secs(5)).await;
+        send();
+        assert_eq!(age(), 0);
+        tracker.repeated(transfer.id);
+        assert_eq!(age(), 5);
+    }
+}
