@@ -10,6 +10,8 @@ TOOLS  := $(CACHE)/tools
 CARGO  ?= cargo
 # What people run is built as a release; tests and lints have the profile that is quick to build (Cargo.toml).
 RELEASE := --release --locked
+# Tools are built together with these: alone, their dependencies would get other features and be compiled again.
+PROGRAMS := --package netsplit --package netsplit-node
 # With the flags that all release builds share.
 FLAGGED := scripts/release.sh
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
@@ -55,7 +57,7 @@ cometbft: ## build CometBFT from its Go module, once, and print where: for testn
 
 build: setup ## build netsplit and netsplit-node
 	@echo "building (the first time: 11 to 18 minutes on two cores)"
-	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit --package netsplit-node
+	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
 
 install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/local)
 	scripts/dist/install.sh $(BIN) "$(DESTDIR)$(PREFIX)"
@@ -154,15 +156,16 @@ test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
 sim: setup ## more seeds of the consensus simulation under each consensus (SEEDS=10000; CONSENSUS=bft|dpos|pow: only one)
+	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-sim --bin netsplit-sim
 	for consensus in $(or $(CONSENSUS),bft dpos pow); do \
 		echo "$$consensus"; \
-		$(FLAGGED) $(CARGO) run $(RELEASE) --package netsplit-sim -- $(or $(SEEDS),10000) --consensus "$$consensus" || exit; \
+		$(BIN)/netsplit-sim $(or $(SEEDS),10000) --consensus "$$consensus" || exit; \
 	done
 
 bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
 	$(call try,setup-bench)
 	$(call try,setup-chains)
-	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-bench
+	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
 soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; upgrades of real releases; searches for planted defects; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|upgrades|explore|dist|install|machines|kubernetes, SEED=2)
@@ -185,7 +188,7 @@ ifeq ($(filter-out install,$(SOAK_ONLY)),)
 	scripts/soak-install.sh
 endif
 ifeq ($(filter examples upgrades explore dist install machines kubernetes,$(SOAK_ONLY)),)
-	$(FLAGGED) $(CARGO) build $(RELEASE) --package netsplit-e2e --bins
+	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-e2e --bins
 	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
 endif
 ifeq ($(filter-out machines,$(SOAK_ONLY)),)
