@@ -23,6 +23,9 @@ const MAX_UNCLAIMED: usize = 500_000;
 /// One that a node has made is given up when it is [`LATE`], and so many later blocks lack it.
 const LOST_AFTER_BLOCKS: u64 = 300;
 
+/// A call to a node that does not run fails within this time. After a longer one, the client has waited for the node.
+const FAILS_WITHIN: Duration = Duration::from_millis(500);
+
 /// What tells that a transfer will not come any more.
 #[derive(Clone, Copy)]
 enum Place {
@@ -46,9 +49,9 @@ struct Flight {
 /// Whether a node has ever had a transfer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Custody {
-    /// Its call is open, or has succeeded.
+    /// Its call is open, has succeeded, or has hung.
     Assumed,
-    /// All its calls have failed. It waits for its account's next turn, which is no time of the chain.
+    /// All its calls have failed at once. It waits for its account's next turn, which is no time of the chain.
     Unknown,
     /// A node has taken it before, whatever becomes of later calls.
     Known,
@@ -204,7 +207,10 @@ impl Tracker {
         let mut state = self.lock();
         for id in ids {
             state.counters.unanswered += 1;
-            if let Some(flight) = state.flights.get_mut(&id).filter(|it| it.custody == Custody::Assumed) {
+            if let Some(flight) = state.flights.get_mut(&id)
+                && flight.custody == Custody::Assumed
+                && flight.sent.elapsed() < FAILS_WITHIN
+            {
                 flight.custody = Custody::Unknown;
             }
         }
@@ -272,7 +278,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_transfer_whose_answer_was_lost_keeps_its_age_only_if_the_node_had_it() {
+    async fn a_transfer_whose_answer_was_lost_keeps_its_age_if_the_node_had_it_or_hung() {
         let source =
             LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
         let tracker = Tracker::new(&source, Finals::default());
@@ -284,7 +290,11 @@ mod tests {
         tokio::time::advance(Duration::from_secs(5)).await;
         send();
         assert_eq!(age(), 0);
+        tokio::time::advance(Duration::from_secs(3)).await;
+        tracker.unanswered([transfer.id].into_iter());
+        send();
+        assert_eq!(age(), 3);
         tracker.repeated(transfer.id);
-        assert_eq!(age(), 5);
+        assert_eq!(age(), 8);
     }
 }
