@@ -75,6 +75,8 @@ pub struct EngineConfig {
     pub chain_id: Hash,
     /// `None`: a full node, which follows and relays but never signs.
     pub validator_key: Option<SecretKey>,
+    /// A full node takes votes as a validator does. That costs more than decisions, but it is ready as a path at once.
+    pub takes_all_votes: bool,
     /// The validators of the height after the application's last one.
     pub validators: ValidatorSet,
     pub timeouts: Timeouts,
@@ -98,6 +100,7 @@ impl EngineConfig {
         Self {
             chain_id,
             validator_key: None,
+            takes_all_votes: false,
             validators,
             timeouts: Timeouts::default(),
             block_time: Duration::from_millis(500),

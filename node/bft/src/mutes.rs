@@ -1,7 +1,7 @@
 //! What this node takes from which neighbour.
 //!
 //! A node that may vote takes a validator's votes and blocks from the two neighbours that were first with its vote.
-//! A follower, which has no validator key, takes them from the first one, and only while another neighbour takes them
+//! A follower, which most full nodes are, takes them from the first one, and only while another neighbour takes them
 //! from it. So votes stay on the paths between validators. For itself, a follower gets each decision from its feeders.
 //!
 //! Liveness does not rest on this. A late block lifts all mutes, and the status exchange ignores them.

@@ -77,14 +77,32 @@ fn votes_stay_on_the_path_between_validators_and_find_another_one() {
     assert!(net.blamed.is_empty() && net.sent.iter().all(|sent| sent.2.kind() != "status"));
 }
 
-#[test]
-fn votes_leave_relays_that_become_slow_for_a_longer_path() {
-    // Nodes 4 and 5 each join the two pairs of validators, and so does the line from 6 to 9.
+/// Nodes 4 and 5 each join the two pairs of validators, and so does the line from 6 to 9.
+fn settled_relays(takes_all_votes: bool) -> Net<MemoryLog> {
     const PATHS: [&[usize]; 3] = [&[0, 1, 4, 2, 3], &[1, 5, 2], &[1, 6, 7, 8, 9, 2]];
     let links = || PATHS.iter().flat_map(|path| path.windows(2));
-    let mut net = Net::mesh(engines(&[1; 4], 6, |_, _| {}), Duration::from_millis(5));
+    let engines = engines(&[1; 4], 6, |config, _| config.takes_all_votes = takes_all_votes);
+    let mut net = Net::mesh(engines, Duration::from_millis(5));
     net.connect(|i, j| links().any(|link| link == [i, j] || link == [j, i]));
     net.run_until(10 * SECOND, |net| net.heights() == [12; 10]);
+    net
+}
+
+#[test]
+fn full_nodes_that_take_all_votes_replace_silent_relays_sooner() {
+    let next_block_after = |takes_all_votes| {
+        let mut net = settled_relays(takes_all_votes);
+        let began = net.now;
+        net.slow.extend([4, 5].map(|relay| (relay, 60 * SECOND)));
+        net.run_until(began + 10 * SECOND, |net| net.heights()[0] == 13);
+        net.now.saturating_sub(began)
+    };
+    assert!(next_block_after(true) + SECOND < next_block_after(false));
+}
+
+#[test]
+fn votes_leave_relays_that_become_slow_for_a_longer_path() {
+    let mut net = settled_relays(false);
     net.slow.extend([4, 5].map(|relay| (relay, Duration::from_millis(300))));
     net.run_until(net.now + 10 * SECOND, |net| net.heights()[0] == 19);
     // Each block takes its half second again.

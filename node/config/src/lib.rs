@@ -18,6 +18,10 @@ pub use node::{
 };
 pub use problems::{ConfigError, Problem};
 
+/// With the value `1`, a full node takes all votes, as a validator does. It is a variable of the environment,
+/// since nodes of earlier releases refuse a configuration with a field that they do not know.
+pub const ALL_VOTES_VARIABLE: &str = "NETSPLIT_ALL_VOTES";
+
 /// TCP: sessions with peers. UDP: discovery.
 pub const PEER_PORT: u16 = 26600;
 /// TCP: the node's gRPC API.

@@ -119,7 +119,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             queue: VecDeque::new(),
             outputs: Vec::new(),
             gossip,
-            mutes: Mutes::new(config.validator_key.is_none()),
+            mutes: Mutes::new(config.validator_key.is_none() && !config.takes_all_votes),
             slowdown: Slowdown::new(config.block_time),
             last_members: None,
             must_sync: false,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use netsplit_bft::{EngineConfig, Timeouts};
 use netsplit_chain::Chain;
-use netsplit_config::{ConsensusParams, Genesis};
+use netsplit_config::{ALL_VOTES_VARIABLE, ConsensusParams, Genesis};
 use netsplit_core::SecretKey;
 use netsplit_store::RocksStore;
 
@@ -28,6 +28,7 @@ pub(crate) fn engine_config(
     let longest = propose_timeout_ms.max(prevote_timeout_ms).max(precommit_timeout_ms);
     let mut config = EngineConfig::new(chain.chain_id(), validators);
     config.validator_key = key;
+    config.takes_all_votes = std::env::var_os(ALL_VOTES_VARIABLE).is_some_and(|value| value == "1");
     config.block_time = ms(block_time_ms);
     config.max_block_bytes = max_block_bytes as usize;
     config.seed = rand::random();

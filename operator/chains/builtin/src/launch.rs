@@ -247,7 +247,7 @@ fn node_artifacts(
         node: node.name.clone(),
         files,
         command,
-        environment: Vec::new(),
+        environment: peers::environment(plan, node),
         admin_socket,
         start: Start::Direct,
         sidecars: Vec::new(),

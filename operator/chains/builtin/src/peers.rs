@@ -2,9 +2,11 @@
 
 use std::net::SocketAddr;
 
-use netsplit_config::{DNS_PORT, DiscoveryConfig, PEER_PORT, PeerAddress, PeerConfig, PeerLimits};
+use netsplit_config::{
+    ALL_VOTES_VARIABLE, DNS_PORT, DiscoveryConfig, PEER_PORT, PeerAddress, PeerConfig, PeerLimits,
+};
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Discovery, DiscoveryMethod};
+use netsplit_spec::{Discovery, DiscoveryMethod, Role};
 
 use super::keys::{Purpose, derive};
 use netsplit_chains::launch::{ArtifactsError, NodeHost, at_port, neighbours};
@@ -13,6 +15,22 @@ use netsplit_chains::launch::{ArtifactsError, NodeHost, at_port, neighbours};
 const SEED_NAME: &str = "seed.netsplit.test";
 /// Most nodes then have room for a newcomer.
 const INBOUND_FOR_EACH_OUTBOUND: usize = 3;
+/// Among so many nodes, a host does not feel the votes that full nodes take.
+const FEW_NODES: usize = 32;
+
+/// Where validators need relays, the full nodes of a small testnet take all votes: a spare path then works at once.
+pub(super) fn environment(plan: &TestnetPlan, node: &PlannedNode) -> Vec<(String, String)> {
+    let needs_relay = |one: &PlannedNode| {
+        plan.validators().any(|other| other.index != one.index && !one.peers.contains(&other.index))
+    };
+    // With discovery, nothing of a node may depend on the number of others: a testnet grows without restarts.
+    let is_small = plan.discovery.is_none() && plan.nodes.len() <= FEW_NODES;
+    if node.role == Role::Full && is_small && plan.validators().any(needs_relay) {
+        vec![(ALL_VOTES_VARIABLE.to_owned(), "1".to_owned())]
+    } else {
+        Vec::new()
+    }
+}
 
 pub(super) fn config(
     plan: &TestnetPlan,

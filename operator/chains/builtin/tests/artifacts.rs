@@ -58,6 +58,17 @@ fn two_validators_and_a_full_node() {
 }
 
 #[test]
+fn full_nodes_take_all_votes_only_in_a_small_testnet_whose_validators_need_relays() {
+    let takers = |full, topology| {
+        let nodes = build(&plan_testnet(&testnet(4, full, topology)));
+        nodes.iter().filter(|node| !node.environment.is_empty()).count()
+    };
+    assert_eq!(takers(28, Topology::Ring), 28);
+    assert_eq!(takers(29, Topology::Ring), 0);
+    assert_eq!(takers(2, Topology::Mesh), 0);
+}
+
+#[test]
 fn nodes_accept_their_files_and_know_each_other() {
     for topology in [Topology::Mesh, Topology::Ring, Topology::Star] {
         let plan = plan_testnet(&testnet(4, 2, topology.clone()));
