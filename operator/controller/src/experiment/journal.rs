@@ -26,6 +26,8 @@ use crate::{
 
 /// Well below the pause between two steps that counts as an overloaded host.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(700);
+/// No step waits for the verdict's write, which takes three requests if the object has a verdict already.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A state without an action is written this often: a successor continues from one that is at most this old.
 const KEEP_EVERY: Duration = Duration::from_secs(2);
 /// Longest wait until the links of healed faults are seen open.
@@ -75,11 +77,10 @@ impl Journal {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn write(&self, mut status: ExperimentStatus) -> Result<(), WriteError> {
+    async fn write(&self, mut status: ExperimentStatus, within: Duration) -> Result<(), WriteError> {
         status.observed_generation = self.generation;
         set_progress_of_verdict(&mut status.conditions);
-        let written =
-            timeout(WRITE_TIMEOUT, write_unless_over(&self.api, &self.name, &self.uid, &status)).await;
+        let written = timeout(within, write_unless_over(&self.api, &self.name, &self.uid, &status)).await;
         let mut kept = self.kept();
         kept.next = Instant::now() + KEEP_EVERY;
         match written {
@@ -103,7 +104,7 @@ impl Journal {
         status.reasons = vec!["waits for the experiment that runs on this testnet".to_owned()];
         let waits = condition("Complete", false, "Waiting", status.reasons.join("\n"), self.generation);
         set_condition(&mut status.conditions, waits);
-        if let Err(error) = self.write(status).await {
+        if let Err(error) = self.write(status, WRITE_TIMEOUT).await {
             tracing::warn!(experiment = self.name, %error, "cannot write the status");
         }
     }
@@ -116,11 +117,10 @@ impl Journal {
             sleep(LOOK_EVERY).await;
         }
         let mut status = self.ended(end);
-        let mut may_be_written = false;
         loop {
-            match self.write(status.clone()).await {
-                Err(WriteError::Over) if !may_be_written => return Finished::Before,
-                Ok(()) | Err(WriteError::Gone | WriteError::Over) => return Finished::Now,
+            match self.write(status.clone(), VERDICT_TIMEOUT).await {
+                Err(WriteError::Over) => return Finished::Before,
+                Ok(()) | Err(WriteError::Gone) => return Finished::Now,
                 // A retry would fail, too. Phase, reasons and expectations are in fields of their own.
                 Err(WriteError::TooLarge)
                     if status.outcome.take().or_else(|| status.summary.take()).is_some() =>
@@ -133,8 +133,6 @@ impl Journal {
                 }
                 Err(error) => tracing::warn!(experiment = self.name, %error, "cannot write the verdict"),
             }
-            // A write without an answer may have been stored.
-            may_be_written = true;
             tokio::select! {
                 () = sleep(PAUSE) => {}
                 () = cancel.cancelled() => return Finished::Now,
@@ -239,7 +237,7 @@ impl netsplit_engine::experiment::Journal for Writer {
             return Ok(true);
         }
         status.state = Some(self.text(state).context("cannot write the experiment's state as JSON")?);
-        match journal.write(status).await {
+        match journal.write(status, WRITE_TIMEOUT).await {
             Ok(()) => Ok(true),
             // The run ends, and heals its faults.
             Err(error @ (WriteError::Gone | WriteError::Over)) => Err(error.into()),

@@ -22,8 +22,16 @@ fn has_ended(status: &ExperimentStatus, generation: Option<i64>) -> bool {
     status.finished_at.is_some() && !(is_refused && is_corrected)
 }
 
+/// Whether both have the verdict of the same run.
+fn is_same_verdict(one: &ExperimentStatus, other: &ExperimentStatus) -> bool {
+    one.started_at.is_some()
+        && one.started_at == other.started_at
+        && one.finished_at == other.finished_at
+        && one.phase == other.phase
+}
+
 /// Replaces the status, unless the stored one says that the experiment is over: that gives
-/// [`Written::Changed`].
+/// [`Written::Changed`]. A verdict can be written again, since a write without an answer may have been stored.
 pub async fn write_unless_over(
     api: &Api<Experiment>,
     name: &str,
@@ -46,7 +54,7 @@ pub async fn write_unless_over(
     let Some(stored) = any.get_opt(name).await? else { return Ok(Written::Gone) };
     let old = stored.status.unwrap_or_default();
     if has_ended(&old, stored.metadata.generation) {
-        return Ok(Written::Changed);
+        return Ok(if is_same_verdict(&old, status) { Written::Yes } else { Written::Changed });
     }
     // The refusal of a spec that was corrected.
     write(old.finished_at).await
@@ -54,7 +62,41 @@ pub async fn write_unless_over(
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+
+    use http::{Method, Request, Response};
+    use kube::{Client, client::Body};
+    use serde_json::json;
+
     use super::*;
+
+    /// An API server whose experiment has this status, so that the test of each patch fails.
+    fn holding(status: &ExperimentStatus) -> Api<Experiment> {
+        let object = json!({ "metadata": { "uid": "1", "generation": 1 }, "spec": {}, "status": status });
+        let answer = move |request: Request<Body>| {
+            let is_patch = request.method() == Method::PATCH;
+            let code = if is_patch { 422 } else { 200 };
+            let body = if is_patch { json!({ "status": "Failure", "code": code }) } else { object.clone() };
+            let response = Response::builder().status(code).body(Body::from(body.to_string().into_bytes()));
+            async { Ok::<_, Infallible>(response.unwrap()) }
+        };
+        Api::namespaced(Client::new(tower::service_fn(answer), "n"), "n")
+    }
+
+    #[tokio::test]
+    async fn a_verdict_that_is_written_again_is_told_from_that_of_an_earlier_run() {
+        let verdict = |started_at: &str| ExperimentStatus {
+            phase: Some("Passed".to_owned()),
+            started_at: Some(started_at.to_owned()),
+            finished_at: Some("2026-01-01T00:00:09Z".to_owned()),
+            ..ExperimentStatus::default()
+        };
+        let stored = verdict("2026-01-01T00:00:00Z");
+        let api = holding(&stored);
+        assert_eq!(write_unless_over(&api, "e", "1", &stored).await.unwrap(), Written::Yes);
+        let later = verdict("2026-01-01T00:00:05Z");
+        assert_eq!(write_unless_over(&api, "e", "1", &later).await.unwrap(), Written::Changed);
+    }
 
     #[test]
     fn only_a_refused_spec_that_was_changed_runs_again() {
