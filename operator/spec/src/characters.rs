@@ -123,6 +123,10 @@ fn replacement(character: char) -> Option<Replacement> {
 /// and line; `None` if there are none.
 pub(crate) fn clean(text: &str) -> Option<(String, Vec<TextProblem>)> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    // Most texts are plain ASCII, and need no search for quotes and comments.
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\t' | b'\n' | b'\r')) {
+        return None;
+    }
     let mut cleaned = String::new();
     let mut copied = 0;
     // The count is that of the same characters on the line.

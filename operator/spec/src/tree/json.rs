@@ -139,7 +139,10 @@ impl<'t> Reader<'t> {
         let mut is_empty = true;
         loop {
             self.blanks();
-            self.mistakes.truncate(Problems::MOST_COUNTED);
+            // Further mistakes would not even be counted.
+            if self.mistakes.len() > Problems::MOST_COUNTED {
+                return Err(self.mistakes.swap_remove(Problems::MOST_COUNTED));
+            }
             let here = self.here;
             match self.peek() {
                 Some(c) if c == close => {
