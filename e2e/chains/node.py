@@ -21,6 +21,8 @@ parser.add_argument("--leader", help="HOST:PORT; without it this node makes the 
 parser.add_argument("--defect", required=True, help="`none`, or a word that `has` is called with")
 options = parser.parse_args()
 
+PADDING = b" " * 1_000_000
+
 blocks = ["genesis"]
 struck = threading.Event()
 cut_off = threading.Event()
@@ -63,9 +65,14 @@ class Api(BaseHTTPRequestHandler):
             value = {"hash": None if has("null") else block, "state": block + ("!" if has("state") else "")}
         if has("slow"):
             time.sleep(3)
-        body = json.dumps(value).encode() + b" " * (100_000_000 if has("huge") else 0)
+        body = json.dumps(value).encode()
+        # In pieces: to build 100 MB first can take longer than netsplit waits for an answer.
+        pieces = 100 if has("huge") else 0
+        length = len(body) + pieces * len(PADDING)
         try:
-            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (length, body))
+            for _ in range(pieces):
+                self.wfile.write(PADDING)
         except OSError:
             self.close_connection = True
 
