@@ -221,10 +221,36 @@ struct Sides<'a> {
 impl<'a> Sides<'a> {
     fn of(conflict: &Conflict, nodes: &'a Nodes) -> Self {
         let ((first, second), (one, other)) = (conflict.nodes, &conflict.reports);
-        Self { first: nodes.name(first), second: nodes.name(second), one: short(one), other: short(other) }
+        Self {
+            first: nodes.name(first),
+            second: nodes.name(second),
+            one: short(one, other),
+            other: short(other, one),
+        }
     }
 }
 
-fn short(id: &str) -> String {
-    id.chars().take(12).collect()
+/// The beginning of `id`; and the place where it differs from `other`, if that comes later.
+fn short(id: &str, other: &str) -> String {
+    const SHOWN: usize = 12;
+    const CONTEXT: usize = 4;
+    let part = |from: usize, length: usize| id.chars().skip(from).take(length).collect::<String>();
+    let common = id.chars().zip(other.chars()).take_while(|(ours, theirs)| ours == theirs).count();
+    if common < SHOWN {
+        return part(0, SHOWN);
+    }
+    format!("{}...{}", part(0, CONTEXT), part(common - CONTEXT, SHOWN))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_that_begin_alike_are_shown_where_they_differ() {
+        assert_eq!(short("0123456789abcdef", "1123456789abcdef"), "0123456789ab");
+        assert_eq!(short("0000000000000000a1", "0000000000000000b2"), "0000...0000a1");
+        assert_eq!(short("0123456789abcdef", "0123456789abcdef!"), "0123...cdef");
+        assert_eq!(short("0123456789abcdef!", "0123456789abcdef"), "0123...cdef!");
+    }
 }
