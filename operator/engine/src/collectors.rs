@@ -88,6 +88,7 @@ impl Collector for Load {
             not_sent: load.not_sent(),
             held_back: load.held_back(),
             waiting: load.waiting.clone(),
+            due_in_hangs: load.due_in_hangs.clone(),
         });
     }
 }

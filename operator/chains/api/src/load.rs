@@ -18,6 +18,7 @@ mod conductor;
 mod finals;
 mod follower;
 mod gate;
+mod hang;
 mod lane;
 mod report;
 mod sender;

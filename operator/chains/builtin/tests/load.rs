@@ -232,6 +232,26 @@ async fn a_transfer_that_no_node_took_adds_no_latency() {
     load.stop();
     let report = load.finish().await;
     assert!(report.latency.max_ms < 1_000.0, "{report:?}");
+    assert_eq!(report.due_in_hangs.total(), 0, "{report:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hang_counts_what_fell_due_and_its_unanswered_transfers_go_first_afterwards() {
+    // An account has its turn every 100 s.
+    let net = Net::start(2, 1_000);
+    net.chain.produce(Duration::from_millis(100));
+    let load = net.load(LoadConfig::new(10));
+    until(&load, "a start", |report| report.committed >= 10).await;
+    net.nodes[1].set_link(Link::Silent);
+    sleep(Duration::from_secs(8)).await;
+    net.nodes[1].set_link(Link::Down);
+    net.nodes[1].set_link(Link::Up);
+    sleep(Duration::from_secs(4)).await;
+    let report = load.live().borrow().clone();
+    assert!(report.unanswered > 0, "{report:?}");
+    assert_eq!(report.waiting.at_least_ms(1_000).total(), 0, "{report:?}");
+    // Five a second, from the third second until the last open call has failed.
+    assert!((30..=40).contains(&report.due_in_hangs.at_least_ms(2_000).total()), "{report:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -53,9 +53,17 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     for (_, share, limit) in limits.given() {
         // A pause of one block time is no stall, however low the limit.
         let avoided = window.avoided((limit.as_millis() as u64).max(2 * record.block_time_ms));
-        if window.worst_latency_ms(share, avoided).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0) {
+        let hung = window.due_in_hangs(limit.as_millis() as u64);
+        let is_missed_with =
+            |slow| window.worst_latency_ms(share, slow).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0);
+        if is_missed_with(avoided) {
             let why =
                 format!("{detail}; but {avoided} more were not sent, behind a backlog or during a stall");
+            return Some(Ruling::invalid(Reason::LoadNotSent, why));
+        }
+        if is_missed_with(avoided + hung) {
+            let limit = format_duration(limit);
+            let why = format!("{detail}; but {hung} fell due while their node hung for more than {limit}");
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }
     }

@@ -29,7 +29,8 @@ impl Spread {
         *self.counts.entry(bucket(latency_us)).or_default() += count;
     }
 
-    fn total(&self) -> u64 {
+    /// How many latencies it has.
+    pub fn total(&self) -> u64 {
         self.counts.values().sum()
     }
 
@@ -40,7 +41,8 @@ impl Spread {
     }
 
     /// Without the latencies below this one.
-    fn at_least_ms(&self, least_ms: u64) -> Self {
+    #[must_use]
+    pub fn at_least_ms(&self, least_ms: u64) -> Self {
         Self {
             counts: self
                 .counts
@@ -133,6 +135,8 @@ pub(crate) struct Window {
     held_back: u64,
     /// See [`Unsent`].
     unsent: Spread,
+    /// See [`LoadObserved::due_in_hangs`].
+    due_in_hangs: Spread,
     spread: Spread,
 }
 
@@ -186,9 +190,9 @@ impl LoadSeen {
         let (Some((from_ms, first)), Some((to_ms, last))) = (&self.first, &self.last) else {
             return Err(Problem::new(Reason::NoLoad, "no load ran"));
         };
+        let replaced = || Problem::new(Reason::LoadReplaced, "the load was replaced during the run");
         let spread = last.latencies.since(&first.latencies).filter(|_| !self.is_broken);
-        let mut spread = spread
-            .ok_or_else(|| Problem::new(Reason::LoadReplaced, "the load was replaced during the run"))?;
+        let mut spread = spread.ok_or_else(replaced)?;
         let waiting = self.stragglers.as_ref().map_or(&last.waiting, |stragglers| &stragglers.waiting);
         spread.add(waiting);
         if let Some(stragglers) = &self.stragglers {
@@ -203,6 +207,7 @@ impl LoadSeen {
             waiting: waiting.total(),
             held_back: last.held_back.saturating_sub(first.held_back),
             unsent: self.unsent.by_pause(),
+            due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
             spread,
         })
     }
@@ -230,6 +235,11 @@ impl Window {
     /// Transfers that were not sent when they may have taken so long: behind a backlog, or in such a pause.
     pub fn avoided(&self, slow_ms: u64) -> u64 {
         self.held_back + self.unsent.at_least_ms(slow_ms).total()
+    }
+
+    /// Transfers that fell due at a node that had hung for so long. Some of them may be [`Self::avoided`], too.
+    pub fn due_in_hangs(&self, slow_ms: u64) -> u64 {
+        self.due_in_hangs.at_least_ms(slow_ms).total()
     }
 
     /// The quantile if so many more transfers had been slower than all others; `None` if it is one of those.

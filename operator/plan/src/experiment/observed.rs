@@ -231,6 +231,9 @@ pub struct LoadObserved {
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: Spread,
+    /// The transfers that fell due while their node hung, by how long it had hung. They were sent late or never.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub due_in_hangs: Spread,
 }
 
 /// The observed state of a fault.

@@ -256,6 +256,16 @@ fn latency_does_not_pass_by_a_short_stall_in_which_nothing_could_be_sent() {
 }
 
 #[test]
+fn latency_does_not_pass_by_what_a_node_that_hung_kept_from_being_sent() {
+    let world = || loaded(|_, due, load| load.due_in_hangs.record(2_000_000, due / 4));
+    let said_of_hang = said(world(), LATENCY);
+    assert!(said_of_hang.starts_with("Invalid LoadNotSent"), "{said_of_hang}");
+    assert!(said_of_hang.contains("fell due while their node hung for more than"), "{said_of_hang}");
+    assert!(said(world(), "latency: {p90: 3s}").starts_with("Passed"), "they would have been in time");
+    assert!(said(world(), "latency: {p50: 1s}").starts_with("Passed"), "they are too few");
+}
+
+#[test]
 fn each_expectation_is_named_with_its_limits() {
     let all = [
         ("progress: {within: 2s}", "progress every 2s"),

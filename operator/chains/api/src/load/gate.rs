@@ -8,6 +8,8 @@ use tokio::sync::{Notify, watch};
 /// Between the pacer and one lane.
 pub(super) struct Gate {
     credit: AtomicU64,
+    /// Given since [`Self::newly_due`].
+    due: AtomicU64,
     closed: AtomicBool,
     wake: Notify,
     ready: watch::Sender<bool>,
@@ -17,6 +19,7 @@ impl Default for Gate {
     fn default() -> Self {
         Self {
             credit: AtomicU64::new(0),
+            due: AtomicU64::new(0),
             closed: AtomicBool::new(false),
             wake: Notify::new(),
             ready: watch::Sender::new(false),
@@ -28,8 +31,14 @@ impl Gate {
     pub fn give(&self, credit: u64) {
         if credit > 0 {
             self.credit.fetch_add(credit, Ordering::Relaxed);
+            self.due.fetch_add(credit, Ordering::Relaxed);
             self.wake.notify_one();
         }
+    }
+
+    /// The credit that was given since the last call, spent or not.
+    pub fn newly_due(&self) -> u64 {
+        self.due.swap(0, Ordering::Relaxed)
     }
 
     /// How many transfers may be sent now. Only the lane spends it, so it never shrinks unexpectedly.

@@ -1,7 +1,7 @@
 //! One node's share of a load: its accounts, their signed transfers, and at most one call that submits them.
 //! A node that answers slowly gets larger batches, up to its limit for one call.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::account::{Account, Nonce};
 use super::gate::Gate;
+use super::hang::Hang;
 use super::report::Dropped;
 use super::signer::Signer;
 use super::tracker::Tracker;
@@ -48,9 +49,9 @@ struct Signed {
 
 /// The result of a job.
 enum Done {
-    Nonce { slot: usize, result: Result<u64, ClientError> },
+    Nonce { slot: usize, called_at: Instant, result: Result<u64, ClientError> },
     Signed(Option<Vec<Signed>>),
-    Submitted { batch: Vec<Signed>, result: Result<Vec<Submission>, ClientError> },
+    Submitted { batch: Vec<Signed>, called_at: Instant, result: Result<Vec<Submission>, ClientError> },
 }
 
 pub(super) struct Lane {
@@ -63,6 +64,9 @@ pub(super) struct Lane {
     /// The slot that signs next.
     turn: usize,
     signed: VecDeque<Signed>,
+    /// Those of failed calls, by slot, until their account's nonce is known again.
+    unanswered: HashMap<usize, Vec<Signed>>,
+    hang: Hang,
     jobs: FuturesUnordered<BoxFuture<'static, Done>>,
     requesting: usize,
     signing: usize,
@@ -95,6 +99,8 @@ impl Lane {
             accounts: accounts.map(Account::new).collect(),
             turn: 0,
             signed: VecDeque::new(),
+            unanswered: HashMap::new(),
+            hang: Hang::default(),
             jobs: FuturesUnordered::new(),
             requesting: 0,
             signing: 0,
@@ -114,6 +120,7 @@ impl Lane {
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let gate = Arc::clone(&self.gate);
         loop {
+            self.count_due_in_hang();
             self.request_nonces();
             self.sign();
             self.drop_stale_credit();
@@ -131,6 +138,13 @@ impl Lane {
                 }
                 _ = checks.tick() => self.check(),
             }
+        }
+    }
+
+    fn count_due_in_hang(&self) {
+        let due = self.gate.newly_due();
+        if let Some(age) = self.hang.age().filter(|_| due > 0) {
+            self.tracker.count(|counters| counters.fall_due_in_hang(age, due));
         }
     }
 
@@ -152,9 +166,12 @@ impl Lane {
             let client = Arc::clone(&self.client);
             let wallet = Arc::clone(&self.wallet);
             let number = account.number;
+            let called_at = self.hang.call();
             self.jobs.push(
-                async move { Done::Nonce { slot, result: client.next_nonce(wallet.address(number)).await } }
-                    .boxed(),
+                async move {
+                    Done::Nonce { slot, called_at, result: client.next_nonce(wallet.address(number)).await }
+                }
+                .boxed(),
             );
         }
         if self.requesting == 0 {
@@ -256,16 +273,19 @@ impl Lane {
         let accounts = &self.accounts;
         self.tracker.sending(batch.iter().map(|s| (&s.transfer, accounts[s.slot].number, s.nonce)));
         self.submitting = true;
+        let called_at = self.hang.call();
         let client = Arc::clone(&self.client);
         let transactions = batch.iter().map(|signed| signed.transfer.bytes.clone()).collect();
         self.jobs.push(
-            async move { Done::Submitted { result: client.submit(transactions).await, batch } }.boxed(),
+            async move { Done::Submitted { result: client.submit(transactions).await, batch, called_at } }
+                .boxed(),
         );
     }
 
     fn handle(&mut self, done: Done) {
         match done {
-            Done::Nonce { slot, result } => {
+            Done::Nonce { slot, called_at, result } => {
+                self.hang.end(called_at, result.is_ok());
                 self.requesting -= 1;
                 match result {
                     Ok(next) => self.set_nonce(slot, next),
@@ -280,13 +300,14 @@ impl Lane {
                 // None when the runtime is shutting down, and this task with it.
                 self.signed.extend(signed.into_iter().flatten());
             }
-            Done::Submitted { batch, result } => {
+            Done::Submitted { batch, called_at, result } => {
+                self.hang.end(called_at, result.is_ok());
                 self.submitting = false;
                 match result {
                     Ok(outcomes) if outcomes.len() == batch.len() => self.answered(&batch, outcomes),
                     Ok(outcomes) => {
                         let (sent, got) = (batch.len(), outcomes.len());
-                        self.unanswered(&batch);
+                        self.unanswered(batch);
                         self.failed(&ClientError::Malformed {
                             node: self.client.node().to_owned(),
                             call: "submit",
@@ -294,7 +315,7 @@ impl Lane {
                         });
                     }
                     Err(error) => {
-                        self.unanswered(&batch);
+                        self.unanswered(batch);
                         self.failed(&error);
                     }
                 }
@@ -307,6 +328,17 @@ impl Lane {
         let account = &mut self.accounts[slot];
         self.tracker.confirm(account.number, next);
         account.set_nonce(next);
+        // These go first: at a low rate, their account's next turn is minutes away.
+        let mut again = Vec::new();
+        for signed in self.unanswered.remove(&slot).unwrap_or_default() {
+            if signed.nonce == account.next {
+                account.next += 1;
+                again.push(Signed { epoch: account.epoch, ..signed });
+            }
+        }
+        for signed in again.into_iter().rev() {
+            self.signed.push_front(signed);
+        }
     }
 
     fn answered(&mut self, batch: &[Signed], outcomes: Vec<Submission>) {
@@ -367,13 +399,14 @@ impl Lane {
     }
 
     /// The call failed: any of these may have been accepted.
-    fn unanswered(&mut self, batch: &[Signed]) {
+    fn unanswered(&mut self, batch: Vec<Signed>) {
         self.tracker.unanswered(batch.iter().map(|signed| signed.transfer.id));
         for signed in batch {
             let account = &mut self.accounts[signed.slot];
             if account.epoch == signed.epoch {
                 account.start_over();
             }
+            self.unanswered.entry(signed.slot).or_default().push(signed);
         }
     }
 

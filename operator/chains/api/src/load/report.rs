@@ -60,6 +60,9 @@ pub struct LoadReport {
     /// The ages of the transfers that were sent and are not final.
     #[serde(skip)]
     pub waiting: Spread,
+    /// The transfers that fell due while their node hung, by how long it had hung.
+    #[serde(skip)]
+    pub due_in_hangs: Spread,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -185,6 +188,7 @@ pub(super) struct Counters {
     pub failed: u64,
     refused: BTreeMap<RefusalKind, u64>,
     dropped: BTreeMap<Dropped, u64>,
+    due_in_hangs: Spread,
     /// Microseconds.
     latency: Histogram<u64>,
     kinds: BTreeMap<&'static str, Histogram<u64>>,
@@ -205,6 +209,7 @@ impl Counters {
             failed: 0,
             refused: BTreeMap::new(),
             dropped: BTreeMap::new(),
+            due_in_hangs: Spread::default(),
             latency: Histogram::new_with_bounds(1, limit, 3)
                 .expect("1 to an hour at three digits are valid bounds"),
             kinds: BTreeMap::new(),
@@ -218,6 +223,10 @@ impl Counters {
 
     pub fn drop_credit(&mut self, why: Dropped, count: u64) {
         *self.dropped.entry(why).or_default() += count;
+    }
+
+    pub fn fall_due_in_hang(&mut self, hang: Duration, count: u64) {
+        self.due_in_hangs.record(hang.as_micros() as u64, count);
     }
 
     pub fn commit(&mut self, latency: Duration, since_start: Duration) {
@@ -258,6 +267,7 @@ impl Counters {
             seconds: ran.as_secs_f64(),
             signatures_checked,
             latencies,
+            due_in_hangs: self.due_in_hangs.clone(),
             ..LoadReport::default()
         }
     }

@@ -7,7 +7,13 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::{Instant, sleep_until};
 
-use super::{RefusalKind, gate::Gate, report::Dropped, tracker::Tracker};
+use super::{
+    RefusalKind,
+    gate::Gate,
+    hang::{FAILS_WITHIN, Hang},
+    report::Dropped,
+    tracker::Tracker,
+};
 use crate::client::{ClientError, Id};
 
 /// Calls to one node at the same time.
@@ -44,6 +50,7 @@ impl SenderLane {
         let mut accounts = self.accounts.iter().copied().cycle();
         let mut calls = FuturesUnordered::new();
         let mut retry_at: Option<Instant> = None;
+        let mut hang = Hang::default();
         gate.set_ready();
         loop {
             let is_full = tracker.outstanding() >= self.max_in_flight;
@@ -51,7 +58,13 @@ impl SenderLane {
                 gate.spend(1);
                 tracker.count(|counters| counters.submitted += 1);
                 let account = accounts.next().unwrap_or_default();
-                calls.push(async move { (Instant::now(), sender.send(account).await) });
+                let sent = hang.call();
+                calls.push(async move { (sent, sender.send(account).await) });
+            }
+            // One that was sent has a latency of its own.
+            let unsent = gate.newly_due().min(gate.credit());
+            if let Some(age) = hang.age().filter(|_| unsent > 0 && !is_full) {
+                tracker.count(|counters| counters.fall_due_in_hang(age, unsent));
             }
             let (why, excess) = match retry_at {
                 Some(_) => (Dropped::Unreachable, gate.credit()),
@@ -68,10 +81,14 @@ impl SenderLane {
             tokio::select! {
                 () = gate.changed() => {}
                 Some((sent, answer)) = calls.next() => match answer {
-                    Ok(id) => tracker.sent(id, sent),
+                    Ok(id) => {
+                        hang.end(sent, true);
+                        tracker.sent(id, sent);
+                    }
                     Err(error) => {
                         let is_unanswered = matches!(error, ClientError::Unreachable { .. });
-                        self.give_up(&error, is_unanswered);
+                        hang.end(sent, !is_unanswered);
+                        self.give_up(&error, is_unanswered, sent.elapsed());
                         retry_at = retry_at.or(is_unanswered.then(|| Instant::now() + BACKOFF));
                     }
                 },
@@ -80,9 +97,12 @@ impl SenderLane {
         }
     }
 
-    fn give_up(&self, error: &ClientError, is_unanswered: bool) {
+    fn give_up(&self, error: &ClientError, is_unanswered: bool, waited: Duration) {
         self.tracker.count(|counters| {
             counters.given_up += 1;
+            if is_unanswered && waited >= FAILS_WITHIN {
+                counters.fall_due_in_hang(waited, 1);
+            }
             counters.last_error = Some(error.with_causes());
             if is_unanswered {
                 counters.unanswered += 1;

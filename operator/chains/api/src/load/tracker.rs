@@ -8,6 +8,7 @@ use std::time::Duration;
 use netsplit_plan::experiment::Spread;
 use tokio::time::Instant;
 
+use super::hang::FAILS_WITHIN;
 use super::report::{Counters, LoadReport};
 use super::signer::Signer;
 use super::{Final, Finals, LoadSource, SignedTransfer};
@@ -22,9 +23,6 @@ const UNCLAIMED_FOR: Duration = Duration::from_secs(6);
 const MAX_UNCLAIMED: usize = 500_000;
 /// One that a node has made is given up when it is [`LATE`], and so many later blocks lack it.
 const LOST_AFTER_BLOCKS: u64 = 300;
-
-/// A call to a node that does not run fails within this time. After a longer one, the client has waited for the node.
-const FAILS_WITHIN: Duration = Duration::from_millis(500);
 
 /// What tells that a transfer will not come any more.
 #[derive(Clone, Copy)]
@@ -51,7 +49,7 @@ struct Flight {
 enum Custody {
     /// Its call is open, has succeeded, or has hung.
     Assumed,
-    /// All its calls have failed at once. It waits for its account's next turn, which is no time of the chain.
+    /// All its calls have failed at once. It waits for its node to come back, which is no time of the chain.
     Unknown,
     /// A node has taken it before, whatever becomes of later calls.
     Known,
