@@ -56,7 +56,7 @@ pub use series::{Series, SeriesValue};
 pub use sharing::{Download, FileLimits};
 pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
-pub use topology::{Layer, Topology, neighbours};
+pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,

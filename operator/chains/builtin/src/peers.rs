@@ -6,7 +6,7 @@ use netsplit_config::{
     ALL_VOTES_VARIABLE, DNS_PORT, DiscoveryConfig, PEER_PORT, PeerAddress, PeerConfig, PeerLimits,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Discovery, DiscoveryMethod, Role};
+use netsplit_spec::{Discovery, DiscoveryMethod, LARGEST_MESH, Role};
 
 use super::keys::{Purpose, derive};
 use netsplit_chains::launch::{ArtifactsError, NodeHost, at_port, neighbours};
@@ -18,14 +18,19 @@ const INBOUND_FOR_EACH_OUTBOUND: usize = 3;
 /// Among so many nodes, a host does not feel the votes that full nodes take.
 const FEW_NODES: usize = 32;
 
-/// Where validators need relays, the full nodes of a small testnet take all votes: a spare path then works at once.
+/// Where validators need relays, or may after a cut, the full nodes of a small testnet take all votes: a spare path then works at once.
 pub(super) fn environment(plan: &TestnetPlan, node: &PlannedNode) -> Vec<(String, String)> {
     let needs_relay = |one: &PlannedNode| {
         plan.validators().any(|other| other.index != one.index && !one.peers.contains(&other.index))
     };
     // With discovery, nothing of a node may depend on the number of others: a testnet grows without restarts.
     let is_small = plan.discovery.is_none() && plan.nodes.len() <= FEW_NODES;
-    if node.role == Role::Full && is_small && plan.validators().any(needs_relay) {
+    let has_long_paths = || {
+        let mut full_nodes = plan.nodes.iter().filter(|one| one.role == Role::Full);
+        // Where the default is a mesh, another topology was chosen for its paths.
+        plan.validators().any(needs_relay) || plan.nodes.len() <= LARGEST_MESH && full_nodes.any(needs_relay)
+    };
+    if node.role == Role::Full && is_small && has_long_paths() {
         vec![(ALL_VOTES_VARIABLE.to_owned(), "1".to_owned())]
     } else {
         Vec::new()

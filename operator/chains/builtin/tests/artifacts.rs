@@ -14,7 +14,7 @@ use netsplit_chains::{AdminPlace, ArtifactsError, Launch, NodeArtifacts, NodeHos
 use netsplit_config::{AdminConfig, Genesis, NodeConfig};
 use netsplit_core::{Action, SecretKey, SignedTransaction};
 use netsplit_plan::{TestnetPlan, plan_testnet};
-use netsplit_spec::{Chain, Role, Testnet, Topology};
+use netsplit_spec::{Chain, Layer, Role, Testnet, Topology};
 
 use self::golden::{hosts, text};
 
@@ -58,7 +58,7 @@ fn two_validators_and_a_full_node() {
 }
 
 #[test]
-fn full_nodes_take_all_votes_only_in_a_small_testnet_whose_validators_need_relays() {
+fn full_nodes_take_all_votes_only_in_a_small_testnet_whose_validators_may_need_relays() {
     let takers = |full, topology| {
         let nodes = build(&plan_testnet(&testnet(4, full, topology)));
         nodes.iter().filter(|node| !node.environment.is_empty()).count()
@@ -66,6 +66,10 @@ fn full_nodes_take_all_votes_only_in_a_small_testnet_whose_validators_need_relay
     assert_eq!(takers(28, Topology::Ring), 28);
     assert_eq!(takers(29, Topology::Ring), 0);
     assert_eq!(takers(2, Topology::Mesh), 0);
+    let validators = Layer::Mesh { nodes: vec!["validator".to_owned()] };
+    let spare_path = Topology::Layers(vec![validators, Layer::Ring { nodes: Vec::new() }]);
+    assert_eq!(takers(12, spare_path.clone()), 12);
+    assert_eq!(takers(13, spare_path), 0);
 }
 
 #[test]

@@ -70,7 +70,7 @@ pub enum Layer {
 }
 
 /// A mesh costs each node in proportion to its size.
-const LARGEST_MESH: usize = 16;
+pub const LARGEST_MESH: usize = 16;
 const DEGREE: u32 = 8;
 const LIGHT_DEGREE: usize = 3;
 
