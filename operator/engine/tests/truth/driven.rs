@@ -125,10 +125,10 @@ pub fn play(world: &World) -> Played {
         tokio::spawn(Arc::clone(&shared).make_blocks());
         let stored = Stored::default();
         let away = world.takeover.clone().unwrap_or(LONGEST_MS..LONGEST_MS);
-        let mut has_ended = operate(world, &shared, &stored, away.start).await;
+        let mut has_ended = Box::pin(operate(world, &shared, &stored, away.start)).await;
         if !has_ended {
             sleep(Duration::from_millis(away.end - away.start)).await;
-            has_ended = operate(world, &shared, &stored, LONGEST_MS).await;
+            has_ended = Box::pin(operate(world, &shared, &stored, LONGEST_MS)).await;
         }
         let state = stored.read().expect("the run has begun");
         assert!(has_ended, "no verdict in {world:?}: {:#?}", state.timeline());
