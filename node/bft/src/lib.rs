@@ -24,6 +24,7 @@ mod io;
 mod message;
 mod mutes;
 mod pool;
+mod search;
 mod signing;
 mod slowdown;
 mod sync;

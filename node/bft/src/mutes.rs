@@ -5,7 +5,8 @@
 //! from it. So votes stay on the paths between validators. For itself, a follower gets each decision from its feeders.
 //!
 //! Liveness does not rest on this. A late block lifts all mutes, and the status exchange ignores them.
-//! Followers off the paths wait longer for a block; for them a [slowdown](crate::slowdown) is the sign to choose anew.
+//! Followers off the paths wait longer for a block; for them a [search](crate::search) or a
+//! [slowdown](crate::slowdown) is the sign to choose anew.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ const CALM: Height = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Mutes {
-    is_follower: bool,
+    pub is_follower: bool,
     /// By the validator's index.
     sources: BTreeMap<usize, Vec<PeerId>>,
     /// The validators whose sources were complete when this height began. Only they are muted.

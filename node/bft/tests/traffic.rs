@@ -78,31 +78,58 @@ fn votes_stay_on_the_path_between_validators_and_find_another_one() {
 }
 
 /// Nodes 4 and 5 each join the two pairs of validators, and so does the line from 6 to 9.
-fn settled_relays(takes_all_votes: bool) -> Net<MemoryLog> {
+fn settled_relays() -> Net<MemoryLog> {
     const PATHS: [&[usize]; 3] = [&[0, 1, 4, 2, 3], &[1, 5, 2], &[1, 6, 7, 8, 9, 2]];
     let links = || PATHS.iter().flat_map(|path| path.windows(2));
-    let engines = engines(&[1; 4], 6, |config, _| config.takes_all_votes = takes_all_votes);
-    let mut net = Net::mesh(engines, Duration::from_millis(5));
+    let mut net = Net::mesh(engines(&[1; 4], 6, |_, _| {}), Duration::from_millis(5));
     net.connect(|i, j| links().any(|link| link == [i, j] || link == [j, i]));
     net.run_until(10 * SECOND, |net| net.heights() == [12; 10]);
     net
 }
 
-#[test]
-fn full_nodes_that_take_all_votes_replace_silent_relays_sooner() {
-    let next_block_after = |takes_all_votes| {
-        let mut net = settled_relays(takes_all_votes);
-        let began = net.now;
-        net.slow.extend([4, 5].map(|relay| (relay, 60 * SECOND)));
-        net.run_until(began + 10 * SECOND, |net| net.heights()[0] == 13);
-        net.now.saturating_sub(began)
+/// The time to two more blocks on all nodes, once the links between the two pairs of validators fall silent or break
+/// this long after a block. A line of 16 full nodes joins the pairs, too.
+fn blocks_over_spare_path(takes_all_votes: bool, after: Duration, is_silent: bool) -> Duration {
+    let is_spare = |i: usize, j: usize| match (i.min(j), i.max(j)) {
+        (0, 4) | (1, 4) | (2, 19) | (3, 19) => true,
+        (low, high) => low >= 4 && high == low + 1,
     };
-    assert!(next_block_after(true) + SECOND < next_block_after(false));
+    let crosses = |i: usize, j: usize| i.max(j) < 4 && i / 2 != j / 2;
+    let engines = engines(&[1; 4], 16, |config, _| config.takes_all_votes = takes_all_votes);
+    let mut net = Net::mesh(engines, Duration::from_millis(2));
+    net.connect(|i, j| i.max(j) < 4 || is_spare(i, j));
+    net.run_until(10 * SECOND, |net| net.heights() == [12; 20]);
+    net.run_to(net.now + after);
+    if is_silent {
+        net.silent =
+            (0..4).flat_map(|i| (0..4).map(move |j| (i, j))).filter(|(i, j)| crosses(*i, *j)).collect();
+    } else {
+        net.connect(|i, j| i.max(j) < 4 && !crosses(i, j) || is_spare(i, j));
+    }
+    let began = net.now;
+    net.run_until(began + 10 * SECOND, |net| net.heights().iter().all(|height| *height >= 14));
+    assert!(net.blamed.is_empty());
+    net.now.saturating_sub(began)
+}
+
+#[test]
+fn followers_become_a_path_as_soon_as_full_nodes_that_take_all_votes() {
+    // The later cuts fall into the next round.
+    for after_ms in [0, 480, 488] {
+        for is_silent in [true, false] {
+            let took = |takes_all_votes| {
+                blocks_over_spare_path(takes_all_votes, Duration::from_millis(after_ms), is_silent)
+            };
+            let followers = took(false);
+            let takers = took(true);
+            assert!(followers < takers + SECOND / 5, "{after_ms} ms, {is_silent}: {followers:?}, {takers:?}");
+        }
+    }
 }
 
 #[test]
 fn votes_leave_relays_that_become_slow_for_a_longer_path() {
-    let mut net = settled_relays(false);
+    let mut net = settled_relays();
     net.slow.extend([4, 5].map(|relay| (relay, Duration::from_millis(300))));
     net.run_until(net.now + 10 * SECOND, |net| net.heights()[0] == 19);
     // Each block takes its half second again.
@@ -122,13 +149,13 @@ fn settled_line(followers: usize) -> Net<MemoryLog> {
 }
 
 #[test]
-fn a_late_block_does_not_make_all_followers_listen() {
+fn a_lost_round_does_not_make_all_followers_listen() {
     let mut net = settled_line(6);
     net.keep_sent = true;
-    net.connect(|i, j| is_in_line(i, j) && i.min(j) >= 2);
+    net.connect(|i, j| is_in_line(i, j) && i.min(j) >= 1);
     // As from the last follower, when it is late.
     net.input(8, Input::Received { from: peer(9), message: Message::Mute { validators: 0, until: 64 } });
-    net.run_to(net.now + 3 * SECOND / 2);
+    net.run_to(net.now + 8 * SECOND);
     let is_late = |node| net.sent.iter().any(|sent| sent.0 == node && sent.2.kind() == "status");
     assert!(is_late(3) && !(5..10).any(is_late));
 }

@@ -32,6 +32,7 @@ use crate::io::{Input, Output, PeerId};
 use crate::message::{Message, limits};
 use crate::mutes::Mutes;
 use crate::pool::Pool;
+use crate::search::Searches;
 use crate::slowdown::Slowdown;
 use crate::sync::Sync;
 use crate::timers::{Purpose, Timers};
@@ -72,6 +73,7 @@ struct Host<A, L> {
     outputs: Vec<Output>,
     gossip: Gossip,
     mutes: Mutes,
+    searches: Searches,
     slowdown: Slowdown,
     /// The validators of `last_commit`; `None` after a start or a snapshot.
     last_members: Option<Members>,
@@ -120,6 +122,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             outputs: Vec::new(),
             gossip,
             mutes: Mutes::new(config.validator_key.is_none() && !config.takes_all_votes),
+            searches: Searches::default(),
             slowdown: Slowdown::new(config.block_time),
             last_members: None,
             must_sync: false,

@@ -10,6 +10,7 @@ use super::Engine;
 use crate::convert;
 use crate::io::PeerId;
 use crate::message::{Message, PolkaCertificate, RoundCertificate, Status, SyncResponse};
+use crate::search::lacks_quorum;
 use crate::timers::Purpose;
 use crate::{Application, LogStorage};
 
@@ -33,7 +34,11 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let patience = host.config.block_time + PASSIVE_GRACE * host.config.timeouts.status;
         let is_advancing = host.advanced_at.is_some_and(|at| host.now < at + patience);
         let is_fed = || host.gossip.iter().any(|(_, peer)| peer.pushed_height >= host.last_commit.height);
-        host.mutes.is_passive && is_advancing && (self.lag() > 0 || is_fed())
+        host.mutes.is_passive && !self.is_searching() && is_advancing && (self.lag() > 0 || is_fed())
+    }
+
+    fn is_searching(&self) -> bool {
+        self.host.searches.is_on(self.height())
     }
 
     fn status(&self, reply: bool) -> Status {
@@ -93,7 +98,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let every = host.config.timeouts.status;
         let grace = if host.mutes.is_passive { PASSIVE_GRACE * every } else { every / 2 };
         let late_at = host.decided_at.map(|at| at + host.config.block_time + grace);
-        let left = late_at.map(|at| at.saturating_sub(host.now)).filter(|left| !left.is_zero());
+        let left = late_at
+            .map(|at| at.saturating_sub(host.now))
+            .filter(|left| !left.is_zero() && !self.is_searching());
         if left.is_none() {
             if !self.needs_no_votes() {
                 self.host.mutes.late(self.height());
@@ -106,9 +113,27 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 
     fn send_status_to_all(&mut self) {
         let status = self.status(false);
+        if let Some(round) = status.round.filter(|_| lacks_quorum(&status, &self.host.members.set)) {
+            for vote in self.host.pool.missing(status.height, round, 0, 0) {
+                self.host.gossip.spread(Message::Vote(vote), None);
+            }
+        }
         let peers: Vec<PeerId> = self.host.gossip.iter().map(|(id, _)| *id).collect();
         for peer in peers {
             self.host.gossip.direct(peer, Message::Status(status));
+        }
+    }
+
+    /// Joins a [search](crate::search), if the neighbour's status is part of one.
+    fn join_search(&mut self, status: &Status) {
+        let height = self.height();
+        let host = &mut self.host;
+        // A new session exchanges statuses at any time, also in the middle of a sound round.
+        let due_at = host.advanced_at.map(|at| at + host.config.block_time);
+        let is_due = due_at.is_some_and(|at| host.now >= at);
+        let is_asked = status.height == height && !status.reply && lacks_quorum(status, &host.members.set);
+        if host.mutes.is_follower && is_due && is_asked && host.searches.begin(height) {
+            self.send_status_if_late();
         }
     }
 
@@ -130,6 +155,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             self.host.mutes.behind(&from, height);
             self.host.send_mutes();
         }
+        self.join_search(status);
         // A neighbour that is behind has to learn that at once.
         if status.reply || status.height < height {
             self.send_status(from, false);

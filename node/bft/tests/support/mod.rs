@@ -207,6 +207,8 @@ pub struct Net<L> {
     pub latency: Duration,
     /// What these nodes send takes this long in its place.
     pub slow: BTreeMap<usize, Duration>,
+    /// What is sent over these links is lost, and their sessions stay up.
+    pub silent: Vec<(usize, usize)>,
     ids: Vec<PeerId>,
     links: Vec<(usize, usize)>,
     up: Vec<(usize, usize)>,
@@ -247,6 +249,7 @@ impl<L: LogStorage> Net<L> {
             now: Duration::ZERO,
             latency,
             slow: BTreeMap::new(),
+            silent: Vec::new(),
             links,
             up: Vec::new(),
             queue: BTreeMap::new(),
@@ -314,7 +317,7 @@ impl<L: LogStorage> Net<L> {
                     if self.keep_sent {
                         self.sent.push((node, to, message.clone()));
                     }
-                    if self.up.contains(&(node, to)) {
+                    if self.up.contains(&(node, to)) && !self.silent.contains(&(node, to)) {
                         let latency = self.slow.get(&node).unwrap_or(&self.latency);
                         self.push(self.now + *latency, Event::Deliver { to, from: node, message });
                     }
