@@ -8,33 +8,34 @@ use netsplit_core::{Height, ValidatorSet};
 
 use crate::message::Status;
 
-/// Searches that may follow each other at once.
-const BURST: Height = 4;
-/// Heights after which one more may. A search floods two heights with votes, and a busy host, slow links or a lying
-/// neighbour would ask for one at each height.
-const REFILL: Height = 16;
+/// Searches that may follow each other without a rest. Each floods two heights with votes. On a busy host that causes
+/// the next one, and slow links or a lying neighbour would ask for one at each height.
+const BURST: u32 = 4;
+/// So many heights in a row without a request are a rest.
+const REST: Height = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Searches {
-    last: Option<Height>,
-    /// The height from which a whole burst is allowed again.
-    rested_at: Height,
+    /// The last height at which one was asked for.
+    asked_at: Height,
+    /// At how many heights since the last rest.
+    streak: u32,
 }
 
 impl Searches {
     /// Whether a search begins: there is none at this height yet, and not too many came before.
     pub fn begin(&mut self, height: Height) -> bool {
-        let rested_at = self.rested_at.max(height) + REFILL;
-        if self.is_on(height) || rested_at > height + BURST * REFILL {
+        if height == self.asked_at {
             return false;
         }
-        self.last = Some(height);
-        self.rested_at = rested_at;
-        true
+        let is_rested = height > self.asked_at + REST;
+        self.streak = if is_rested { 1 } else { self.streak.saturating_add(1) };
+        self.asked_at = height;
+        self.is_on(height)
     }
 
     pub fn is_on(&self, height: Height) -> bool {
-        self.last == Some(height)
+        height == self.asked_at && self.streak <= BURST
     }
 }
 
@@ -53,11 +54,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn searches_at_every_height_are_limited_after_a_burst() {
-        let mut searches = Searches::default();
-        let asked_twice = (10..60).flat_map(|height| [height; 2]);
-        let begun: Vec<Height> = asked_twice.filter(|height| searches.begin(*height)).collect();
-        assert_eq!(begun, [10, 11, 12, 13, 26, 42, 58]);
-        assert!((200..204).all(|height| searches.begin(height)));
+    fn only_searches_without_a_rest_are_limited() {
+        let begun = |step| {
+            let mut searches = Searches::default();
+            let asked_twice = (10..30).step_by(step).chain([32]).flat_map(|height| [height; 2]);
+            asked_twice.filter(|height| searches.begin(*height)).collect::<Vec<Height>>()
+        };
+        assert_eq!(begun(1), [10, 11, 12, 13, 32]);
+        assert_eq!(begun(2), [10, 12, 14, 16, 32]);
+        assert_eq!(begun(3), [10, 13, 16, 19, 22, 25, 28, 32]);
     }
 }
