@@ -53,7 +53,10 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     for (_, share, limit) in limits.given() {
         // A pause of one block time is no stall, however low the limit.
         let avoided = window.avoided((limit.as_millis() as u64).max(2 * record.block_time_ms));
-        let hung = window.due_in_hangs(limit.as_millis() as u64);
+        // After the hang, a transfer would still have had to become final.
+        let spare_ms =
+            (limit.as_millis() as u64).saturating_sub(window.latency_ms(share).unwrap_or(0.0) as u64);
+        let hung = window.due_in_hangs(spare_ms);
         let is_missed_with =
             |slow| window.worst_latency_ms(share, slow).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0);
         if is_missed_with(avoided) {
@@ -62,8 +65,10 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }
         if is_missed_with(avoided + hung) {
-            let limit = format_duration(limit);
-            let why = format!("{detail}; but {hung} fell due while their node hung for more than {limit}");
+            let why = format!(
+                "{detail}; but {hung} fell due while their node hung for more than the {spare_ms} ms that this leaves of {}",
+                format_duration(limit)
+            );
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }
     }

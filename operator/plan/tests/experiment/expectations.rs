@@ -263,6 +263,8 @@ fn latency_does_not_pass_by_what_a_node_that_hung_kept_from_being_sent() {
     assert!(said_of_hang.contains("fell due while their node hung for more than"), "{said_of_hang}");
     assert!(said(world(), "latency: {p90: 3s}").starts_with("Passed"), "they would have been in time");
     assert!(said(world(), "latency: {p50: 1s}").starts_with("Passed"), "they are too few");
+    let just_above = said(world(), "latency: {p90: 2090ms}");
+    assert!(just_above.starts_with("Invalid LoadNotSent"), "finality takes time, too: {just_above}");
 }
 
 #[test]

@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// A call to a node that does not run fails within this time. After a longer one, the client has waited for the node.
 pub(super) const FAILS_WITHIN: Duration = Duration::from_millis(500);
+/// Any call may take this long.
+const NOTICED_AFTER: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(super) struct Hang {
@@ -43,7 +45,7 @@ impl Hang {
 
     /// `None` while the node answers in time, or is down.
     pub fn age(&self) -> Option<Duration> {
-        self.since.map(|since| since.elapsed()).filter(|age| *age >= FAILS_WITHIN)
+        self.since.map(|since| since.elapsed()).filter(|age| *age >= NOTICED_AFTER)
     }
 }
 
@@ -71,8 +73,8 @@ mod tests {
         assert_eq!(hang.age(), None);
 
         let slow = hang.call();
-        advance(SECOND).await;
-        assert_eq!(hang.age(), Some(SECOND));
+        advance(SECOND / 10).await;
+        assert_eq!(hang.age(), Some(SECOND / 10));
         hang.end(slow, true);
         advance(SECOND).await;
         assert_eq!(hang.age(), None);
