@@ -68,7 +68,7 @@ pub fn a_chain_that_stood_before_the_fault_is_invalid(place: &impl Place) {
     let (code, outcome) = lab.experiment(&file);
     let words = outcome.words();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{words}");
-    assert!(words.contains("not making progress before the fault"), "{words}");
+    assert!(words.contains("not making progress in the baseline"), "{words}");
     assert!(outcome.faults.is_empty(), "nothing was broken: {:?}", outcome.faults);
     assert!(lab.try_status("hand").is_some(), "a testnet that `run` did not start stays");
 }

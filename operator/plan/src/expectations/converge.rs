@@ -6,13 +6,7 @@ use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{
-    Branches, Reason,
-    evidence::{Need, not_watched},
-    log::seconds,
-    record::Record,
-    span::Span,
-};
+use crate::experiment::{Branches, Reason, evidence::Need, log::seconds, record::Record, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Converge {
@@ -82,7 +76,9 @@ impl Converge {
             return is_met.then(|| Ruling::passed(evidence, agree, Some(window.lasts_ms())));
         }
         let detail = match absent {
-            Some(node) if !node.is_known_down() => return Some(Ruling::lacks(not_watched(&[node]))),
+            Some(node) if !node.is_known_down() => {
+                return Some(Ruling::lacks(record.not_watched(&[node], window)));
+            }
             Some(node) => format!("{} does not run", node.name),
             None if agreed > self.target => agree,
             None => format!("{agree}, and on none above {}", self.target),

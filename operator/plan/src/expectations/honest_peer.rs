@@ -6,13 +6,7 @@ use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{
-    Observed, Reason,
-    evidence::{Need, not_watched},
-    log::seconds,
-    record::Record,
-    span::Span,
-};
+use crate::experiment::{Observed, Reason, evidence::Need, log::seconds, record::Record, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
@@ -68,17 +62,12 @@ impl HonestPeer {
         if lacked_ms <= self.within_ms {
             return None;
         }
+        let window = Span::new(since_ms, record.now_ms);
         if node.up && !node.following {
-            return Some(Ruling::lacks(not_watched(&[node])));
+            return Some(Ruling::lacks(record.not_watched(&[node], window)));
         }
         let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
-        Some(Ruling::missed(
-            record,
-            Span::new(since_ms, record.now_ms),
-            Reason::NoHonestPeer,
-            detail,
-            Some(lacked_ms),
-        ))
+        Some(Ruling::missed(record, window, Reason::NoHonestPeer, detail, Some(lacked_ms)))
     }
 
     /// The run goes on until each node has a peer, or its time is over.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
-    evidence::{Need, not_watched},
+    evidence::Need,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
     record::Record,
@@ -99,7 +99,7 @@ impl Progress {
         // That node may have had the blocks that no other reported.
         let unwatched = record.gaps.nodes(pause).next().map(|node| &record.nodes.list[node]);
         if let Some(node) = unwatched.or(record.unwatched().filter(|_| pause.to_ms == record.now_ms)) {
-            return Ruling::lacks(not_watched(&[node]));
+            return Ruling::lacks(record.not_watched(&[node], pause));
         }
         let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
         Ruling::missed(record, pause, Reason::NoBlockFinalized, detail, Some(pause.lasts_ms()))

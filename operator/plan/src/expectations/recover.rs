@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{
     Reason,
-    evidence::{Need, not_watched},
+    evidence::Need,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
@@ -185,7 +185,8 @@ impl Recover {
         let Some(worst) = sure.iter().max_by_key(|one| one.took_ms().unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
             let nodes: Vec<_> = unsure.iter().map(node).collect();
-            return is_given_up.then(|| Ruling::lacks(not_watched(&nodes)));
+            return is_given_up
+                .then(|| Ruling::lacks(record.not_watched(&nodes, Span::new(healed_ms, record.now_ms))));
         };
         if let Some(node) = self.untimed {
             return Some(Ruling::lacks(record.untimed(node)));

@@ -5,6 +5,7 @@ use super::{
     nodes::NodeState,
     reason::{Problem, Reason},
     record::Record,
+    span::Span,
 };
 
 /// The record has what was needed. Only [`Record::evidence`] makes one, and nothing passes without one.
@@ -52,7 +53,7 @@ impl Record<'_> {
                 );
                 Problem::new(Reason::HealNotProven, text)
             }),
-            Need::Streams => self.unwatched().map(|node| not_watched(&[node])),
+            Need::Streams => self.unwatched().map(|node| self.not_watched(&[node], self.lately())),
             Need::Driven { longest_gap_ms } => {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
                 Some(self.not_driven(gap))
@@ -71,10 +72,8 @@ impl Record<'_> {
         let silent = running().filter(|(index, _)| self.closing.audited_height(*index).is_none());
         let silent = listed(silent.map(|(_, node)| node.name.clone()));
         if !silent.is_empty() {
-            return Some(Problem::new(
-                Reason::NodeNotWatched,
-                format!("{silent} did not answer the closing audit"),
-            ));
+            let text = format!("{silent} did not answer the closing audit");
+            return Some(self.unanswered(text, self.lately()));
         }
         let behind = running().filter_map(|(index, node)| {
             let height = self.closing.audited_height(index)?.min(node.height);
@@ -88,14 +87,22 @@ impl Record<'_> {
             Problem::new(Reason::BlocksNotCompared, text)
         })
     }
-}
 
-/// Why the silence of these nodes says nothing.
-pub(crate) fn not_watched(nodes: &[&NodeState]) -> Problem {
-    let names = listed(nodes.iter().map(|node| node.name.clone()));
-    if nodes.iter().all(|node| node.outran_stream) {
-        let text = format!("{names} made blocks faster than netsplit could read them");
-        return Problem::new(Reason::ObserverBehind, text);
+    /// Why the silence of these nodes in this time says nothing.
+    pub fn not_watched(&self, nodes: &[&NodeState], window: Span) -> Problem {
+        let names = listed(nodes.iter().map(|node| node.name.clone()));
+        if nodes.iter().all(|node| node.outran_stream) {
+            let text = format!("{names} made blocks faster than netsplit could read them");
+            return Problem::new(Reason::ObserverBehind, text);
+        }
+        self.unanswered(format!("the block stream of {names} was disconnected"), window)
     }
-    Problem::new(Reason::NodeNotWatched, format!("the block stream of {names} was disconnected"))
+
+    /// A node that gets no processor, or is paused by hand, looks like one that hangs, and the user has to mend something else.
+    fn unanswered(&self, text: String, window: Span) -> Problem {
+        match self.excuse_of_delay(window).filter(|excuse| excuse.reason != Reason::RunNotWatched) {
+            Some(excuse) => Problem::new(excuse.reason, format!("{}; {text}", excuse.text)),
+            None => Problem::new(Reason::NodeNotWatched, text),
+        }
+    }
 }

@@ -376,9 +376,11 @@ impl State {
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
             let was_pending = self.phase == Phase::Pending;
-            self.move_on(log, height_before);
+            self.move_on(log, height_before, &observed.other_faults);
             if was_pending && self.phase != Phase::Pending && !self.is_plain() {
-                Others::note_earlier(log, self.started_ms, &observed.other_faults);
+                for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
+                    log.note(TimelineKind::Note, earlier);
+                }
             }
             self.note_affected();
         }

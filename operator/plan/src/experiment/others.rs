@@ -62,13 +62,11 @@ impl Others {
     }
 
     /// Names those that are conditions of the run: its files do not, and a repeat would lack them.
-    pub fn note_earlier(log: &mut Log, started_ms: u64, faults: &[OtherFault]) {
-        for fault in
-            faults.iter().filter(|fault| fault.applied_at_ms < started_ms && fault.healed_at_ms.is_none())
-        {
-            let text = format!("a fault from before this run is in force: {}", fault.description);
-            log.note(TimelineKind::Note, text);
-        }
+    pub fn earlier(started_ms: u64, faults: &[OtherFault]) -> impl Iterator<Item = String> {
+        faults
+            .iter()
+            .filter(move |fault| fault.applied_at_ms < started_ms && fault.healed_at_ms.is_none())
+            .map(|fault| format!("a fault from before this run is in force: {}", fault.description))
     }
 
     /// The first that was in force for a part of this time.

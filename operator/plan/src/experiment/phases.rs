@@ -5,6 +5,8 @@ use super::evidence::Need;
 use super::faults::FaultState;
 use super::limits::{BASELINE_WAIT_MS, EXIT_GRACE_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
+use super::observed::OtherFault;
+use super::others::Others;
 use super::reason::{Problem, Reason};
 use super::record::Record;
 use super::span::Span;
@@ -18,13 +20,13 @@ impl State {
     }
 
     /// Several phases may pass in one step. `height_before` is the chain's height at the last one.
-    pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64) {
+    pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, others: &[OtherFault]) {
         let could_begin_faults = self.phase == Phase::Running && height_before > 0;
         if self.phase == Phase::Pending {
             self.pending(log);
         }
         if self.phase == Phase::Baseline {
-            self.baseline(log);
+            self.baseline(log, others);
         }
         if matches!(self.phase, Phase::Running | Phase::Recovering)
             && let Some(zero_ms) = self.zero_ms
@@ -64,7 +66,7 @@ impl State {
         }
     }
 
-    fn baseline(&mut self, log: &mut Log) {
+    fn baseline(&mut self, log: &mut Log, others: &[OtherFault]) {
         let now_ms = log.now_ms;
         let began_ms = self.zero_ms.unwrap_or(now_ms);
         let waited_ms = now_ms.saturating_sub(began_ms);
@@ -85,18 +87,34 @@ impl State {
         }
         let most_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms);
         if waited_ms > self.baseline_ms.saturating_add(most_ms) {
-            let node = stalled.map_or("no node runs".to_owned(), |(node, _)| {
-                format!("no new final block on {}", node.name)
-            });
-            let why = format!(
-                "the chain was not making progress before the fault, so the run proves nothing: {node} after {}",
-                seconds(waited_ms)
-            );
-            let problem = match self.record(now_ms, false).excuse(Span::new(began_ms, now_ms)) {
-                Some(excuse) => Problem::new(excuse.reason, format!("{}; {why}", excuse.text)),
-                None => Problem::new(Reason::NoProgressInBaseline, why),
+            let waited = seconds(waited_ms);
+            let seen = match stalled {
+                None => format!("no node runs after {waited}"),
+                Some((node, height)) => match node.last_final_at_ms.filter(|_| node.height > *height) {
+                    None => format!("no new final block on {} after {waited}", node.name),
+                    Some(last_ms) => format!(
+                        "after {waited}, the last final block on {} was {} old (limit {})",
+                        node.name,
+                        seconds(now_ms.saturating_sub(last_ms)),
+                        seconds(fresh_ms)
+                    ),
+                },
             };
+            let problem = self.lack_of_progress(Span::new(began_ms, now_ms), &seen, others);
             self.end(End::Invalid(vec![problem]));
+        }
+    }
+
+    /// A fault from before the run is a likelier cause than the host, and the user can heal it.
+    fn lack_of_progress(&self, baseline: Span, seen: &str, others: &[OtherFault]) -> Problem {
+        let why =
+            format!("a node was not making progress in the baseline, so the run proves nothing: {seen}");
+        if let Some(earlier) = Others::earlier(self.started_ms, others).next() {
+            return Problem::new(Reason::NoProgressInBaseline, format!("{why}; {earlier}"));
+        }
+        match self.record(baseline.to_ms, false).excuse(baseline) {
+            Some(excuse) => Problem::new(excuse.reason, format!("{}; {why}", excuse.text)),
+            None => Problem::new(Reason::NoProgressInBaseline, why),
         }
     }
 

@@ -50,6 +50,11 @@ impl Record<'_> {
         Span::new(self.zero_ms, self.now_ms)
     }
 
+    /// As long back as a node is waited for that is not watched.
+    pub fn lately(&self) -> Span {
+        Span::new(self.now_ms.saturating_sub(UNWATCHED_MS), self.now_ms)
+    }
+
     /// The nodes that a verdict is about.
     pub fn honest(&self) -> impl Iterator<Item = (NodeIndex, &NodeState)> {
         self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest())
@@ -83,8 +88,7 @@ impl Record<'_> {
     /// Whether a new operator still reads the blocks of the time without one. Limits may have run out in that
     /// time, so nothing is judged before.
     pub fn catches_up(&self) -> bool {
-        let lately = Span::new(self.now_ms.saturating_sub(UNWATCHED_MS), self.now_ms);
-        self.gaps.of_run(lately).is_some_and(|gap| gap.lasts_ms() > STEP_GAP_MS)
+        self.gaps.of_run(self.lately()).is_some_and(|gap| gap.lasts_ms() > STEP_GAP_MS)
             && self.has_backlog_before(self.now_ms)
     }
 

@@ -2,7 +2,9 @@
 
 use crate::world::{EPOCH, STEP, When, World, after, experiment, split_brain};
 use netsplit_plan::LinkSet;
-use netsplit_plan::experiment::{ExitCode, HostPressure, Outcome, Phase, Reason, TimelineKind, limits};
+use netsplit_plan::experiment::{
+    ExitCode, HostPressure, Observed, OtherFault, Outcome, Phase, Reason, TimelineKind, limits,
+};
 
 fn between(from: u64, to: u64) -> When {
     Box::new(move |now| (from..to).contains(&now))
@@ -145,14 +147,26 @@ fn a_run_that_proves_nothing_is_invalid() {
         World { dead: Box::new(|_| true), ..w() },
         Phase::Invalid,
         [N; 3],
-        "was not making progress before the fault",
+        "was not making progress in the baseline",
     );
     ends(
         "dies in the baseline",
         World { dead: after(2_000), ..w() },
         Phase::Invalid,
         [N; 3],
-        "was not making progress before the fault",
+        "s old (limit 2.00s)",
+    );
+    let paused_before = Box::new(|_, observed: &mut Observed| {
+        let description = "pause full-0".to_owned();
+        observed.other_faults =
+            vec![OtherFault { description, applied_at_ms: EPOCH - 1, healed_at_ms: None }];
+    });
+    ends(
+        "held by an earlier fault",
+        World { dead: Box::new(|_| true), edit: paused_before, ..w() },
+        Phase::Invalid,
+        [N; 3],
+        "a fault from before this run is in force: pause full-0",
     );
     ends(
         "one node is dead before",
@@ -475,7 +489,7 @@ fn several_faults_each_have_their_time() {
 fn the_verdict_is_given_again_by_every_later_step() {
     let mut world = World::default();
     let run = split_brain(&mut world);
-    let observed = netsplit_plan::experiment::Observed::default();
+    let observed = Observed::default();
     let (state, actions) = netsplit_plan::experiment::step(&run.state, EPOCH + 99_000, &observed);
     assert_eq!(state, run.state);
     assert_eq!(actions, [netsplit_plan::experiment::Action::Finish(run.verdict)]);
@@ -489,8 +503,7 @@ fn the_nodes_of_a_random_selector_are_noted_once() {
     let mut state = netsplit_plan::experiment::start(&experiment, EPOCH);
     for step in 0..3 {
         let now = EPOCH + step * STEP;
-        (state, _) =
-            netsplit_plan::experiment::step(&state, now, &netsplit_plan::experiment::Observed::default());
+        (state, _) = netsplit_plan::experiment::step(&state, now, &Observed::default());
     }
     let notes = state.timeline().iter().filter(|event| event.kind == TimelineKind::Note);
     let notes: Vec<&str> = notes.map(|event| event.text.as_str()).collect();

@@ -1,7 +1,7 @@
 //! Each expectation at its limit, and beyond it.
 
 use netsplit_plan::experiment::{
-    Branches, ConductObserved, Downloaded, Guesses, LoadObserved, Observed, Speeds, Spread,
+    Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed, Speeds, Spread,
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 
@@ -59,6 +59,12 @@ fn honest_peer_is_not_judged_without_a_view_of_the_node() {
     let following = Box::new(|node, now| node != 4 || !(6_000..9_000).contains(&now));
     let unwatched = said(World { following: following.clone(), ..eclipsed(0, 0) }, HONEST_PEER);
     assert_eq!(unwatched, "Invalid NodeNotWatched: the block stream of full-0 was disconnected");
+    let host = Box::new(|_| HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() });
+    assert_eq!(
+        said(World { following: following.clone(), host, ..eclipsed(0, 0) }, HONEST_PEER),
+        "Invalid HostOverloaded: host overloaded: tasks waited for a CPU 100 % of the time (limit 80 %); \
+         the block stream of full-0 was disconnected"
+    );
     let outrun = said(World { following, outruns_stream: true, ..eclipsed(0, 0) }, HONEST_PEER);
     assert_eq!(outrun, "Invalid ObserverBehind: full-0 made blocks faster than netsplit could read them");
     let away = |to_ms| World { asleep: Box::new(move |now| (6_100..to_ms).contains(&now)), ..eclipsed(0, 0) };
