@@ -91,7 +91,7 @@ fn settled_relays() -> Net<MemoryLog> {
 /// this long after a block. A line of 16 full nodes joins the pairs, too.
 fn blocks_over_spare_path(takes_all_votes: bool, after: Duration, is_silent: bool) -> Duration {
     let is_spare = |i: usize, j: usize| match (i.min(j), i.max(j)) {
-        (0, 4) | (1, 4) | (2, 19) | (3, 19) => true,
+        (0 | 1, 4) | (2 | 3, 19) => true,
         (low, high) => low >= 4 && high == low + 1,
     };
     let crosses = |i: usize, j: usize| i.max(j) < 4 && i / 2 != j / 2;
