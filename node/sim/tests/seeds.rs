@@ -76,7 +76,7 @@ fn deduplication_without_reexchange_is_caught() {
 #[test]
 fn elected_validators_and_miners_agree() {
     for consensus in [Consensus::Dpos, Consensus::Pow] {
-        let outcomes = run_many(0..30, consensus, None, true, 1);
+        let outcomes = run_many(0..40, consensus, None, true, 1);
         for outcome in &outcomes {
             assert_eq!(outcome.failure, None, "{consensus:?}, seed {}", outcome.seed);
         }
