@@ -64,7 +64,7 @@ impl Ruling {
     /// Failed, or Invalid with this excuse.
     pub fn unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
         match excuse {
-            Some(excuse) => Self::invalid(excuse.reason, format!("{}; {detail}", excuse.text)),
+            Some(_) => Self::lacks(Problem::new(reason, detail).unless(excuse)),
             None => Self::broken(reason, detail),
         }
     }

@@ -102,10 +102,7 @@ impl Seen {
             let Mute { node, during } = self.hung()?;
             let text =
                 format!("{} did not answer, which may have stopped the chain", record.nodes.name(node));
-            Some(match record.excuse(during) {
-                Some(excuse) => Problem::new(excuse.reason, format!("{}; {text}", excuse.text)),
-                None => Problem::new(Reason::NodeNotWatched, text),
-            })
+            Some(Problem::new(Reason::NodeNotWatched, text).unless(record.excuse(during)))
         };
         record.other_fault(fault).or_else(exited).or_else(hung)
     }

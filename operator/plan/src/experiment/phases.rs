@@ -112,10 +112,8 @@ impl State {
         if let Some(earlier) = Others::earlier(self.started_ms, others).next() {
             return Problem::new(Reason::NoProgressInBaseline, format!("{why}; {earlier}"));
         }
-        match self.record(baseline.to_ms, false).excuse(baseline) {
-            Some(excuse) => Problem::new(excuse.reason, format!("{}; {why}", excuse.text)),
-            None => Problem::new(Reason::NoProgressInBaseline, why),
-        }
+        let excuse = self.record(baseline.to_ms, false).excuse(baseline);
+        Problem::new(Reason::NoProgressInBaseline, why).unless(excuse)
     }
 
     fn run(&mut self, log: &mut Log, zero_ms: u64) {

@@ -114,6 +114,14 @@ impl Problem {
     pub fn new(reason: Reason, text: impl Into<String>) -> Self {
         Self { reason, text: text.into() }
     }
+
+    /// This problem, or with an excuse that one's reason, and its text first.
+    pub(crate) fn unless(self, excuse: Option<Self>) -> Self {
+        match excuse {
+            Some(excuse) => Self::new(excuse.reason, format!("{}; {}", excuse.text, self.text)),
+            None => self,
+        }
+    }
 }
 
 #[cfg(test)]
