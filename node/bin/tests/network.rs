@@ -197,3 +197,21 @@ fn a_bad_configuration_is_an_error_that_names_the_file() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(text.contains("node.toml") && text.contains("nonsense"), "{text}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_that_the_validator_has_dropped_is_announced_again() {
+    let mut network = Network::new(1, 1, 2, 100);
+    network.nodes[0].configure(|config| config.mempool.max_transactions = 1);
+    network.start_all();
+    network.all_reach(2).await;
+    // Both travel in one frame, and the validator has room for one.
+    let to = key("receiver", 0).public();
+    let transfers = [network.transfer(0, &to, 0, 5), network.transfer(1, &to, 0, 5)];
+    let outcomes = network.nodes[1].submit(&transfers).await;
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Accepted(_))), "{outcomes:?}");
+    let deadline = std::time::Instant::now() + support::TIMEOUT;
+    while network.nodes[0].account(&to).await.balance < 10 {
+        assert!(std::time::Instant::now() < deadline, "a transfer still waits at the full node");
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+}

@@ -395,7 +395,7 @@ fn answer<S>(context: &Context<S>, sources: Vec<Source>, outcomes: Vec<Vec<Optio
         let refused = results.iter().filter_map(|result| result.as_ref().err());
         context.metrics.admitted(ids.len(), refused.map(Refused::reason));
         if ids.len() + stem.len() > 0 && context.accepted.try_send(Accepted { from, ids, stem }).is_err() {
-            // The relay is far behind; these transactions wait for this node's own turn to propose.
+            // The relay is far behind; it announces these transactions once blocks have left them out.
             context.metrics.relay_dropped.inc();
             // Those of a stem are in no pool.
             results

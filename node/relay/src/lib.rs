@@ -1,6 +1,6 @@
 //! Transactions are relayed by announcement: a node announces ids in batches, and a peer requests those that
 //! it lacks from one of the nodes that announced them, then from the next if no answer arrives. Transactions
-//! that were not requested are dropped.
+//! that were not requested are dropped. A transaction that blocks keep leaving out is announced again.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 pub mod admission;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use ahash::HashSet;
 use bytes::Bytes;
 use netsplit_bft::PeerId;
-use netsplit_core::{Hash, SignedTransaction};
+use netsplit_core::{Hash, Height, SignedTransaction};
 use netsplit_net::{Class, Direction, NetEvent, NetHandle, PeerKind, SendError};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -44,6 +44,11 @@ const MAX_OWED: usize = 8192;
 const FORGIVE_EVERY: Duration = Duration::from_secs(2);
 /// How long a peer has to answer, beside the round trip.
 const ANSWER: Duration = Duration::from_millis(500);
+/// How often this node looks for transactions that blocks have left out, and how long one must have waited.
+const REMIND_EVERY: Duration = Duration::from_secs(1);
+const LEFT_OUT_AFTER: Duration = Duration::from_secs(2);
+/// Ids in one reminder. Full blocks leave transactions out as well, and then each peer gets these 4 kB in vain.
+const MAX_REMINDED: usize = 128;
 
 /// After this time a transaction that was accepted here reaches a peer's pool before anything that is sent now.
 pub fn time_to_fetch(round_trip: Duration) -> Duration {
@@ -71,6 +76,8 @@ pub struct Relay {
     accepts_strangers: bool,
     peers: HashMap<PeerId, Peer>,
     requests: Requests,
+    /// The pool's height when this node last looked for transactions that were left out.
+    reminded: Height,
 }
 
 impl Relay {
@@ -93,6 +100,7 @@ impl Relay {
             accepts_strangers,
             peers: HashMap::new(),
             requests: Requests::default(),
+            reminded: 0,
         }
     }
 
@@ -100,9 +108,11 @@ impl Relay {
     pub async fn run(mut self, mut frames: mpsc::Receiver<NetEvent>, mut accepted: mpsc::Receiver<Accepted>) {
         // Set while something waits to be announced; an idle node sleeps.
         let mut flush_at: Option<Instant> = None;
+        // Set while the pool holds a transaction.
+        let mut remind_at: Option<Instant> = None;
         let mut forgiven = Instant::now();
         loop {
-            let wake = [flush_at, self.requests.next_deadline(), self.dandelion.next_deadline()]
+            let wake = [flush_at, remind_at, self.requests.next_deadline(), self.dandelion.next_deadline()]
                 .into_iter()
                 .flatten()
                 .min();
@@ -124,6 +134,12 @@ impl Relay {
             if now >= forgiven + FORGIVE_EVERY {
                 self.peers.values_mut().for_each(|peer| peer.owed = 0);
                 forgiven = now;
+            }
+            if remind_at.take_if(|at| *at <= now).is_some() {
+                self.remind();
+            }
+            if remind_at.is_none() && !self.pool.is_empty() {
+                remind_at = Some(now + REMIND_EVERY);
             }
             let most = self.peers.values().map(|peer| peer.news.len()).max().unwrap_or(0);
             if most >= ENOUGH || flush_at.is_some_and(|at| at <= now) {
@@ -271,6 +287,19 @@ impl Relay {
         for (peer, ids) in again {
             let still_unknown = self.pool.unknown(&ids);
             self.want(peer, &still_unknown);
+        }
+    }
+
+    /// Announces again what this node would propose next, if blocks came without it. A peer that has given up
+    /// its request, or had no room, would otherwise never hear of it again, and a full node never proposes.
+    fn remind(&mut self) {
+        let height = self.pool.height();
+        if std::mem::replace(&mut self.reminded, height) == height {
+            return;
+        }
+        let ids = self.pool.next_older_than(LEFT_OUT_AFTER, MAX_REMINDED);
+        for peer in self.peers.values_mut() {
+            peer.news.extend(&ids);
         }
     }
 

@@ -124,6 +124,14 @@ impl Pool {
         self.lock().mempool.take(max_count, max_bytes)
     }
 
+    /// Among the first `max` transactions for the next block, those that have waited for longer than `age`.
+    pub(crate) fn next_older_than(&self, age: Duration, max: usize) -> Vec<Hash> {
+        let inner = self.lock();
+        let next = inner.mempool.take(max, usize::MAX);
+        let arrivals = next.iter().filter_map(|transaction| inner.by_short_id.get(&transaction.id().short()));
+        arrivals.filter(|(_, arrived)| arrived.elapsed() > age).map(|(id, _)| *id).collect()
+    }
+
     /// Drops transactions that do not apply any more.
     pub fn remove(&self, transactions: &[Arc<SignedTransaction>]) {
         let mut inner = self.lock();
@@ -175,6 +183,15 @@ impl Pool {
         let all = undone.into_iter().chain(waiting).map(with_account).collect::<Result<Vec<_>, E>>()?;
         // The new branch has most of those that are refused.
         Ok(self.insert(all.into_iter()).into_iter().take(count).flatten().collect())
+    }
+
+    /// The height of the last block.
+    pub(crate) fn height(&self) -> Height {
+        self.lock().height
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.lock().mempool.is_empty()
     }
 
     /// Transactions and encoded bytes.
