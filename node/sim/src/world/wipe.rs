@@ -10,6 +10,7 @@ use netsplit_core::{CommitError, Height};
 use super::{World, chain_of};
 use crate::app::SimApp;
 use crate::node::{Durable, Slot};
+use crate::scenario::Topology;
 
 pub(super) struct Snapshot {
     donor: usize,
@@ -39,10 +40,22 @@ impl World {
         self.snapshot = self.neighbours[node].iter().filter(|_| takes_snapshot).find_map(of_donor);
     }
 
+    /// A Byzantine node makes a line of a ring. A node that skips to this height then lacks the blocks which
+    /// only it could pass on, and a chain that waits for the votes of the late node gives that one no snapshot.
+    fn would_strand_a_node(&self, wiped: usize, height: Height) -> bool {
+        let Some(byzantine) = self.scenario.byzantine else { return false };
+        let mut others = (0..self.slots.len()).filter(|node| ![wiped, byzantine].contains(node));
+        matches!(self.scenario.topology, Topology::Ring)
+            && others.any(|node| self.app(node).is_none_or(|app| app.height() + 1 < height))
+    }
+
     /// After a boot. Without the header that proves the snapshot, the node fetches all blocks.
     pub(super) fn restore(&mut self, node: usize) {
         let is_wiped = node + 1 == self.slots.len();
         let Some(Snapshot { donor, height, bytes }) = self.snapshot.take_if(|_| is_wiped) else { return };
+        if self.would_strand_a_node(node, height) {
+            return;
+        }
         let next = self.app(donor).and_then(|donor| donor.chain.certified_header(height + 1).ok()?);
         let (Some(next), Slot::Up(live, _)) = (next, &mut self.slots[node]) else { return };
         let snapshot = match live.engine.app().chain.check_snapshot(&bytes, &next) {
