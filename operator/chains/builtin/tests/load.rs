@@ -300,6 +300,24 @@ async fn transfers_that_a_node_lost_are_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lost_transfer_does_not_wait_for_the_next_turn_of_its_account() {
+    // An account's turn comes every 100 s.
+    let net = Net::start(1, 1_000);
+    let producer = net.chain.produce(Duration::from_millis(100));
+    let load = net.load(LoadConfig::new(10));
+    until(&load, "a start", |report| report.committed >= 10).await;
+    producer.abort();
+    until(&load, "a backlog", |report| report.accepted >= report.committed + 3).await;
+    let lost = net.chain.lose_mempool() as u64;
+    net.chain.produce(Duration::from_millis(100));
+    until(&load, "20 s of commits", |report| report.committed >= 200).await;
+    load.stop();
+    let report = load.finish().await;
+    assert_eq!((report.accepted, report.waiting.total()), (report.committed + lost, 0), "{report:?}");
+    assert!((10_000.0..13_000.0).contains(&report.latency.max_ms), "{report:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn changing_the_followed_node_misses_no_block() {
     let net = Net::start(3, 30);
     net.chain.produce(Duration::from_millis(100));

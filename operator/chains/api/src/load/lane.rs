@@ -38,6 +38,8 @@ const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
 /// requested again: the node may have lost accepted transfers.
 const CHECK: Duration = Duration::from_secs(1);
 const CHECKS_WITHOUT_PROGRESS: u32 = 10;
+/// Lost transfers that one check signs again, in the lane's own task. Further ones wait for their account's turn.
+const LOST_A_CHECK: usize = 256;
 
 /// A signed transfer of the account in that slot.
 struct Signed {
@@ -64,8 +66,8 @@ pub(super) struct Lane {
     /// The slot that signs next.
     turn: usize,
     signed: VecDeque<Signed>,
-    /// Those of failed calls, by slot, until their account's nonce is known again.
-    unanswered: HashMap<usize, Vec<Signed>>,
+    /// Those of failed calls and lost ones, by slot, until their account's nonce is known again.
+    to_repeat: HashMap<usize, Vec<Signed>>,
     hang: Hang,
     jobs: FuturesUnordered<BoxFuture<'static, Done>>,
     requesting: usize,
@@ -99,7 +101,7 @@ impl Lane {
             accounts: accounts.map(Account::new).collect(),
             turn: 0,
             signed: VecDeque::new(),
-            unanswered: HashMap::new(),
+            to_repeat: HashMap::new(),
             hang: Hang::default(),
             jobs: FuturesUnordered::new(),
             requesting: 0,
@@ -330,7 +332,7 @@ impl Lane {
         account.set_nonce(next);
         // These go first: at a low rate, their account's next turn is minutes away.
         let mut again = Vec::new();
-        for signed in self.unanswered.remove(&slot).unwrap_or_default() {
+        for signed in self.to_repeat.remove(&slot).unwrap_or_default() {
             if signed.nonce == account.next {
                 account.next += 1;
                 again.push(Signed { epoch: account.epoch, ..signed });
@@ -406,7 +408,7 @@ impl Lane {
             if account.epoch == signed.epoch {
                 account.start_over();
             }
-            self.unanswered.entry(signed.slot).or_default().push(signed);
+            self.to_repeat.entry(signed.slot).or_default().push(signed);
         }
     }
 
@@ -425,10 +427,21 @@ impl Lane {
         let height = self.tracker.height();
         let grown = height > self.height;
         self.height = height;
-        for account in &mut self.accounts {
+        let mut lost = Vec::new();
+        for (slot, account) in self.accounts.iter_mut().enumerate() {
             let confirmed = self.tracker.confirmed(account.number);
             if account.check(confirmed, grown) >= CHECKS_WITHOUT_PROGRESS {
                 account.start_over();
+                let room = LOST_A_CHECK - lost.len();
+                lost.extend((confirmed..account.next).take(room).map(|nonce| (slot, nonce)));
+            }
+        }
+        for (slot, nonce) in lost {
+            let Account { number, epoch, .. } = self.accounts[slot];
+            let transfer = self.wallet.transfer(number, nonce);
+            // At a low rate it may only have been signed ahead.
+            if self.tracker.is_in_flight(&transfer.id) {
+                self.to_repeat.entry(slot).or_default().push(Signed { slot, epoch, nonce, transfer });
             }
         }
     }

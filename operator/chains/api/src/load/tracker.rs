@@ -171,6 +171,11 @@ impl Tracker {
         self.lock().flights.len()
     }
 
+    /// Whether it was sent, and is neither refused nor final.
+    pub fn is_in_flight(&self, id: &Id) -> bool {
+        self.lock().flights.contains_key(id)
+    }
+
     /// Records transfers before they are sent, so that no block can be earlier. One that is sent again keeps
     /// its first time, if a node had taken it.
     pub fn sending<'a>(&self, transfers: impl Iterator<Item = (&'a SignedTransfer, usize, u64)>) {
