@@ -187,6 +187,11 @@ impl Judge {
         matches!(self.rule, Rule::Agreement | Rule::Validity)
     }
 
+    /// It judges how long the load's transfers take.
+    pub fn is_of_latency(&self) -> bool {
+        matches!(self.rule, Rule::Latency(_))
+    }
+
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {

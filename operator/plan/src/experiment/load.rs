@@ -1,6 +1,7 @@
 //! The load on the chain, from the baseline's end on.
 
 use std::collections::BTreeMap;
+use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
 
@@ -43,13 +44,21 @@ impl Spread {
     /// Without the latencies below this one.
     #[must_use]
     pub fn at_least_ms(&self, least_ms: u64) -> Self {
-        Self {
-            counts: self
-                .counts
-                .range(bucket(least_ms * 1_000)..)
-                .map(|(bucket, count)| (*bucket, *count))
-                .collect(),
-        }
+        self.within(bucket(least_ms * 1_000)..)
+    }
+
+    /// Without the latencies above this one.
+    fn at_most_ms(&self, most_ms: u64) -> Self {
+        self.within(..=bucket(most_ms * 1_000))
+    }
+
+    /// What [`Self::at_most_ms`] leaves out.
+    fn above_ms(&self, most_ms: u64) -> Self {
+        self.within(bucket(most_ms * 1_000) + 1..)
+    }
+
+    fn within(&self, buckets: impl RangeBounds<u16>) -> Self {
+        Self { counts: self.counts.range(buckets).map(|(bucket, count)| (*bucket, *count)).collect() }
     }
 
     /// What was added since `before`; `None` if `before` is not an earlier state of this histogram.
@@ -86,6 +95,10 @@ pub(crate) struct LoadSeen {
     stragglers: Option<Stragglers>,
     #[serde(default, skip_serializing_if = "super::is_default")]
     unsent: Unsent,
+    /// The latencies between `first` and `last` that are longer than the time since `first`. Those transfers
+    /// were sent before, and are left out.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    earlier: Spread,
 }
 
 /// The transfers that could not be sent, by how long the chain's pause was in which they were due.
@@ -162,7 +175,10 @@ impl LoadSeen {
         let before = self.last.as_ref().map(|(_, last)| last);
         self.is_broken |=
             before.is_some_and(|before| seen.committed < before.committed || seen.offered < before.offered);
+        let longest_ms = self.longest_ms(now_ms);
         let (Some(closing_ms), Some(before)) = (closing_ms, before) else {
+            let new = before.and_then(|before| seen.latencies.since(&before.latencies)).unwrap_or_default();
+            self.earlier.add(&new.above_ms(longest_ms));
             self.first.get_or_insert_with(|| (now_ms, seen.clone()));
             self.last = Some((now_ms, seen.clone()));
             return;
@@ -172,11 +188,16 @@ impl LoadSeen {
             .get_or_insert_with(|| Stragglers { seen: before.latencies.clone(), ..Stragglers::default() });
         stragglers.age_ms = now_ms.saturating_sub(closing_ms).saturating_sub(STALE_MS);
         match seen.latencies.since(&stragglers.seen) {
-            Some(new) => stragglers.finalized.add(&new.at_least_ms(stragglers.age_ms)),
+            Some(new) => stragglers.finalized.add(&new.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms)),
             None => self.is_broken = true,
         }
         stragglers.seen.clone_from(&seen.latencies);
-        stragglers.waiting = seen.waiting.at_least_ms(stragglers.age_ms);
+        stragglers.waiting = seen.waiting.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms);
+    }
+
+    /// The greatest age that a transfer can have which was sent after the first observation.
+    fn longest_ms(&self, now_ms: u64) -> u64 {
+        self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_MS
     }
 
     /// Whether each measured transfer is final, or older than this.
@@ -192,9 +213,12 @@ impl LoadSeen {
         };
         let replaced = || Problem::new(Reason::LoadReplaced, "the load was replaced during the run");
         let spread = last.latencies.since(&first.latencies).filter(|_| !self.is_broken);
-        let mut spread = spread.ok_or_else(replaced)?;
-        let waiting = self.stragglers.as_ref().map_or(&last.waiting, |stragglers| &stragglers.waiting);
-        spread.add(waiting);
+        let mut spread = spread.and_then(|spread| spread.since(&self.earlier)).ok_or_else(replaced)?;
+        let waiting = match &self.stragglers {
+            Some(stragglers) => stragglers.waiting.clone(),
+            None => last.waiting.at_most_ms(self.longest_ms(*to_ms)),
+        };
+        spread.add(&waiting);
         if let Some(stragglers) = &self.stragglers {
             spread.add(&stragglers.finalized);
         }

@@ -376,7 +376,7 @@ impl State {
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
             let was_pending = self.phase == Phase::Pending;
-            self.move_on(log, height_before, &observed.other_faults);
+            self.move_on(log, height_before, observed);
             if was_pending && self.phase != Phase::Pending && !self.is_plain() {
                 for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
                     log.note(TimelineKind::Note, earlier);

@@ -5,7 +5,7 @@ use super::evidence::Need;
 use super::faults::FaultState;
 use super::limits::{BASELINE_WAIT_MS, EXIT_GRACE_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
-use super::observed::OtherFault;
+use super::observed::{Observed, OtherFault};
 use super::others::Others;
 use super::reason::{Problem, Reason};
 use super::record::Record;
@@ -20,13 +20,13 @@ impl State {
     }
 
     /// Several phases may pass in one step. `height_before` is the chain's height at the last one.
-    pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, others: &[OtherFault]) {
+    pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, observed: &Observed) {
         let could_begin_faults = self.phase == Phase::Running && height_before > 0;
         if self.phase == Phase::Pending {
             self.pending(log);
         }
         if self.phase == Phase::Baseline {
-            self.baseline(log, others);
+            self.baseline(log, observed);
         }
         if matches!(self.phase, Phase::Running | Phase::Recovering)
             && let Some(zero_ms) = self.zero_ms
@@ -66,7 +66,7 @@ impl State {
         }
     }
 
-    fn baseline(&mut self, log: &mut Log, others: &[OtherFault]) {
+    fn baseline(&mut self, log: &mut Log, observed: &Observed) {
         let now_ms = log.now_ms;
         let began_ms = self.zero_ms.unwrap_or(now_ms);
         let waited_ms = now_ms.saturating_sub(began_ms);
@@ -79,14 +79,16 @@ impl State {
             node.up && node.is_honest() && (node.height <= **height || !is_fresh)
         });
         let none_runs = !self.nodes.list.iter().any(|node| node.up);
-        if stalled.is_none() && !none_runs {
+        let most_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms);
+        let is_overdue = waited_ms > self.baseline_ms.saturating_add(most_ms);
+        if stalled.is_none() && !none_runs && (is_overdue || !self.awaits_earlier_transfers(now_ms, observed))
+        {
             // Faults are timed from the baseline's end, however long it took.
             self.zero_ms = Some(now_ms - self.baseline_ms);
             self.enter(log, Phase::Running, "every node finalizes blocks");
             return;
         }
-        let most_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms);
-        if waited_ms > self.baseline_ms.saturating_add(most_ms) {
+        if is_overdue {
             let waited = seconds(waited_ms);
             let seen = match stalled {
                 None => format!("no node runs after {waited}"),
@@ -100,9 +102,18 @@ impl State {
                     ),
                 },
             };
-            let problem = self.lack_of_progress(Span::new(began_ms, now_ms), &seen, others);
+            let problem = self.lack_of_progress(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
             self.end(End::Invalid(vec![problem]));
         }
+    }
+
+    /// A transfer that an earlier run has lost holds up the later ones of its account until it is sent again,
+    /// which says nothing about the latency in this run.
+    fn awaits_earlier_transfers(&self, now_ms: u64, observed: &Observed) -> bool {
+        let lasts_ms = now_ms.saturating_sub(self.started_ms);
+        let has_earlier =
+            observed.load.as_ref().is_some_and(|load| load.waiting.at_least_ms(lasts_ms).total() > 0);
+        has_earlier && self.expect.iter().any(Judge::is_of_latency)
     }
 
     /// A fault from before the run is a likelier cause than the host, and the user can heal it.

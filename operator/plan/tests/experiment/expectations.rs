@@ -1,7 +1,7 @@
 //! Each expectation at its limit, and beyond it.
 
 use netsplit_plan::experiment::{
-    Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed, Speeds, Spread,
+    Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed, Speeds,
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 
@@ -180,7 +180,6 @@ fn loaded(count: impl Fn(u64, u64, &mut LoadObserved) + 'static) -> World {
         let due = now / 50;
         let mut load = LoadObserved { offered: due, committed: due, ..LoadObserved::default() };
         count(now, due, &mut load);
-        load.latencies = Spread::default();
         load.latencies.record(100_000, load.committed);
         observed.load = Some(load);
     })
@@ -243,6 +242,33 @@ fn latency_counts_transfers_that_never_become_final() {
     });
     assert!(said(both, LATENCY).starts_with("Invalid LoadNotSent"), "neither kind alone is a tenth");
     assert!(said(stuck(30), LATENCY).starts_with("Failed LatencyTooHigh"));
+}
+
+#[test]
+fn latency_leaves_out_transfers_from_before_the_baselines_end() {
+    let waiting = loaded(|now, _, load| load.waiting.record(now.saturating_sub(3_000).max(1) * 1_000, 100));
+    let said_of_waiting = said(waiting, LATENCY);
+    assert!(said_of_waiting.starts_with("Passed") && !said_of_waiting.contains("wait"), "{said_of_waiting}");
+    let final_at_8s = |took_ms: u64| {
+        loaded(move |now, _, load| load.latencies.record(took_ms * 1_000, if now < 8_000 { 0 } else { 100 }))
+    };
+    assert!(said(final_at_8s(5_000), LATENCY).starts_with("Passed"));
+    assert!(said(final_at_8s(2_500), LATENCY).starts_with("Failed LatencyTooHigh"));
+}
+
+#[test]
+fn latency_makes_the_baseline_wait_for_transfers_of_an_earlier_run() {
+    // Until the lost one is final at 9 s, others wait behind it.
+    let held_up = loaded(|now, _, load| {
+        if now < 9_000 {
+            load.waiting.record((now + 4_000) * 1_000, 1);
+        } else {
+            load.latencies.record(3_000_000, 100);
+        }
+    });
+    assert!(said(held_up, LATENCY).starts_with("Passed"));
+    let lost_for_good = loaded(|now, _, load| load.waiting.record((now + 4_000) * 1_000, 1));
+    assert!(said(lost_for_good, LATENCY).starts_with("Passed"), "the wait has an end");
 }
 
 /// Nothing can be sent from 6 s to 8 s.
