@@ -210,6 +210,13 @@ impl Past<'_> {
             .is_some_and(|at_ms| stall.start + 4_000 <= at_ms && at_ms < stall.end.saturating_add(1_000))
     }
 
+    /// A transfer that falls due at a paused node waits for it, and may then take as long as any other.
+    fn hang_may_hide_slow_transfers(&self) -> bool {
+        let slowest_ms = self.history.transfers.iter().map(|transfer| self.took_ms(transfer)).max();
+        let mut pauses = self.world.faults.iter().filter(|fault| matches!(fault.what, What::Pause(_)));
+        pauses.any(|pause| pause.lasts_ms.saturating_add(slowest_ms.unwrap_or(0)) > LATENCY_MS)
+    }
+
     /// A fault on a node that another one held all the time, or an expectation that other faults left nothing
     /// to show.
     fn has_void_fault(&self) -> bool {
@@ -229,7 +236,7 @@ impl Past<'_> {
             // A held node takes no transfers, which during a stall may have been the slow ones.
             Expect::Latency => {
                 let holds_nodes = self.world.faults.iter().any(|fault| !matches!(fault.what, What::Split(_)));
-                holds_nodes && self.has_paused(LATENCY_MS - STEP_MS)
+                holds_nodes && self.has_paused(LATENCY_MS - STEP_MS) || self.hang_may_hide_slow_transfers()
             }
             Expect::Progress | Expect::Agreement => false,
         };
