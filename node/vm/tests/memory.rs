@@ -1,6 +1,10 @@
 //! Contracts take a bounded part of the machine's memory, and a lack of it is never a transaction's result.
+//!
+//! These tests are a program of their own, because they replace the global allocator.
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+#[allow(dead_code, reason = "this program uses only a part")]
+#[path = "integration/common/mod.rs"]
 mod common;
 
 use std::alloc::System;

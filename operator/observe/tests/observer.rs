@@ -1,6 +1,6 @@
 //! The observer against fake nodes.
 
-#[path = "../../chains/builtin/tests/fake/mod.rs"]
+#[path = "../../chains/builtin/tests/integration/fake/mod.rs"]
 mod fake;
 
 use std::sync::Arc;

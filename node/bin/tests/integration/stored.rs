@@ -1,0 +1,101 @@
+//! A node's folder as an earlier release left it opens with all that it held, and the chain goes on.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::{Network, Node, key};
+use netsplit_config::NodeConfig;
+
+/// The commits that wrote each format's fixture. A new format gets a folder beside the others, and no
+/// fixture is written again.
+///
+/// * `format-1`: the node of 4d9412f (store and log of schema 1).
+/// * `format-2`: store of schema 2, log of schema 1; docs/node.md names the commit.
+const FORMATS: [&str; 2] = ["format-1", "format-2"];
+/// Where the stored node listened.
+const STORED_IP: &str = "127.2.0.1";
+const HEIGHT: u64 = 5;
+/// The blocks that it held, as [`blocks`] writes them.
+const BLOCKS: &str = "blocks.txt";
+
+fn fixture(format: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(format)
+}
+
+/// Height, id and state root after it, of each stored block.
+async fn blocks(node: &Node) -> String {
+    let mut text = String::new();
+    let hex = |bytes: &[u8]| bytes.iter().fold(String::new(), |hex, byte| format!("{hex}{byte:02x}"));
+    for height in 1..=HEIGHT {
+        let block = node.block(height).await.block.expect("a stored block");
+        writeln!(text, "{height} {} {}", hex(&block.id), hex(&block.executed_root))
+            .expect("a string takes all");
+    }
+    text
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let path = entry.unwrap().path();
+        let target = to.join(path.file_name().unwrap());
+        if path.is_dir() {
+            copy(&path, &target);
+        } else {
+            fs::copy(&path, &target).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_folder_of_each_format_opens_whole() {
+    for format in FORMATS {
+        let mut network = Network::new(1, 0, 2, 100);
+        if !fixture(format).exists() {
+            write_fixture(&mut network, &fixture(format)).await;
+        }
+        let node = &mut network.nodes[0];
+        copy(&fixture(format), &node.folder);
+        let config = node.folder.join("node.toml");
+        let text = fs::read_to_string(&config).unwrap().replace(STORED_IP, &node.ip);
+        fs::write(&config, text).unwrap();
+
+        node.start();
+        assert!(node.status().await.final_height >= HEIGHT, "{format}");
+        assert_eq!(blocks(node).await, fs::read_to_string(fixture(format).join(BLOCKS)).unwrap(), "{format}");
+        assert_eq!(node.account(&key("receiver", 0).public()).await.balance, 7, "{format}");
+        node.reach(node.status().await.final_height + 2).await;
+    }
+}
+
+/// A new format has no fixture yet: it is made once, and committed.
+async fn write_fixture(network: &mut Network, fixture: &Path) {
+    let transfer = network.transfer(0, &key("receiver", 0).public(), 0, 7);
+    let node = &mut network.nodes[0];
+    node.start();
+    node.submit(&[transfer]).await;
+    node.reach(HEIGHT).await;
+    let held = blocks(node).await;
+    assert!(node.terminate().success());
+
+    fs::create_dir_all(fixture).unwrap();
+    fs::write(fixture.join(BLOCKS), held).unwrap();
+    let config =
+        NodeConfig::from_toml(&fs::read_to_string(node.folder.join("node.toml")).unwrap(), Path::new("x"));
+    // With every field that this release knows, as netsplit writes it.
+    fs::write(fixture.join("node.toml"), config.unwrap().to_toml().replace(&node.ip, STORED_IP)).unwrap();
+    for file in ["genesis.json", "node.key", "validator.key"] {
+        fs::copy(node.folder.join(file), fixture.join(file)).unwrap();
+    }
+    copy(&node.folder.join("data"), &fixture.join("data"));
+    // Not data, and larger than it.
+    for entry in fs::read_dir(fixture.join("data/db")).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+        if name == "LOG" || name == "LOCK" || name.starts_with("OPTIONS") {
+            fs::remove_file(path).unwrap();
+        }
+    }
+    panic!("wrote {}: commit it", fixture.display());
+}

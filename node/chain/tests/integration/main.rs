@@ -1,0 +1,12 @@
+//! The integration tests of this crate. They form one program, because each program has to be linked.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod chain;
+mod common;
+mod crash;
+mod operations;
+mod proofs;
+mod prune;
+mod stake;
+mod stores;

@@ -1,0 +1,10 @@
+//! The integration tests of this crate. They form one program, because each program has to be linked.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod common;
+mod consensus_types;
+mod encodings;
+mod ledger;
+mod mempool;
+mod signatures;

@@ -1,0 +1,9 @@
+//! The integration tests of this crate. They form one program, because each program has to be linked.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod artifacts;
+mod client;
+mod fake;
+mod golden;
+mod load;

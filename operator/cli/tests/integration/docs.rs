@@ -1,0 +1,128 @@
+//! Types the commands of the docs, each page in an empty folder of its own.
+//!
+//! What needs no testnet is run. An experiment gets a dry run, and the file of `up` is validated. Any other
+//! command must pass the parser, and the examples that it names must be there.
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+};
+
+use crate::common::Folder;
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn files(folder: &str, extensions: &[&str]) -> Vec<PathBuf> {
+    let all = fs::read_dir(repository().join(folder)).unwrap().map(|entry| entry.unwrap().path());
+    all.filter(|file| extensions.iter().any(|wanted| file.extension().is_some_and(|own| own == *wanted)))
+        .collect()
+}
+
+/// The arguments of `netsplit` in a line of shell: also after a variable, and in `$(...)` or `<(...)`.
+fn arguments(line: &str) -> Option<Vec<String>> {
+    let (before, command) = line.split_once("netsplit ")?;
+    let is_command = before.is_empty() || before.ends_with('(') || before.starts_with("NETSPLIT_");
+    // In the examples, two spaces are all that sets off a remark.
+    let end = ["  ", " #", " |", " >", " &&", ")"].iter().filter_map(|end| command.find(end)).min();
+    let words = is_command.then(|| shlex::split(&command[..end.unwrap_or(command.len())]).unwrap())?;
+    // A variable holds an id that an earlier command has printed.
+    Some(words.into_iter().map(|word| if word.starts_with('$') { "0".repeat(64) } else { word }).collect())
+}
+
+/// Removes an option with its value.
+fn take(words: &mut Vec<String>, option: &str) {
+    if let Some(at) = words.iter().position(|word| word == option) {
+        words.drain(at..at + 2);
+    }
+}
+
+/// Returns whether the line was a command of netsplit.
+fn type_in(folder: &Folder, line: &str) -> bool {
+    if let Some(script) = line.strip_prefix("./").and_then(|rest| rest.split_once(".sh")) {
+        let script = fs::metadata(folder.path().join(format!("{}.sh", script.0))).expect(line);
+        assert_ne!(script.permissions().mode() & 0o100, 0, "{line}");
+    }
+    let Some(mut words) = arguments(line) else { return false };
+    take(&mut words, "--on");
+    take(&mut words, "--namespace");
+    if ["init", "examples", "validate", "schema", "completions", "help", "--version"]
+        .contains(&words[0].as_str())
+        || words[0] == "chain" && words[1] != "check"
+        || words.iter().any(|word| word == "--help" || word == "--dry-run")
+    {
+        folder.ok(&words);
+        return true;
+    }
+    // Its reports do not exist, which it finds after the parser.
+    if words[0] == "compare" {
+        let parsed = folder.netsplit(&words).output().unwrap();
+        assert!(String::from_utf8_lossy(&parsed.stderr).starts_with("error: cannot read "), "{line}");
+        return true;
+    }
+    // This is refused after the parser, and before anything else is done.
+    let parsed = folder.netsplit(["--namespace", "docs"]).args(&words).output().unwrap();
+    assert_eq!(
+        String::from_utf8_lossy(&parsed.stderr),
+        "error: --namespace is for --on kubernetes\n",
+        "{line}"
+    );
+    for word in &words {
+        match word.rsplit_once('.') {
+            Some((_, "yaml")) => drop(folder.ok(["validate", word])),
+            Some((_, "wasm")) => assert!(folder.path().join(word).exists(), "{line}"),
+            _ => {}
+        }
+    }
+    if words[0] == "run" {
+        take(&mut words, "--report");
+        words.retain(|word| word != "--keep");
+        words.push("--dry-run".to_owned());
+        folder.ok(&words);
+    }
+    true
+}
+
+#[test]
+fn the_commands_of_each_page_work_in_an_empty_folder() {
+    let mut typed = 0;
+    for page in files("docs", &["md"]).into_iter().chain([repository().join("README.md")]) {
+        println!("{}", page.display());
+        let folder = Folder::new();
+        let text = fs::read_to_string(&page).unwrap();
+        typed += text
+            .lines()
+            .filter_map(|line| line.strip_prefix("    "))
+            .filter(|line| type_in(&folder, line))
+            .count();
+    }
+    assert!(typed > 80, "only {typed} commands were found");
+}
+
+#[test]
+fn each_example_is_in_the_program_and_in_the_guide_and_works_alone() {
+    let guide = fs::read_to_string(repository().join("docs/guide.md")).unwrap();
+    for source in
+        files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
+    {
+        let name = source.file_name().unwrap().to_str().unwrap();
+        assert!(guide.contains(&format!("| [{name}](")), "docs/guide.md does not list {name}");
+        let folder = Folder::new();
+        folder.ok(["examples", name]);
+        if source.extension().is_some_and(|extension| extension == "yaml") {
+            folder.ok(["validate", name]);
+            let text = fs::read_to_string(folder.path().join(name)).unwrap();
+            let commands = text.lines().filter_map(|line| line.strip_prefix("#   "));
+            for line in commands.filter(|line| line.contains(name)) {
+                assert!(type_in(&folder, line), "{name}: {line}");
+            }
+        } else {
+            assert!(
+                fs::read(folder.path().join(name)).unwrap() == fs::read(&source).unwrap(),
+                "{name} differs"
+            );
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! The integration tests of this crate. They form one program, because each program has to be linked.
+
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod checks;
+mod crds;
+mod documents;
+mod hostile;
+mod meaning;
+mod overrides;
+mod peers;
+mod pods;
+mod problems;
+mod software;
+mod tables;
+mod units;

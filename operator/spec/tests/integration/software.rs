@@ -1,0 +1,98 @@
+//! What groups run, upgrades, sidecars, and faults at a height.
+
+use netsplit_spec::{Document, Experiment, FaultKind, Place, Testnet, fits, parse, validate};
+
+/// `groups` are the further fields of the groups `a` and `b`.
+fn read([a, b]: [&str; 2], more: &str, spec: &str) -> Result<(Testnet, Experiment), String> {
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\
+         spec: {{consensus: {{bft: {{blockTime: 1s}}}}, \
+         nodes: [{{name: a, role: validator, count: 3, {a}}}, {{name: b, role: full, {b}}}], {more}}}\n---\n\
+         apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: e}}\nspec: {{testnet: t, {spec}}}\n"
+    );
+    match &parse(&text, "a.yaml").map_err(|problems| problems.to_string())?[..] {
+        [Document::Testnet(testnet), Document::Experiment(experiment)] => {
+            Ok((testnet.clone(), experiment.clone()))
+        }
+        other => unreachable!("{other:?}"),
+    }
+}
+
+const SIDECAR: &str = "sidecars: [{name: app, command: app}]";
+
+#[test]
+fn mistakes_are_named() {
+    let fault = |fields: &str| format!("faults: [{{{fields}}}]");
+    let fine = || "expect: [agreement]".to_owned();
+    for (group, spec, words) in [
+        ("image: 'My Node'", fine(), "nodes[0].image: `My Node` is no image"),
+        ("args: ['{{ node.name }}']", fine(), "the built-in chain has no templates"),
+        ("files: {../x: y}", fine(), "is no path below the node's folder"),
+        ("sidecars: [{name: node, command: x}]", fine(), "has a process `node` already"),
+        ("", fault("at: 1s, for: 1s, kill: [a], process: app"), "`a-0` has no `sidecars`"),
+        (SIDECAR, fault("at: 1s, for: 1s, pause: [a], process: ap"), "did you mean `app`"),
+        (SIDECAR, fault("at: 1s, for: 1s, restart: [a], process: app"), "only a `kill` or a `pause` has a `process`"),
+        ("", fault("at: 1s, upgrade: [a]"), "to: is missing"),
+        ("", fault("at: 1s, kill: [a]"), "for: is missing"),
+        ("", fault("for: 1s, kill: [a]"), "at: is missing"),
+        ("", fault("height: 0, for: 1s, kill: [a]"), "the first block has height 1"),
+        ("", fault("at: 1s, upgrade: ['leader:next'], inTurn: 1s, to: {}"), "known before the run"),
+        ("", fault("at: 1s, upgrade: [a], to: {}, every: 9s, repeat: 2"), "would do nothing"),
+        (
+            "",
+            "faults: [{height: 9, for: 1s, kill: [a]}, {at: 1s, for: 1s, kill: [b]}], expect: [{recover: {within: 5s}}]".to_owned(),
+            "needs `after`",
+        ),
+    ] {
+        let problems = read([group, ""], "", &spec).unwrap_err();
+        assert!(problems.contains(words), "{words}: {problems}");
+    }
+}
+
+#[test]
+fn what_a_place_cannot_run_is_refused_there() {
+    let refusals = |groups, more, to: &str| {
+        let (testnet, experiment) =
+            read(groups, more, &format!("faults: [{{at: 1s, upgrade: [a], to: {{{to}}}}}]")).unwrap();
+        [Place::OneMachine, Place::Pods].map(|place| fits(place, &testnet, Some(&experiment)).is_err())
+    };
+    assert_eq!(refusals(["image: old", ""], "", ""), [true, false], "all would run one program");
+    assert_eq!(refusals(["image: old", "image: old"], "", ""), [false, false]);
+    assert_eq!(refusals(["program: ./old", ""], "", ""), [false, true]);
+    assert_eq!(refusals(["program: ./old, image: old", ""], "", ""), [false, false]);
+    assert_eq!(refusals(["", ""], "storage: 1Gi", "image: new"), [true, false]);
+    assert_eq!(refusals(["", ""], "", "image: new, program: ./new"), [false, true], "it has no storage");
+}
+
+#[test]
+fn faults_are_stored_as_what_they_are() {
+    let spec = "faults: [{at: 1s, for: 1s, kill: [a], process: app}, {at: 1s, for: 1s, pause: [a], process: node}, \
+                {height: 5, upgrade: [a], inTurn: 2s, to: {program: new, env: {A: b}}}]";
+    let (testnet, experiment) = read([SIDECAR, "args: [-v]"], "", spec).unwrap();
+    let stored = serde_json::to_string(&(&testnet, &experiment)).unwrap();
+    assert_eq!(serde_json::from_str::<(Testnet, Experiment)>(&stored).unwrap(), (testnet, experiment));
+}
+
+#[test]
+fn a_variable_that_the_nodes_have_is_no_part_of_an_upgrade() {
+    let spec = "faults: [{at: 1s, upgrade: [a], to: {env: {SAME: x, OTHER: y}}}]";
+    let (testnet, experiment) = read(["env: {SAME: x, OTHER: x}", ""], "", spec).unwrap();
+    let valid = validate(&experiment, &testnet).unwrap();
+    let FaultKind::Upgrade { to, .. } = &valid.faults[0].kind else { unreachable!() };
+    assert_eq!(to.env.keys().collect::<Vec<_>>(), ["OTHER"]);
+}
+
+#[test]
+fn arguments_that_a_shell_would_drop_are_refused() {
+    let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+    for (group, to, path) in [("args: [-x]", "", "nodes[0].args"), ("", "args: [-x]", "to.args")] {
+        let text = format!(
+            "{head} Chain\nspec: {{command: sh -c node, height: get('/'), block: {{id: get('/')}}}}\n---\n\
+             {head} Testnet\nspec: {{chain: {{name: t}}, consensus: {{bft: {{blockTime: 1s}}}}, \
+             nodes: [{{name: a, role: validator, {group}}}]}}\n---\n\
+             {head} Experiment\nspec: {{testnet: t, faults: [{{at: 1s, upgrade: [a], to: {{{to}}}}}]}}\n"
+        );
+        let problems = parse(&text, "a.yaml").unwrap_err().to_string();
+        assert!(problems.contains(&format!("{path}: would not reach the node")), "{problems}");
+    }
+}
