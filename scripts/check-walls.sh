@@ -71,4 +71,10 @@ forbid_in operator/monitor kube k8s-openapi axum netsplit-proto
 forbid_in operator/web kube k8s-openapi netsplit-backend netsplit-proto
 # The operator is controlled through the API server, not by the command line's protocol.
 forbid_in operator/controller netsplit-proto
+# Users get verdicts about their real host. The packages are those of `make build`.
+features=$(cargo tree --locked --quiet --edges normal,build --prefix none --format '{f}' --package netsplit --package netsplit-node)
+if grep -q replaceable-host <<<"$features"; then
+    echo "wall broken: the programs of a release must not have the feature replaceable-host" >&2
+    failed=1
+fi
 exit $failed

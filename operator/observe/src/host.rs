@@ -22,6 +22,13 @@ const SLEEP: Duration = Duration::from_millis(10);
 /// Samples kept: a minute.
 const KEPT: usize = 6_000;
 
+/// Whether a test has replaced the host with one that is never under pressure. A scenario that expects a missed
+/// limit then gets Failed on a busy machine too. Without the feature, which no release has, this is always false.
+pub(crate) fn is_assumed_quiet() -> bool {
+    cfg!(feature = "replaceable-host")
+        && std::env::var_os("NETSPLIT_TEST_HOST").is_some_and(|host| host == "quiet")
+}
+
 struct Lags {
     samples: Ring<Duration>,
     /// When the current sleep began.

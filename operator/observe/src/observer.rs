@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::chain::{ChainLog, ChainView};
 use crate::clock;
 use crate::follower::{follow, poll};
-use crate::host::{HostCursor, HostSampler};
+use crate::host::{self, HostCursor, HostSampler};
 use crate::node::{Final, Holds, Node, NodeCursor, NodeView};
 use crate::ring::{Cursor, Ring};
 use crate::timeline::NodeEvent;
@@ -120,7 +120,8 @@ impl Observer {
             tasks.spawn(follow(Arc::clone(&shared), Arc::clone(node), name, Arc::clone(&client)));
             tasks.spawn(poll(Arc::clone(&shared), Arc::clone(node), client));
         }
-        Self { shared, host: (!clock::is_virtual()).then(|| Arc::new(HostSampler::start())), _tasks: tasks }
+        let measures_host = !clock::is_virtual() && !host::is_assumed_quiet();
+        Self { shared, host: measures_host.then(|| Arc::new(HostSampler::start())), _tasks: tasks }
     }
 
     /// All nodes as of now, in the order given.
