@@ -168,37 +168,8 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## 10,000 seeds of the simulation (`make sim`); an hour of load, kills and cuts; many runs on a busy machine, on clean links, of leases; each example; upgrades of real releases; searches for planted defects; the archive; `cargo install --git`; a cluster of two machines; each version of Kubernetes (SOAK=3m: a short form; SOAK_ONLY=hour|busy|clean|leases|examples|upgrades|explore|dist|install|machines|kubernetes, SEED=2)
-	$(if $(SOAK_ONLY),,$(MAKE) --no-print-directory sim)
-	$(if $(SOAK_ONLY),,NETSPLIT_WORLDS=500000 $(CARGO) test --locked --workspace --test truth)
-ifeq ($(filter-out examples,$(SOAK_ONLY)),)
-	scripts/soak-examples.sh $(BIN)
-endif
-ifeq ($(filter-out upgrades,$(SOAK_ONLY)),)
-	scripts/soak-upgrades.sh $(BIN)
-endif
-ifeq ($(filter-out explore,$(SOAK_ONLY)),)
-	scripts/soak-explore.sh $(BIN)
-endif
-ifeq ($(filter-out dist,$(SOAK_ONLY)),)
-	$(MAKE) --no-print-directory dist
-	$(MAKE) --no-print-directory dist-try
-endif
-ifeq ($(filter-out install,$(SOAK_ONLY)),)
-	scripts/soak-install.sh
-endif
-ifeq ($(filter examples upgrades explore dist install machines kubernetes,$(SOAK_ONLY)),)
-	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-e2e --bins
-	$(BIN)/netsplit-soak --duration $(or $(SOAK),1h) $(if $(SEED),--seed $(SEED)) $(if $(SOAK_ONLY),--only $(SOAK_ONLY))
-endif
-ifeq ($(filter-out machines,$(SOAK_ONLY)),)
-	scripts/setup.sh cluster
-	scripts/soak-machines.sh $(BIN)
-endif
-ifeq ($(filter-out kubernetes,$(SOAK_ONLY)),)
-	scripts/setup.sh cluster
-	scripts/soak-kubernetes.sh $(BIN)
-endif
+soak: build ## hours of trials that CI has no time for (docs/soak.md; SOAK_ONLY=hour: one part; SOAK=3m: a short form; SEED=2)
+	@CARGO=$(CARGO) SOAK=$(SOAK) SEED=$(SEED) scripts/soak/run.sh $(BIN) $(SOAK_ONLY)
 
 clean: ## remove what was built
 	$(CARGO) clean

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Upgrades real releases into each other under load, with a split while the versions are mixed, and takes them back:
 # two releases of CometBFT, and the built-in node of an earlier commit against today's.
-# Usage: soak-upgrades.sh FOLDER_OF_BINARIES
+# Usage: upgrades.sh FOLDER_OF_BINARIES
 # NETSPLIT_OLD_COMETBFT and NETSPLIT_OLD_NODE name programs to take instead of building them.
 set -euo pipefail
 bin=$(realpath "$1")
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # 0.39 and 0.40 are not compatible (docs/findings.md).
 old_release=0.39.3
 new_release=0.39.4

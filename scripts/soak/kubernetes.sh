@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Tries every version of e2e/cluster/versions.txt: all scenarios of a cluster on the oldest and on the newest, and the
 # main job with each Helm on those that conda-forge has. A version that cannot be installed here fails.
-# Usage: soak-kubernetes.sh FOLDER_OF_RELEASE_BINARIES
+# Usage: kubernetes.sh FOLDER_OF_RELEASE_BINARIES
 set -euo pipefail
 bin=$(realpath "$1")
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 results=() code=0
 try() { # WHAT COMMAND...

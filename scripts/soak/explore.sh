@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # What `netsplit explore` must find, and where it must find nothing. Prints a line for each search.
-# Usage: soak-explore.sh FOLDER_OF_BINARIES [planted] [clean] [published]
+# Usage: explore.sh FOLDER_OF_BINARIES [planted] [clean] [published]
 set -euo pipefail
 netsplit=$(realpath "$1")/netsplit
 parts=("${@:2}")
 [ ${#parts[@]} != 0 ] || parts=(planted clean published)
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # e2e/chains/flawed.py says what each needs.
 declare -A faults_needed=([alone]=1 [torn]=1 [stuck]=1 [orphan]=2 [fragile]=2 [stale]=2)

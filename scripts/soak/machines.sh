@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Experiments on a cluster of two machines, with small packets, no fragments and cached names (e2e/cluster/second.sh).
-# Usage: soak-machines.sh FOLDER_OF_BINARIES [FOLDER_OF_IMAGES]
+# Usage: machines.sh FOLDER_OF_BINARIES [FOLDER_OF_IMAGES]
 # Without the second folder it makes the images. It breaks its cluster, so that has a slot of its own.
 set -euo pipefail
 bin=$(realpath "$1")
 images=$(realpath -m "${2:-$bin/images}")
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 cluster=e2e/cluster/cluster.sh
 export NETSPLIT_CLUSTER_MACHINES=2 NETSPLIT_CLUSTER_SLOT=${NETSPLIT_CLUSTER_SLOT:-10}
 namespace=machines

@@ -2,7 +2,7 @@
 # Installs the last commit with `cargo install --git`, which knows nothing of the Makefile or of its cache and so compiles
 # RocksDB, then runs the main job with those programs.
 set -euo pipefail
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 commit=$(git -C "$root" rev-parse HEAD)
 # Outside the checkout, rustup would take the machine's default.
 PATH=$(cd "$root" && rustc --print sysroot)/bin:$PATH

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs each experiment of examples/ several times, each time on a new testnet. Every run must end with the verdict that
 # the example's comment says; nothing is repeated.
-# Usage: soak-examples.sh FOLDER_OF_BINARIES [RUNS [EXAMPLE...]]
+# Usage: examples.sh FOLDER_OF_BINARIES [RUNS [EXAMPLE...]]
 set -euo pipefail
 netsplit=$(realpath "$1")/netsplit
 runs=${2:-5}
-cd "$(dirname "${BASH_SOURCE[0]}")/../examples"
+cd "$(dirname "${BASH_SOURCE[0]}")/../../examples"
 examples=("${@:3}")
 # swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
 [ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)

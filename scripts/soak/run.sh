@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# Runs the parts of the soak that docs/soak.md describes, and stops at the first one that fails.
+# Usage: run.sh FOLDER_OF_RELEASE_BINARIES [PART...]
+#
+# Without a part it runs all of them. SOAK is the duration of the part `hour`, and scales `busy`, `clean` and `leases`.
+# SEED chooses the disturbances of `hour` and the searches of `explore`.
+set -euo pipefail
+bin=$(realpath -m "$1")
+shift
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cargo=${CARGO:-cargo}
+all=(sim judge examples statistics upgrades explore dist install hour busy clean leases machines kubernetes)
+
+# Runs parts of the program netsplit-soak. It is built together with the programs, so that it shares their dependencies.
+on_real_testnets() { # PART[,PART...]
+    scripts/release.sh "$cargo" build --release --locked --bins --package netsplit --package netsplit-node --package netsplit-e2e
+    "$bin/netsplit-soak" --duration "${SOAK:-1h}" ${SEED:+--seed "$SEED"} --only "$1"
+}
+
+run() { # PART
+    case $1 in
+    sim) make --no-print-directory sim ;;
+    judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth ;;
+    statistics)
+        "$cargo" build --locked --workspace --all-targets
+        "$cargo" test --locked --workspace --test scenarios soak::
+        ;;
+    examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
+    dist)
+        make --no-print-directory dist
+        make --no-print-directory dist-try
+        ;;
+    install) scripts/soak/install.sh ;;
+    machines | kubernetes)
+        scripts/setup.sh cluster
+        "scripts/soak/$1.sh" "$bin"
+        ;;
+    *) on_real_testnets "$1" ;;
+    esac
+}
+
+# Parts may be separated by commas, too.
+read -ra parts <<<"${*//,/ }"
+for part in "${parts[@]}"; do
+    [[ " ${all[*]} " == *" $part "* ]] || { echo "the soak has no part $part: set SOAK_ONLY to one of ${all[*]}" >&2; exit 2; }
+done
+[ ${#parts[@]} != 0 ] || parts=("${all[@]}")
+
+# netsplit-soak writes one report for all of its parts, so they run as one step, at the place of the first.
+steps=() together=''
+for part in "${parts[@]}"; do
+    case $part in
+    hour | busy | clean | leases)
+        [ -n "$together" ] || { together=${#steps[@]}; steps+=(''); }
+        steps[together]+=${steps[together]:+,}$part
+        ;;
+    *) steps+=("$part") ;;
+    esac
+done
+for step in "${steps[@]}"; do
+    printf '\n=== soak: %s ===\n' "$step"
+    run "$step"
+done
