@@ -259,15 +259,17 @@ async fn requests_that_never_end_hold_a_bounded_memory_for_a_bounded_time() {
 async fn unread_blocks_are_held_once_for_each_client() {
     const MOST_MIB: u64 = 128;
     let mut network = Network::new(2, 0, 4, 1000);
-    network.start_all();
-    network.all_reach(1).await;
-    let node = &network.nodes[0];
+    // One of two validators makes no block, so all transfers are in its pool when the other one starts.
+    network.nodes[0].start();
+    network.nodes[0].status().await;
     let to = key("receiver", 1).public();
     for from in 0..4 {
         let batch: Vec<SignedTransaction> =
             (0..1000).map(|nonce| network.transfer(from, &to, nonce, 1)).collect();
-        node.submit(&batch).await;
+        network.nodes[0].submit(&batch).await;
     }
+    network.nodes[1].start();
+    let node = &network.nodes[0];
     let height = node.status().await.final_height;
     node.reach(height + 3).await;
     let mut largest = (0, 0);

@@ -98,9 +98,11 @@ pub(crate) async fn held_nodes_are_ended_paused_and_released() {
 
 /// The process that renews the lease may have ended or hang.
 pub(crate) async fn held_nodes_run_again_when_their_lease_expires() {
-    let lease = Duration::from_secs(2);
+    let lease = Duration::from_secs(4);
     let lab = Lab::new(2).await;
     let nodes = async || lab.backend.nodes().await.unwrap();
+    // The first call computes the digest of the program, which can take longer than the lease on a busy machine.
+    nodes().await;
     let started = Instant::now();
     lab.backend.set_nodes(holds([("n0", Hold::Killed), ("n1", Hold::Paused)]), lease).await.unwrap();
     while started.elapsed() < 2 * lease {
