@@ -119,7 +119,7 @@ deny: $(TOOLS)/bin/cargo-deny
 typos: $(TOOLS)/bin/typos
 	typos
 
-# Whether it is a good chart is asked of helm and of an API server, which tests have (e2e/tests/kubernetes/chart.rs).
+# Whether it is a good chart is asked of helm and of an API server, which tests have (e2e/tests/kubernetes/extended/chart.rs).
 chart: ## refuse a README of the chart or dashboards that differ from their sources
 	scripts/chart-readme.py --check
 	scripts/dashboards.py --check
@@ -149,8 +149,11 @@ gen: ## write what is generated: custom resource definitions, the chart's README
 contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknown-unknown`
 	scripts/contracts.sh
 
-test: setup $(TOOLS)/bin/cargo-nextest ## prove everything: gates, unit and property tests, simulation, namespaces, testnets, Kubernetes (STAGES=tests ONLY='test(cut)': a part)
-	@CARGO=$(CARGO) scripts/test.sh $(STAGES)
+test: setup $(TOOLS)/bin/cargo-nextest ## gates, unit and property tests, simulation, each feature on one machine, the core of Kubernetes (STAGES=tests ONLY='test(cut)': a part)
+	@CARGO=$(CARGO) scripts/test.sh default $(STAGES)
+
+test-all: setup $(TOOLS)/bin/cargo-nextest ## the same, and the other cluster scenarios, the oldest Kubernetes, IPv6, the browser, dashboards, packages, chains that Go builds
+	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
 test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: two minutes after an edit
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
@@ -169,7 +172,7 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
 soak: build ## hours of trials that CI has no time for (docs/soak.md; SOAK_ONLY=hour: one part; SOAK=3m: a short form; SEED=2)
-	@CARGO=$(CARGO) SOAK=$(SOAK) SEED=$(SEED) scripts/soak/run.sh $(BIN) $(SOAK_ONLY)
+	@CARGO=$(CARGO) SOAK='$(SOAK)' SEED='$(SEED)' scripts/soak/run.sh $(BIN) $(SOAK_ONLY)
 
 clean: ## remove what was built
 	$(CARGO) clean
@@ -195,4 +198,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos chart gen test test-all test-quick sim bench soak clean

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Prints the summary of a JUnit report: the slowest tests, repeated runs, skipped and failed tests, and the counts.
+"""Prints the summary of a JUnit report: the slowest tests, skipped and failed tests, and the counts.
 
-A scenario notes on standard error that it was skipped, or has repeated a run (e2e/src/summary.rs).
+A scenario notes on standard error that it was skipped (e2e/src/summary.rs).
 Usage: results.py JUNIT.xml
 """
 
@@ -9,7 +9,8 @@ import sys
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
-# The most tests that a list names: a filter may have left out a thousand.
+SKIPPED = "SKIPPED: "
+# The most tests that a list names.
 LISTED = 40
 # A log that is cut to its end still says why the first tests have failed.
 EXPLAINED = 4
@@ -25,25 +26,20 @@ class Test:
     message: list[str]
     # Why it did not run.
     skipped: str | None
-    repeats: int
 
 
 def read(case: ElementTree.Element) -> Test:
-    def noted(word: str) -> list[str]:
-        lines = case.findtext("system-err", "").splitlines()
-        return [line.removeprefix(word) for line in lines if line.startswith(word)]
-
     has_failed = case.find("failure") is not None or case.find("error") is not None
-    reasons = noted("SKIPPED: ")
+    lines = case.findtext("system-err", "").splitlines()
+    reasons = [line.removeprefix(SKIPPED) for line in lines if line.startswith(SKIPPED)]
     if case.find("skipped") is not None:
-        reasons.append("not selected")
+        reasons.append("ignored")
     return Test(
         name=f"{case.get('classname')} {case.get('name')}",
         seconds=float(case.get("time", 0)),
         has_failed=has_failed,
         message=case.findtext("system-err", "").partition("panicked at ")[2].splitlines()[:MESSAGE_LINES],
         skipped=reasons[0] if reasons and not has_failed else None,
-        repeats=len(noted("REPEATED: ")),
     )
 
 
@@ -59,10 +55,6 @@ def main() -> None:
     ran = [test for test in tests if test.skipped is None]
     slowest = sorted(ran, key=lambda test: -test.seconds)[:10]
     section("the ten slowest tests", [f"{test.seconds:6.1f} s  {test.name}" for test in slowest])
-    section(
-        f"runs that were repeated, since their verdict blamed the machine: {sum(test.repeats for test in ran)}",
-        [f"{test.repeats:6} x  {test.name}" for test in ran if test.repeats],
-    )
     skipped = [f"{test.name}: {test.skipped}" for test in tests if test.skipped is not None]
     section(f"skipped: {len(skipped)}", skipped)
     failed = [test for test in ran if test.has_failed]

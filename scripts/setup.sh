@@ -85,5 +85,8 @@ if [ "$(id -u)" != 0 ]; then
     exit 1
 fi
 echo "installing ${missing[*]}"
-apt-get update -qq
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+# `make test` installs packages for its gates and for its tests at the same time, and apt-get would refuse the second.
+exec 9<"${BASH_SOURCE[0]}"
+flock 9
+apt-get update -qq 9<&-
+DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null 9<&-

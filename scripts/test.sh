@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs all checks and tests in stages, then prints each stage's time, the slowest tests, and how many
-# runs were repeated and how many tests passed.
+# Runs the checks and tests of one tier in stages, then prints each stage's time, the slowest tests, and how many passed.
 #
-#   test.sh [STAGE...]     gates, programs, build, tests: all of them in this order, unless some are named
+#   test.sh default|all [STAGE...]     programs, gates, build, tests: all of them in this order, unless some are named
 #
-# ONLY='test(cut)' runs those tests alone (https://nexte.st/docs/filtersets). SLOW=1 adds the scenarios
-# that .config/nextest.toml leaves to `make soak`. CARGO and CARGO_TARGET_DIR are as for cargo.
+# The tier is a profile of .config/nextest.toml: `default` for `make test`, and `all` for `make test-all`.
+# ONLY='test(cut)' runs only those tests of the tier (https://nexte.st/docs/filtersets). SLOW=1 runs both tiers and the
+# scenarios that are otherwise left to `make soak`. CARGO and CARGO_TARGET_DIR are as for cargo.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -13,19 +13,44 @@ cargo=${CARGO:-cargo}
 target=${CARGO_TARGET_DIR:-target}
 bin=$(realpath -m "$target")/debug
 # Slots of .config/nextest.toml.
-slots=$((4 * $(nproc)))
-[ $# != 0 ] || set -- gates programs build tests
+slots=$((6 * $(nproc)))
+tier=${1:?usage: test.sh default|all [STAGE...]}
+shift
+[ $# != 0 ] || set -- programs gates build tests
 
-# Prepares what some tests need. If that fails, those tests fail with the reason and all others run.
-programs() {
-    local part
-    for part in setup-cluster setup-observe setup-chains setup-dist cometbft; do
-        make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***" >&2
+refuse() { echo "$*" >&2; exit 2; }
+[[ $tier =~ ^(default|all)$ ]] || refuse "there is no tier $tier: write default or all"
+for stage in "$@"; do
+    [[ $stage =~ ^(programs|gates|build|tests)$ ]] || refuse "there is no stage $stage: STAGES takes programs, gates, build and tests"
+done
+# The scenarios of the soak need the programs of all tiers.
+[ -z "${SLOW-}" ] || tier=all
+
+# Installs the programs that some tests need. If that fails, those tests fail with the reason and all others run.
+install_programs() {
+    local part parts=(setup-cluster setup-chains)
+    [ "$tier" != all ] || parts+=(setup-observe setup-dist cometbft)
+    for part in "${parts[@]}"; do
+        make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***"
     done
     # For the scenario on the oldest Kubernetes, which reports a failure itself.
-    if command -v micromamba >/dev/null; then
+    if [ "$tier" = all ] && command -v micromamba >/dev/null; then
         NETSPLIT_CLUSTER_VERSION=1.29 NETSPLIT_CLUSTER_HELM=3 e2e/cluster/programs.sh >/dev/null || true
     fi
+}
+
+# Downloads need little processor time, so they run beside the gates and the compiler.
+start_installer() {
+    install_programs >"$installer_log" 2>&1 </dev/null &
+    installer=$!
+}
+
+# Prints the installer's output as it comes, until the installer has ended.
+await_installer() {
+    [ -n "$installer" ] || return 0
+    tail --lines=+1 --follow --sleep-interval=0.2 --pid="$installer" "$installer_log" >&2
+    wait "$installer"
+    installer=''
 }
 
 gates() { make --no-print-directory check; }
@@ -47,12 +72,12 @@ hold_cluster() {
 }
 
 tests() {
-    local hold holder='' code=0 results=target/nextest/default/junit.xml
+    local hold holder='' code=0 results=target/nextest/$tier/junit.xml
     rm -f "$results"
     exec {hold}>/dev/null
     [ -n "${NETSPLIT_KUBECONFIG-}" ] || hold_cluster
     # The tests do not inherit the pipe, or a process that outlives them would keep the cluster up.
-    NETSPLIT_BIN=$bin "$cargo" nextest run --locked --workspace --test-threads "$slots" ${ONLY:+-E "$ONLY"} \
+    NETSPLIT_BIN=$bin "$cargo" nextest run --locked --workspace --profile "$tier" --test-threads "$slots" ${ONLY:+-E "$ONLY"} \
         ${SLOW:+--ignore-default-filter} {hold}>&- || code=$?
     exec {hold}>&-
     [ -z "$holder" ] || wait "$holder"
@@ -61,21 +86,29 @@ tests() {
     return "$code"
 }
 
-report=$(mktemp)
-trap 'rm -f "$report"' EXIT
+duration() { printf '%-10s %3d min %02d s' "$1" $(($2 / 60)) $(($2 % 60)); } # NAME SECONDS
+
+report=$(mktemp) installer_log=$(mktemp) installer=''
+trap 'rm -f "$report" "$installer_log"' EXIT
 times=() failed=
 for stage in "$@"; do
+    if [ "$stage" = programs ]; then start_installer; continue; fi
     began=$SECONDS
     printf '\n=== %s ===\n' "$stage"
+    [ "$stage" != tests ] || await_installer
     # In a subshell, in which a failed command still ends the stage.
     set +e
     (set -e; "$stage")
     code=$?
     set -e
-    times+=("$(printf '%-10s %3d min %02d s' "$stage" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60)))")
+    times+=("$(duration "$stage" $((SECONDS - began)))")
     if [ $code != 0 ]; then failed=$stage; break; fi
 done
+# Also after a failure: an installation that is cut short can leave the package manager in a broken state.
+await_installer
+times+=("$(duration total "$SECONDS")")
 printf '\n=== times ===\n'
 printf '%s\n' "${times[@]}"
+[ "$tier" = all ] || printf '\n%s\n' "This was the first tier. \`make test-all\` also runs the tests in modules called \`extended\`."
 if [ -s "$report" ]; then scripts/results.py "$report"; fi
 [ -z "$failed" ] || { echo "FAILED: $failed" >&2; exit 1; }

@@ -15,6 +15,11 @@ concurrency:
 
 jobs:
   test:
+    name: make ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test, test-all]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # Debian 12, as root. Testnets and the test cluster make namespaces, mounts and control groups.
@@ -36,11 +41,11 @@ jobs:
           path: |
             ~/.cache/netsplit
             target
-          key: test-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', '**/go.sum') }}
-      - run: make test
+          key: ${{ matrix.target }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', '**/go.sum') }}
+      - run: make ${{ matrix.target }}
       - if: always()
         uses: actions/upload-artifact@v7
         with:
-          name: junit-${{ github.run_attempt }}
-          path: target/nextest/default/junit.xml
+          name: junit-${{ matrix.target }}-${{ github.run_attempt }}
+          path: target/nextest/*/junit.xml
           if-no-files-found: ignore

@@ -1,4 +1,4 @@
-"""Checks dashboards against the Prometheus of the testnet in tests/scenarios/observe.rs, after its experiment:
+"""Checks dashboards against the Prometheus of the testnet in tests/scenarios/extended/dashboards.rs, after its experiment:
 
     dashboards.py FOLDER PROMETHEUS SCRAPE_SECONDS
 

@@ -9,22 +9,16 @@ use crate::{Lab, exit};
 pub struct BusyLoops(Vec<Child>);
 
 impl BusyLoops {
-    /// Two at normal priority.
+    /// Starts two loops.
     pub fn start() -> Self {
-        Self::with_policy("--other", 2)
+        Self::of(2)
     }
 
-    /// One for each CPU, which runs only while nothing else does. A virtual CPU that halts has to wait for its host at
-    /// each wake-up, and that counts as steal on a machine that is nearly idle.
-    pub fn keep_cpus_awake() -> Self {
-        Self::with_policy("--idle", std::thread::available_parallelism().map_or(1, usize::from))
-    }
-
-    fn with_policy(policy: &str, count: usize) -> Self {
+    pub fn of(count: usize) -> Self {
         let spin = |_| {
-            let mut command = Command::new("chrt");
-            command.args([policy, "0", "sh", "-c", "while :; do :; done"]).stdin(Stdio::null());
-            command.spawn().expect("Debian has chrt")
+            let mut command = Command::new("sh");
+            command.args(["-c", "while :; do :; done"]).stdin(Stdio::null());
+            command.spawn().expect("every machine has a shell")
         };
         Self((0..count).map(spin).collect())
     }

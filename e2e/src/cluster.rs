@@ -13,7 +13,7 @@ use std::{
     },
 };
 
-use crate::{programs::programs, summary};
+use crate::{lab::QUIET_HOST, programs::programs, summary};
 
 /// Names an existing cluster to use instead of one of our own. Without it no user's cluster is touched.
 const THEIRS: &str = "NETSPLIT_KUBECONFIG";
@@ -97,6 +97,13 @@ impl Cluster {
             summary::skipped(&format!("on your cluster, since {why}"));
         }
         is_ours
+    }
+
+    /// Whether it was started for these tests, and ends with them. A user's cluster does not, and neither does one from
+    /// `make cluster-up`.
+    pub fn is_temporary(&self) -> bool {
+        // cluster.sh records the process that will take the cluster down.
+        self.slot.is_some() && self.kubeconfig.with_file_name("holder").exists()
     }
 
     /// Of Kubernetes 1.34, 34.
@@ -250,6 +257,7 @@ impl Cluster {
             format!("image.registry={registry}"),
             format!("image.tag={tag}"),
             format!("image.pullPolicy={}", self.images.pull_policy),
+            format!("extraEnv[0].name={},extraEnv[0].value={}", QUIET_HOST.0, QUIET_HOST.1),
         ];
         let all = ours.iter().map(String::as_str).chain(values.iter().copied());
         let mut helm = self.helm(&[verb, "netsplit", "--namespace", namespace, "--wait", "--timeout=180s"]);

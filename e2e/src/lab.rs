@@ -5,7 +5,10 @@ use std::{
     os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        mpsc::{self, RecvTimeoutError},
+    },
     time::{Duration, Instant},
 };
 
@@ -15,16 +18,16 @@ use tempfile::TempDir;
 
 use crate::{
     cluster::Cluster,
+    exit,
     outcome::{Link, Outcome, Status},
     process::{self, Kind, Process, kill},
     programs::programs,
-    summary,
 };
 
 /// The limit of a single command, so that a hung one does not hang the suite.
-const COMMAND_LIMIT: Duration = Duration::from_mins(2);
-/// How often an experiment is repeated when the verdict blames the machine.
-const ATTEMPTS: u32 = 3;
+const COMMAND_LIMIT: Duration = Duration::from_mins(4);
+/// Makes a `netsplit` with the feature `replaceable-host` assume that its host is never under pressure.
+pub(crate) const QUIET_HOST: (&str, &str) = ("NETSPLIT_TEST_HOST", "quiet");
 
 /// Where reports of experiments are written, in the working directory.
 const REPORT: &str = "report";
@@ -61,6 +64,14 @@ impl Lab {
         static CHECKED: OnceLock<Option<String>> = OnceLock::new();
         let lab = Self::at(programs(), None);
         Self::demand(CHECKED.get_or_init(|| lab.doctor()).as_ref());
+        lab
+    }
+
+    /// As [`Self::new`], but netsplit measures the real host. In all other labs it assumes a quiet one, so that a
+    /// missed limit is Failed however busy the machine is.
+    pub fn on_the_real_host() -> Self {
+        let mut lab = Self::new();
+        lab.environment.retain(|(name, _)| *name != QUIET_HOST.0);
         lab
     }
 
@@ -135,7 +146,8 @@ impl Lab {
         for dir in ["state", "work"] {
             fs::create_dir(root.path().join(dir)).expect("the lab's directory is writable");
         }
-        Self { programs, root, user, on: None, environment: Vec::new(), _alone: alone }
+        let environment = vec![(QUIET_HOST.0, QUIET_HOST.1.into())];
+        Self { programs, root, user, on: None, environment, _alone: alone }
     }
 
     /// What the machine lacks.
@@ -234,25 +246,11 @@ impl Lab {
         fs::read_to_string(&path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
     }
 
-    /// Runs an experiment whose verdict must be about the chain. One that blames the machine is repeated,
-    /// since a busy machine proves nothing either way; one that blames it each time is returned. The summary
-    /// counts the repeats.
-    pub fn decided(&self, file: &str) -> (i32, Outcome) {
-        Self::decided_by(|| self.experiment(file))
-    }
-
-    /// The same for a run during which the scenario acts.
-    pub fn decided_by(mut run: impl FnMut() -> (i32, Outcome)) -> (i32, Outcome) {
-        let mut last = run();
-        for attempt in 1..ATTEMPTS {
-            if last.0 != crate::exit::INVALID || !last.1.blames_host() {
-                break;
-            }
-            summary::repeated(&format!("attempt {attempt} proved nothing:\n{}", last.1.words()));
-            wait_for_quiet_host();
-            last = run();
-        }
-        last
+    /// Runs an experiment file that must pass.
+    pub fn passes(&self, file: &str) -> Outcome {
+        let (code, outcome) = self.experiment(file);
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+        outcome
     }
 
     /// The state of a testnet; `None` while none of this name runs.
@@ -300,6 +298,28 @@ impl Lab {
 
     pub fn processes_of(&self, kind: Kind) -> Vec<Process> {
         self.processes().into_iter().filter(|process| process.kind == kind).collect()
+    }
+
+    /// Runs `during` while the link agent of the lab's only testnet is stopped, and so is each one that replaces it.
+    pub fn while_agents_hang(&self, during: impl FnOnce()) {
+        let sandbox = self.processes_of(Kind::Sandbox)[0].pid;
+        let (running, has_ended) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            // A new agent must be stopped before its first report. This check is cheap enough to make every 2 ms.
+            scope.spawn(move || {
+                while has_ended.recv_timeout(Duration::from_millis(2)) == Err(RecvTimeoutError::Timeout) {
+                    for child in process::children_of(sandbox) {
+                        if read(Path::new(&format!("/proc/{child}/cmdline"))).split('\0').nth(1)
+                            == Some("agent")
+                        {
+                            kill(child, Signal::SIGSTOP);
+                        }
+                    }
+                }
+            });
+            during();
+            drop(running);
+        });
     }
 
     /// Waits until no process of this lab is left.
@@ -372,8 +392,7 @@ impl Background {
 
     /// The number of its children, with those that have ended and that it has not reaped.
     pub fn children(&self) -> usize {
-        let threads = fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("the command runs");
-        threads.flatten().map(|thread| read(&thread.path().join("children")).split_whitespace().count()).sum()
+        process::children_of(self.child.id().cast_signed()).len()
     }
 
     /// What it has written to standard output so far.
@@ -383,13 +402,7 @@ impl Background {
 
     /// Waits until it has written `text` to standard error or output.
     pub fn wait_for(&mut self, text: &str, limit: Duration) {
-        self.wait_for_while(text, limit, || ());
-    }
-
-    /// As [`Self::wait_for`], doing something at each look.
-    pub fn wait_for_while(&mut self, text: &str, limit: Duration, mut act: impl FnMut()) {
         until(&format!("`{text}` from netsplit {}", self.what), limit, || {
-            act();
             let found = [&self.stdout, &self.stderr].iter().any(|file| read(file).contains(text));
             if !found && let Some(status) = self.child.try_wait().expect("a child can be waited for") {
                 self.ended = true;
@@ -437,13 +450,6 @@ impl Drop for Background {
             self.child.wait().ok();
         }
     }
-}
-
-/// A repeat at once would meet the same overload.
-fn wait_for_quiet_host() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/quiet-host.py");
-    let status = Command::new(&script).status().expect("the tests have Python");
-    assert!(status.success(), "{} ended with {status}", script.display());
 }
 
 fn read(file: &Path) -> String {

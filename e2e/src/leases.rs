@@ -8,13 +8,12 @@ use std::{
 
 use nix::{sys::signal::Signal, unistd::geteuid};
 
-use crate::{Kind, Lab, Testnet, kill, until};
+use crate::{Kind, Lab, PATIENCE, Testnet, kill, until};
 
 /// Testnets whose faults end at the same time, since most of a round is waiting for that.
 const BESIDE: u32 = 5;
 /// By how much a busy machine may exceed a lease.
 const SLACK: Duration = Duration::from_secs(3);
-const LIMIT: Duration = Duration::from_secs(20);
 /// A connection over links without a fault takes less, in milliseconds; one over the slow link takes more.
 const FAST: f64 = 300.0;
 const SLOW: &str = "600ms";
@@ -50,7 +49,7 @@ pub fn held_beyond_their_lease(
         ));
         break_links(lab, &trials);
         signal(lab, Signal::SIGKILL);
-        until("no process is left", LIMIT, || lab.processes().is_empty());
+        until("no process is left", PATIENCE, || lab.processes().is_empty());
         say(&format!("{} of {}: killed, and nothing left", round * BESIDE, rounds * BESIDE));
     }
     lab.ok(&["down", "--all"]);
@@ -67,7 +66,7 @@ fn bring_up(lab: &Lab) -> Vec<Trial> {
     };
     let ups: Vec<_> = names.iter().map(up).collect();
     for up in ups {
-        let ended = up.wait(2 * LIMIT);
+        let ended = up.wait(PATIENCE);
         assert_eq!(ended.code, Some(0), "{ended:#?}");
     }
     let trial = |testnet: String| {
@@ -85,7 +84,7 @@ fn break_links(lab: &Lab, trials: &[Trial]) {
         let commands: Vec<_> =
             trials.iter().map(|trial| lab.start(&[fault, &[trial.testnet.as_str()]].concat())).collect();
         for command in commands {
-            let ended = command.wait(LIMIT);
+            let ended = command.wait(PATIENCE);
             assert!(ended.code == Some(0) && ended.stdout.contains("proven"), "{ended:#?}");
         }
     }
@@ -109,9 +108,9 @@ fn stop(lab: &Lab, trials: &[Trial], lease: Duration, wrong: &mut Vec<String>) -
     signal(lab, Signal::SIGCONT);
     for trial in trials {
         // A resumed process must not renew an expired fault. `heal` removes it from the status.
-        until("netsplit is awake", LIMIT, || lab.try_status(&trial.testnet).is_some());
+        until("netsplit is awake", PATIENCE, || lab.try_status(&trial.testnet).is_some());
         lab.run(&["heal", "-t", &trial.testnet]);
-        until("no fault is left", LIMIT, || lab.status(&trial.testnet).faults.is_empty());
+        until("no fault is left", PATIENCE, || lab.status(&trial.testnet).faults.is_empty());
     }
     freed
 }

@@ -6,6 +6,7 @@
 
 mod busy;
 mod cluster;
+mod generous;
 mod http;
 mod lab;
 mod leases;
@@ -22,6 +23,7 @@ pub use netsplit_testkit::{until, until_some};
 
 pub use busy::{Busy, BusyLoops, busy_run};
 pub use cluster::{Claim, Cluster, Images, Namespace, Volume};
+pub use generous::{PATIENCE, with_generous_limits, without_links};
 pub use http::http_get;
 pub use lab::{Background, Ended, Lab};
 pub use leases::held_beyond_their_lease;

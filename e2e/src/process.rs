@@ -69,6 +69,14 @@ fn read(pid: i32, wanted: &str) -> Option<Process> {
     Some(Process { pid, kind, node, command: arguments.join(" ") })
 }
 
+/// The children of a process, with those that have ended and that it has not reaped. A process that is gone has none.
+pub(crate) fn children_of(pid: i32) -> Vec<i32> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let lists: Vec<String> =
+        threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
+    lists.iter().flat_map(|list| list.split_whitespace()).filter_map(|child| child.parse().ok()).collect()
+}
+
 /// Sends a signal to a process of a lab. One that has ended meanwhile is no error.
 pub fn kill(pid: i32, signal: Signal) {
     assert!(pid > 1, "{pid} is no process of a testnet");

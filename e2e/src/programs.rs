@@ -22,7 +22,7 @@ pub fn programs() -> PathBuf {
         let path = dir.join(program);
         assert!(
             File::open(&path).is_ok(),
-            "{} is missing: `cargo build --workspace --bins` first, or set NETSPLIT_BIN",
+            "{} is missing: `cargo build --workspace --all-targets` first, or set NETSPLIT_BIN",
             path.display()
         );
     }

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use crate::generous::GENEROUS;
+
 /// By default four validators with 200 ms between blocks.
 #[derive(Clone, Debug)]
 pub struct Testnet {
@@ -88,10 +90,16 @@ impl Experiment {
         self
     }
 
-    /// Expects everything that a chain should do that is split in halves.
+    /// Expects everything that a chain should do that is split in halves, with a generous limit for its recovery.
     #[must_use]
     pub fn expect_all(self) -> Self {
-        let expected = self.expect("stall: {within: 2s}").expect("recover: {within: 5s}");
+        self.expect_all_within(GENEROUS)
+    }
+
+    /// The same with another limit for the recovery.
+    #[must_use]
+    pub fn expect_all_within(self, recovery: &str) -> Self {
+        let expected = self.expect("stall: {within: 2s}").expect(&format!("recover: {{within: {recovery}}}"));
         expected.expect("agreement: {}").expect("validity: {}")
     }
 

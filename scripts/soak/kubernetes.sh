@@ -29,7 +29,7 @@ for version in "${of_conda[@]}"; do
 done
 for version in "${versions[0]}" "${versions[-1]}"; do
     try "all scenarios on $version" \
-        env NETSPLIT_CLUSTER_VERSION="$version" make --no-print-directory test STAGES='programs build tests' SLOW=1 ONLY='binary(kubernetes)'
+        env NETSPLIT_CLUSTER_VERSION="$version" make --no-print-directory test-all STAGES='programs build tests' SLOW=1 ONLY='binary(kubernetes)'
 done
 printf '\n=== versions ===\n'
 printf '%s\n' "${results[@]}"

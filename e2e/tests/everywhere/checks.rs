@@ -12,9 +12,8 @@ const CASES: [Case<'static>; 12] = [
     // Each node logs it when it starts: only that after the kill is a line of the run.
     ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
     ["log: {never: node starts}", "Failed", "full-0 logged at"],
-    ["log: {seen: node starts, within: 10s, after: crash, of: [full]}", "Passed", "full-0 logged at"],
+    ["log: {seen: node starts, within: 1m, after: crash, of: [full]}", "Passed", "full-0 logged at"],
     ["metric: {series: process_resident_memory_bytes, atLeast: 1e6, when: always}", "Passed", "on 3 nodes"],
-    // Missed by the first sample, before restarts and scripts keep the host busy enough to excuse a miss.
     [
         "metric: {series: process_resident_memory_bytes, atMost: 1, when: always}",
         "Failed",
@@ -65,7 +64,7 @@ spec:
 ",
         expect.join("\n    - ")
     );
-    let (code, outcome) = lab.decided(&lab.write("checks.yaml", &text));
+    let (code, outcome) = lab.experiment(&lab.write("checks.yaml", &text));
     assert_eq!(
         (code, outcome.verdict.expectations.len()),
         (exit::FAILED, cases.len()),
@@ -73,8 +72,7 @@ spec:
         outcome.words()
     );
     for (result, [check, expected, words]) in outcome.verdict.expectations.iter().zip(cases) {
-        let is_excused = *expected == "Failed" && result.detail.contains("host overloaded");
-        let is_right = (result.outcome == *expected || is_excused) && result.detail.contains(words);
+        let is_right = result.outcome == *expected && result.detail.contains(words);
         assert!(is_right, "{check}:\n{}", outcome.words());
     }
     place.nothing_left();

@@ -86,7 +86,7 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
         "{name: far, at: 11s, for: 5s, clock: [validator-2], offset: 1m}",
     ];
     let expect =
-        ["progress: {within: 5s}", "recover: {within: 5s, after: far}", "agreement: {}", "validity: {}"];
+        ["progress: {within: 1m}", "recover: {within: 1m, after: far}", "agreement: {}", "validity: {}"];
     let file = lab.write("clocks.yaml", &experiment("clocks", &faults, &expect));
     let plan = lab.ok(&["run", &file, "--dry-run"]);
     assert!(

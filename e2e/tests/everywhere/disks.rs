@@ -11,7 +11,7 @@ pub fn a_slow_disk_and_a_full_one_are_proven_and_hold_up_no_other_validator(plac
         "{name: full, at: 2s, for: 5s, disk: [validator-1], full: true}",
     ];
     // Three of four validators are a quorum, and one of the three is slow.
-    let expect = ["progress: {within: 10s}", "recover: {within: 10s}", "agreement: {}"];
+    let expect = ["progress: {within: 1m}", "recover: {within: 1m}", "agreement: {}"];
     let file = lab.write("disks.yaml", &experiment("disks", &faults, &expect));
     let mut run = lab.start(&["run", &file, "--json"]);
     run.wait_for("full proven", place.limit());

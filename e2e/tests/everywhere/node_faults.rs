@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use netsplit_e2e::{Testnet, exit};
+use netsplit_e2e::{Testnet, exit, until};
 
 use super::Place;
 
@@ -24,40 +24,42 @@ pub fn is_stopped(pid: i32) -> Option<bool> {
     Some(stat.rsplit_once(") ")?.1.starts_with('T'))
 }
 
+/// Each fault has a run of its own, so that none begins before the chain has recovered from the one before.
 pub fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted(place: &impl Place) {
     let lab = place.lab();
-    // Each begins when the time to recover from the one before is over: else a recovery in time could be Invalid.
-    let faults = [
-        "{name: crash, at: 2s, for: 5s, kill: [validator-0]}",
-        "{name: hang, at: 13s, for: 5s, pause: [validator-1]}",
-        "{name: leave, at: 24s, for: 5s, restart: [validator-2]}",
-    ];
-    let expect = [
-        "progress: {within: 5s}",
-        "recover: {within: 5s, after: crash}",
-        "recover: {within: 5s, after: hang}",
-        "recover: {within: 5s, after: leave}",
-        "agreement: {}",
-    ];
-    let file = lab.write("nodes.yaml", &experiment("nodes", &faults, &expect));
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("crash proven", place.limit());
-    assert!(place.find_process("nodes", "validator-0").is_none(), "its process still runs");
-    let ended = lab.run(&["restart", "validator-0"]);
-    assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("a fault holds"), "{ended:#?}");
-    run.wait_for("hang proven", place.limit());
-    assert_eq!(is_stopped(place.process("nodes", "validator-1")), Some(true));
-    assert_eq!(lab.status("nodes").node("validator-1").state, "paused");
-    let (code, outcome) = run.verdict();
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
-    let evidence: Vec<&str> = outcome.faults.iter().map(|fault| fault.evidence.as_str()).collect();
-    let expected = [
-        "validator-0: no process, no stream of blocks, and no answer",
-        "validator-1: stopped, as the kernel reports, and no answer",
-        "validator-2: no process, no stream of blocks, and no answer",
-    ];
-    assert_eq!(evidence, expected);
-    assert!(outcome.faults.iter().all(|fault| fault.proven && fault.links == 0), "{:?}", outcome.faults);
-    assert!(outcome.verdict.reasons.is_empty(), "an exit by a fault is no reason: {}", outcome.words());
+    lab.ok(&["up", "-f", &lab.write("testnet.yaml", &Testnet::new("nodes").yaml()), "--detach"]);
+    let run = |fault: &str, evidence: &str, during: &dyn Fn()| {
+        let fault = format!("{{name: one, at: 2s, for: 6s, {fault}}}");
+        let expect = ["progress: {within: 1m}", "recover: {within: 1m}", "agreement: {}"];
+        let file = lab.write("nodes.yaml", &experiment("nodes", &[&fault], &expect));
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("one proven", place.limit());
+        during();
+        let (code, outcome) = run.verdict();
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+        let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
+        assert_eq!((fault.proven, fault.links, fault.evidence.as_str()), (true, 0, evidence));
+        assert!(outcome.verdict.reasons.is_empty(), "an exit by a fault is no reason: {}", outcome.words());
+    };
+    run("kill: [validator-0]", "validator-0: no process, no stream of blocks, and no answer", &|| {
+        assert!(place.find_process("nodes", "validator-0").is_none(), "its process still runs");
+        let ended = lab.run(&["restart", "validator-0"]);
+        assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("a fault holds"), "{ended:#?}");
+    });
+    run("pause: [validator-1]", "validator-1: stopped, as the kernel reports, and no answer", &|| {
+        assert_eq!(is_stopped(place.process("nodes", "validator-1")), Some(true));
+        assert_eq!(lab.status("nodes").node("validator-1").state, "paused");
+    });
+    run("restart: [validator-2]", "validator-2: no process, no stream of blocks, and no answer", &|| {});
+
+    // A manual fault lasts until it is healed, so the others have all the time that they need to go on without the node.
+    for verb in ["kill", "pause"] {
+        lab.ok(&[verb, "validator-3"]);
+        let height = lab.status("nodes").top();
+        until(&format!("blocks after `{verb}`"), place.limit(), || lab.status("nodes").top() > height + 2);
+        lab.ok(&["heal"]);
+        lab.above("nodes", height, place.limit());
+    }
+    lab.ok(&["down"]);
     place.nothing_left();
 }

@@ -1,6 +1,6 @@
-//! Nodes that come, go and cheat: the examples, as they are.
+//! Nodes that come, go and cheat, in the examples.
 
-use netsplit_e2e::{Lab, exit};
+use netsplit_e2e::{Lab, exit, with_generous_limits};
 
 use super::Place;
 
@@ -8,12 +8,11 @@ pub const BYZANTINE: &str = include_str!("../../../examples/byzantine.yaml");
 pub const ECLIPSE: &str = include_str!("../../../examples/eclipse.yaml");
 const CHURN: &str = include_str!("../../../examples/churn.yaml");
 
-/// Leaves the testnet running.
+/// Runs an example with generous limits, and leaves its testnet running.
 pub fn passes(lab: &Lab, example: &str) {
-    let file = lab.write("example.yaml", example);
+    let file = lab.write("example.yaml", &with_generous_limits(example));
     lab.ok(&["up", "-f", &file, "--detach"]);
-    let (code, outcome) = lab.decided(&file);
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    lab.passes(&file);
 }
 
 fn has_logged(lab: &Lab, node: &str, text: &str) {

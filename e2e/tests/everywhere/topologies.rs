@@ -20,15 +20,9 @@ pub fn splits_and_heals(place: &impl Place, topology: &'static str, sessions: u3
     let peers = || lab.status("sparse").nodes.iter().map(|node| node.peers).sum::<u32>();
     until("every session", place.limit(), || peers() == sessions);
     let ended = run.wait(place.limit());
-    if ended.code == Some(exit::INVALID) && ended.stdout.contains("host overloaded") {
-        // A busy machine proves nothing either way.
-        let (code, outcome) = lab.decided(&file);
-        assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    } else {
-        assert_eq!(ended.code, Some(exit::PASSED), "{ended:#?}");
-        for text in ["fault-applied", "fault-proven", "fault-healed", "EXPECTED", "PASSED  halves"] {
-            assert!(ended.stdout.contains(text), "{text}: {ended:#?}");
-        }
+    assert_eq!(ended.code, Some(exit::PASSED), "{ended:#?}");
+    for text in ["fault-applied", "fault-proven", "fault-healed", "EXPECTED", "PASSED  halves"] {
+        assert!(ended.stdout.contains(text), "{text}: {ended:#?}");
     }
     place.nothing_left();
 }

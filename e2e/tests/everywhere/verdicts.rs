@@ -1,6 +1,6 @@
 //! Verdicts on a testnet that runs: `hand`, of four validators and a full node.
 
-use netsplit_e2e::{Experiment, Lab, exit, kill};
+use netsplit_e2e::{Experiment, exit, kill};
 use nix::sys::signal::Signal;
 
 use super::Place;
@@ -13,22 +13,21 @@ fn halves(name: &str) -> Experiment {
 
 pub fn a_split_brain_passes(place: &impl Place) {
     let lab = place.lab();
-    let (code, outcome) = lab.decided(&lab.write("halves.yaml", &halves("halves").expect_all().yaml()));
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+    let outcome = lab.passes(&lab.write("halves.yaml", &halves("halves").expect_all().yaml()));
     assert_eq!((outcome.experiment.as_str(), outcome.testnet.as_str()), ("halves", "hand"));
     let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
     assert!(fault.proven && fault.dropped > 0 && fault.links == 12, "{fault:?}");
     assert!(outcome.nodes.len() == 5 && outcome.nodes.iter().all(|node| node.final_height > 0));
 }
 
-/// Three of four validators have the votes, so blocks go on and a stall is missed. The deadline is too short
-/// for a busy machine to excuse that. The experiment has the name of one that was run before.
+/// Three of four validators have the votes, so blocks go on and a stall is missed. The experiment has the name of
+/// one that was run before.
 pub fn a_stall_that_does_not_happen_fails(place: &impl Place) {
     let lab = place.lab();
-    let mut experiment = halves("halves").expect("stall: {within: 100ms}");
+    let mut experiment = Experiment { lasts: 6, ..halves("halves") }.expect("stall: {within: 100ms}");
     "partition: [[validator-0, validator-1, validator-2, full-0], [validator-3]]"
         .clone_into(&mut experiment.fault);
-    let (code, outcome) = lab.decided(&lab.write("stall.yaml", &experiment.yaml()));
+    let (code, outcome) = lab.experiment(&lab.write("stall.yaml", &experiment.yaml()));
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::FAILED, "Failed"), "{}", outcome.words());
     assert!(outcome.words().contains("still finalized height"), "{}", outcome.words());
     assert!(outcome.faults[0].proven, "the fault was real: {:?}", outcome.faults);
@@ -44,18 +43,15 @@ pub fn a_chain_that_does_not_recover_fails(place: &impl Place) {
     let before = lab.status("hand").top();
     let file = lab.write("hung.yaml", &halves("hung").expect("recover: {within: 400ms}").yaml());
     let hung = ["validator-2", "validator-3"].map(|node| place.process("hand", node));
-    let (code, outcome) = Lab::decided_by(|| {
-        let mut run = lab.start(&["run", &file, "--json"]);
-        run.wait_for("fault-proven", place.limit());
-        for process in hung {
-            kill(process, Signal::SIGSTOP);
-        }
-        let ended = run.verdict();
-        for process in hung {
-            kill(process, Signal::SIGCONT);
-        }
-        ended
-    });
+    let mut run = lab.start(&["run", &file, "--json"]);
+    run.wait_for("fault-proven", place.limit());
+    for process in hung {
+        kill(process, Signal::SIGSTOP);
+    }
+    let (code, outcome) = run.verdict();
+    for process in hung {
+        kill(process, Signal::SIGCONT);
+    }
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::FAILED, "Failed"), "{}", outcome.words());
     assert!(outcome.words().contains("no new final block"), "{}", outcome.words());
     lab.above("hand", before, place.limit());

@@ -7,27 +7,33 @@ use std::{
     time::Duration,
 };
 
-use netsplit_e2e::{Cluster, Namespace, http_get, process_of_pod, until, until_some};
+use netsplit_e2e::{
+    Cluster, Namespace, http_get, process_of_pod, until, until_some, with_generous_limits, without_links,
+};
 
-use crate::alone;
+use crate::{
+    alone,
+    turns::{Operator, SHARED_NAMESPACE, Turn},
+};
 
 pub const QUICKSTART: &str = include_str!("../../../examples/quickstart.yaml");
 pub const SPLIT_BRAIN: &str = include_str!("../../../examples/split-brain.yaml");
-/// The example's testnet without slow links and with little load: beside other scenarios a machine cannot
-/// always hold links to a millisecond, and most scenarios test something else.
+
+/// The example's testnet without shaped links, and with little load.
 pub fn quickstart() -> String {
-    let (before, rest) = QUICKSTART.split_once("  links:").expect("the example has slow links");
-    let (_, load) = rest.split_once("  load:").expect("and a load");
-    format!("{before}  load:{}", load.replace("100/s", "10/s"))
+    without_links(QUICKSTART).replace("100/s", "10/s")
 }
 
-/// The example's experiment, for a testnet that runs, with a split that begins sooner and lasts so long.
+/// The example's experiment with generous limits, and with a split that begins sooner and lasts so long.
 pub fn split_brain(lasts: Duration) -> String {
-    SPLIT_BRAIN
+    with_generous_limits(SPLIT_BRAIN)
         .replace("at: 5s", "at: 2s")
         .replace("for: 15s", &format!("for: {}s", lasts.as_secs()))
         .replace("stall: {within: 5s}", "stall: {within: 2s}")
 }
+
+/// Long enough to act while the split is proven, and for `stall` to see four block times.
+pub const SHORT_SPLIT: Duration = Duration::from_secs(6);
 
 /// The limit of a single step, far above what it takes on an idle machine.
 pub const PATIENCE: Duration = Duration::from_mins(3);
@@ -89,27 +95,40 @@ impl<'a> Neighbour<'a> {
     }
 }
 
-/// An operator that serves a namespace of its own.
+/// A scenario's namespace, and an operator that serves it.
 pub struct Installed<'a> {
     pub cluster: &'a Cluster,
     pub namespace: Namespace<'a>,
+    operator: Operator,
+    _turn: Option<Turn>,
     _alone: MutexGuard<'static, ()>,
 }
 
 impl<'a> Installed<'a> {
-    pub fn new(purpose: &str) -> Self {
-        Self::with(purpose, &[])
+    /// With the operator that all scenarios share which neither stop nor reconfigure it. That operator serves every
+    /// namespace, so on a cluster that outlives the tests each scenario gets its own instead.
+    pub fn shared(purpose: &str) -> Self {
+        let cluster = Cluster::shared();
+        if !cluster.is_temporary() {
+            return Self::own(purpose, &[]);
+        }
+        let (alone, operator) = (alone(), Operator::Shared);
+        let turn = Turn::take(cluster, operator);
+        Self { cluster, namespace: cluster.namespace(purpose), operator, _turn: turn, _alone: alone }
     }
 
-    /// With values of the chart, each `name=value`.
-    pub fn with(purpose: &str, values: &[&str]) -> Self {
+    /// With an operator in the scenario's namespace, and values of the chart, each `name=value`.
+    pub fn own(purpose: &str, values: &[&str]) -> Self {
         let alone = alone();
         Self::on(Cluster::shared(), alone, purpose, values)
     }
 
-    /// On a cluster that is not the one of most scenarios.
+    /// The same on any cluster.
     pub fn on(cluster: &'a Cluster, alone: MutexGuard<'static, ()>, purpose: &str, values: &[&str]) -> Self {
-        let here = Self { cluster, namespace: cluster.namespace(purpose), _alone: alone };
+        let operator = Operator::Own;
+        let turn = Turn::take(cluster, operator);
+        let here =
+            Self { cluster, namespace: cluster.namespace(purpose), operator, _turn: turn, _alone: alone };
         here.helm("install", values);
         here
     }
@@ -139,6 +158,24 @@ impl<'a> Installed<'a> {
         let before = leader();
         self.namespace.ok(&["delete", "pods", "--selector=app.kubernetes.io/name=netsplit"]);
         until("another operator leads", PATIENCE, || ![before.as_str(), ""].contains(&leader().as_str()));
+    }
+
+    /// Ends the operator's pod without a grace period, and does not wait for the next one.
+    pub fn kill_operator(&self) {
+        let operator = "--selector=app.kubernetes.io/name=netsplit";
+        self.namespace.ok(&["delete", "pods", operator, "--force", "--grace-period=0"]);
+    }
+
+    /// How often the first container of a pod was restarted.
+    pub fn restarts(&self, pod: &str) -> String {
+        self.get(&format!("pod/{pod}"), ".status.containerStatuses[0].restartCount")
+    }
+
+    /// The pod of the leader, by its Lease.
+    pub fn leader(&self) -> String {
+        let holder = self.get("lease/netsplit-operator", ".spec.holderIdentity");
+        // The pod's name, and a suffix for the process.
+        holder.rsplit_once('-').map(|(pod, _)| pod.to_owned()).unwrap_or_default()
     }
 
     /// Waits until an event has this text.
@@ -219,7 +256,7 @@ impl<'a> Installed<'a> {
 
     /// An experiment that passes if and only if the chain makes progress now.
     pub fn the_chain_lives(&self, name: &str) {
-        self.namespace.apply(&experiment(name, "expect: [{progress: {within: 5s}}, {agreement: {}}]"));
+        self.namespace.apply(&experiment(name, "expect: [{progress: {within: 1m}}, {agreement: {}}]"));
         let (phase, status) = self.verdict(name);
         assert_eq!(phase, "Passed", "{status}");
     }
@@ -236,8 +273,8 @@ impl<'a> Installed<'a> {
         Some(self.namespace.ok(&uid)).filter(|uid| !uid.is_empty())
     }
 
-    fn dump(&self, what: &[&str]) {
-        match self.namespace.kubectl(what).output() {
+    fn dump(&self, namespace: &str, what: &[&str]) {
+        match self.cluster.kubectl(&["--namespace", namespace]).args(what).output() {
             Ok(Output { stdout, .. }) => eprintln!("{what:?}:\n{}", String::from_utf8_lossy(&stdout)),
             Err(error) => eprintln!("{what:?}: {error}"),
         }
@@ -247,8 +284,18 @@ impl<'a> Installed<'a> {
 impl Drop for Installed<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.dump(&["logs", "--selector=app.kubernetes.io/name=netsplit", "--tail=100", "--prefix"]);
-            self.dump(&["describe", "experiments,testnets"]);
+            let of_operator = match self.operator {
+                Operator::Shared => SHARED_NAMESPACE,
+                Operator::Own => &self.namespace.name,
+            };
+            self.dump(
+                of_operator,
+                &["logs", "--selector=app.kubernetes.io/name=netsplit", "--tail=100", "--prefix"],
+            );
+            self.dump(&self.namespace.name, &["describe", "experiments,testnets"]);
+        }
+        if self.operator == Operator::Shared {
+            return;
         }
         // Removes the chart's objects outside of the namespace, too.
         let uninstall =

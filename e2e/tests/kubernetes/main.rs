@@ -1,39 +1,15 @@
 //! Scenarios on a real Kubernetes.
+//!
+//! `make test` runs the module `essentials`. `make test-all` adds `extended`, and `make soak` adds `soak`.
 
-mod admission;
-mod blocked;
-mod chains;
-mod changes;
-mod chart;
-mod checks;
-mod clocks;
-mod command_line;
-mod consensus;
-mod edits;
+mod essentials;
 #[path = "../everywhere/mod.rs"]
 mod everywhere;
-mod evicted;
-mod experiments;
-mod files;
-mod images;
+mod extended;
 mod installed;
-mod ipv6;
-mod limits;
-mod links;
-mod monitors;
-mod neighbours;
-mod node_faults;
-mod observe;
-mod oldest;
-mod peers;
-mod refused;
-mod restored;
-mod scope;
-mod succession;
-mod test_cluster;
-mod upgrades;
-mod waiting;
-mod wallet;
+mod namespaced;
+mod soak;
+mod turns;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

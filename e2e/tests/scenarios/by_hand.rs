@@ -1,16 +1,14 @@
 //! Every command that a person types, on testnets that stay up.
 
-use std::{fs, net::TcpStream, time::Duration};
+use std::{fs, net::TcpStream};
 
-use netsplit_e2e::{Experiment, Kind, Lab, Testnet, shape_differences, until_some};
+use netsplit_e2e::{Experiment, Kind, Lab, PATIENCE, Testnet, exit, shape_differences, until};
 use nix::sys::signal::Signal;
 
 use crate::{
     everywhere::{Place as _, by_hand},
     here::Here,
 };
-
-const MOMENT: Duration = Duration::from_secs(15);
 
 #[test]
 fn a_detached_testnet_is_told_split_cut_healed_and_loaded() {
@@ -40,33 +38,36 @@ fn a_detached_testnet_is_told_split_cut_healed_and_loaded() {
 fn a_load_by_hand_goes_before_the_testnets_own() {
     let here = Here::new();
     let lab = here.lab();
-    let testnet = Testnet { load: 50, links: "latency: 5ms", ..Testnet::new("loaded") };
-    let file = lab.write("loaded.yaml", &testnet.yaml());
-    lab.ok(&["up", "-f", &file, "--detach"]);
+    let testnet = Testnet { load: 50, ..Testnet::new("loaded") };
+    lab.ok(&["up", "-f", &lab.write("loaded.yaml", &testnet.yaml()), "--detach"]);
     by_hand::a_load_by_hand_goes_first(&here, "loaded");
-    json_has_the_keys_of_shapes_txt(lab);
     lab.ok(&["down"]);
     here.nothing_left();
 }
 
 /// Scripts read them. A failure names what `shapes.txt` lacks (`+`) and what the JSON lost (`-`).
-fn json_has_the_keys_of_shapes_txt(lab: &Lab) {
+#[test]
+fn json_has_the_keys_of_shapes_txt() {
+    let lab = Lab::new();
+    // The measurements of links are among the keys.
+    let testnet = Testnet { load: 50, links: "latency: 200ms", ..Testnet::new("loaded") };
+    lab.ok(&["up", "-f", &lab.write("loaded.yaml", &testnet.yaml()), "--detach"]);
+    until("transfers are final and links are measured", PATIENCE, || {
+        lab.status("loaded").load.is_some_and(|load| load.committed > 0)
+            && lab.links("loaded").iter().all(|link| link.as_asked == Some(true))
+    });
     lab.ok(&["cut", "validator-0", "validator-1", "--one-way", "--for", "10m"]);
     let read = |command: &'static str| (command, lab.ok(&command.split(' ').collect::<Vec<_>>()));
     let mut printed = vec![read("status --json"), read("links --json"), read("doctor --json")];
     lab.ok(&["heal"]);
 
     // A run that does not pass has the nodes' logs, too.
-    let mut experiment =
-        Experiment { lasts: 2, ..Experiment::halves("loaded") }.expect("stall: {within: 100ms}");
-    "cut: {from: [validator-0], to: [validator-1]}\n    - {at: 2s, for: 2s, pause: [validator-3]}"
+    let mut experiment = Experiment::halves("loaded").expect("progress: {within: 1s}");
+    "cut: {from: [validator-0], to: [validator-1]}\n    - {at: 2s, for: 4s, pause: [validator-2, validator-3]}"
         .clone_into(&mut experiment.fault);
     let file = lab.write("shapes.yaml", &experiment.yaml());
-    // It is Failed, or Invalid on a busy machine: both have the same keys.
-    let run = until_some("a run that saw the chain go on", 4 * MOMENT, || {
-        let ended = lab.run(&["run", &file, "--json", "--report", "report"]);
-        ended.stdout.contains("still finalized height").then_some(ended)
-    });
+    let run = lab.run(&["run", &file, "--json", "--report", "report"]);
+    assert_eq!(run.code, Some(exit::FAILED), "{run:#?}");
     printed.extend([("run FILE --json", run.stdout), ("report.json", lab.report("report.json"))]);
     printed.push(read("load --for 1s --json"));
 
@@ -125,12 +126,12 @@ fn two_testnets_stand_side_by_side() {
         assert_ne!(addresses[0], addresses[1]);
         for address in addresses {
             let api = format!("{address}:26601").parse().unwrap();
-            TcpStream::connect_timeout(&api, MOMENT).unwrap_or_else(|error| panic!("{api}: {error}"));
+            TcpStream::connect_timeout(&api, PATIENCE).unwrap_or_else(|error| panic!("{api}: {error}"));
         }
     }
     lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3", "-t", "left"]);
     let (left, right) = (lab.status("left").top(), lab.status("right").top());
-    lab.above("right", right + 5, MOMENT);
+    lab.above("right", right + 5, PATIENCE);
     assert!(lab.status("left").top() <= left + 1, "the left one is split");
     assert!(lab.status("right").faults.is_empty(), "the right one is not");
 
@@ -140,7 +141,7 @@ fn two_testnets_stand_side_by_side() {
 
     lab.ok(&["down", "-t", "left"]);
     assert!(lab.try_status("left").is_none());
-    lab.above("right", lab.status("right").top(), MOMENT);
+    lab.above("right", lab.status("right").top(), PATIENCE);
     lab.ok(&["down", "--all"]);
     lab.assert_nothing_left();
 }
@@ -151,15 +152,15 @@ fn a_testnet_in_the_foreground_ends_with_its_command() {
     let lab = Lab::new();
     let file = lab.write("front.yaml", &Testnet::new("front").yaml());
     let mut up = lab.start(&["up", "-f", &file]);
-    up.wait_for("is up", MOMENT);
+    up.wait_for("is up", PATIENCE);
     up.signal(Signal::SIGINT);
-    let ended = up.wait(MOMENT);
+    let ended = up.wait(PATIENCE);
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     lab.assert_nothing_left();
 
     let mut up = lab.start(&["up", "-f", &file]);
-    up.wait_for("is up", MOMENT);
+    up.wait_for("is up", PATIENCE);
     up.signal(Signal::SIGKILL);
-    assert_eq!(up.wait(MOMENT).code, None);
-    lab.wait_until_empty(MOMENT);
+    assert_eq!(up.wait(PATIENCE).code, None);
+    lab.wait_until_empty(PATIENCE);
 }

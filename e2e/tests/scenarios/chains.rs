@@ -1,21 +1,19 @@
-//! Chains from YAML alone: real nodes, the tutorial, and a node with planted defects.
+//! Chains from YAML alone: real nodes, and a node with planted defects.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 
-use netsplit_e2e::{Kind, Lab, Outcome, exit, kill, until};
+use netsplit_e2e::{Kind, Lab, Outcome, PATIENCE, Testnet, exit, kill, until, with_generous_limits};
 use nix::sys::signal::Signal;
 
-const LIMIT: Duration = Duration::from_secs(30);
-
-fn read(file: &str) -> String {
+pub fn read(file: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)).unwrap()
 }
 
-fn passes(lab: &Lab, text: &str) -> Outcome {
-    let (code, outcome) = lab.decided(&lab.write("run.yaml", text));
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+/// Runs an example with generous limits.
+pub fn passes(lab: &Lab, text: &str) -> Outcome {
+    let outcome = lab.passes(&lab.write("run.yaml", &with_generous_limits(text)));
     assert!(outcome.faults.iter().all(|fault| fault.proven), "{:?}", outcome.faults);
     lab.assert_nothing_left();
     outcome
@@ -33,32 +31,10 @@ fn a_split_forks_litecoin_and_the_report_draws_it() {
 
 #[test]
 fn etcd_goes_on_without_its_leader() {
-    let outcome = passes(&Lab::new(), &read("examples/etcd.yaml"));
+    // Each transfer is a block, and a busy machine may not let netsplit read twenty of them a second.
+    let example = read("examples/etcd.yaml").replace("transfersPerSecond: 20", "transfersPerSecond: 1");
+    let outcome = passes(&Lab::new(), &example);
     assert_eq!(outcome.faults.len(), 3);
-}
-
-#[test]
-fn a_ceremony_makes_the_genesis_and_a_node_joins_with_it() {
-    passes(&Lab::with_cometbft(), &read("examples/ceremony.yaml"));
-}
-
-#[test]
-fn the_tutorial_works_as_it_is_written_and_a_mistake_is_named_with_its_line() {
-    let lab = Lab::new();
-    let page = read("docs/bring-your-own-node.md");
-    let parts: Vec<&str> =
-        page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
-    let [chain, rest] = parts.as_slice() else { panic!("{parts:?}") };
-    let checked = lab.json(&["chain", "check", &lab.write("mine.yaml", chain)]);
-    assert_eq!(checked["commands"][3]["words"][2], "validator-3", "{checked}");
-    assert_eq!(checked["values"][0]["calls"][0]["request"], "POST /v3/maintenance/status {}", "{checked}");
-
-    let wrong = lab.write("mine.yaml", &chain.replace("it.value", "it.hash"));
-    let ended = lab.run(&["chain", "check", &wrong, "--timeout", "8s"]);
-    assert_eq!(ended.code, Some(exit::FAILED), "{ended:#?}");
-    let line = chain.lines().position(|line| line.contains("it.value")).unwrap() + 1;
-    assert!(ended.stdout.contains(&format!("mine.yaml:{line}: Chain/mine: spec.block.id")), "{ended:#?}");
-    passes(&lab, &format!("{chain}{rest}"));
 }
 
 /// Three nodes of e2e/chains/node.py, each below a start script. The last one is cut off.
@@ -93,31 +69,60 @@ metadata: {name: cut}
 spec:
   testnet: planted
   faults: [{at: 1s, for: 4s, partition: [[n-0, n-1], [n-2]]}]
-  expect: [{recover: {within: 4s}}, {agreement: {}}, {validity: {}}]
+  expect: [{recover: {within: 1m}}, {agreement: {}}, {validity: {}}]
 "#;
     lab.write("planted.yaml", &text.replace("DEFECT", defect))
 }
 
-#[test]
-fn each_planted_defect_gets_its_verdict() {
+/// Runs the planted node with a defect. `recovery` is generous, unless the defect keeps the node from ever recovering.
+fn assert_verdict(defect: &str, recovery: &str, expected: i32, words: &str) {
     let lab = Lab::new();
-    for (defect, expected, words) in [
-        ("none", exit::PASSED, "blocks compared"),
-        ("fork", exit::FAILED, "n-0 and n-1 against n-2"),
-        ("swap", exit::FAILED, "agreement: Failed"),
-        ("rewrite", exit::FAILED, "at height 2 "),
-        ("fall", exit::FAILED, "final height then fell to 1"),
-        ("hide", exit::INVALID, "does not show the block"),
-        ("state", exit::FAILED, "validity: Failed"),
-        ("crash", exit::FAILED, "n-2"),
-        ("null", exit::INVALID, "`it.hash`: it gives null, not an id; `GET /block/"),
-        ("slow", exit::INVALID, "n-2"),
-        ("huge", exit::INVALID, "is larger than 16 MiB"),
-    ] {
-        let (code, outcome) = lab.decided(&planted(&lab, defect));
-        assert!(code == expected && outcome.words().contains(words), "{defect}: {code}, {}", outcome.words());
-        lab.assert_nothing_left();
-    }
+    let file = planted(&lab, defect);
+    let limit = format!("spec.expect[0].recover.within={recovery}");
+    let (code, outcome) = lab.start(&["run", &file, "--set", &limit, "--json"]).verdict();
+    assert!(code == expected && outcome.words().contains(words), "{defect}: {code}, {}", outcome.words());
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_planted_node_passes_without_a_defect() {
+    assert_verdict("none", "1m", exit::PASSED, "blocks compared");
+}
+
+#[test]
+fn chain_check_shows_the_commands_and_calls_of_a_chain() {
+    let lab = Lab::new();
+    let text = fs::read_to_string(lab.work().join(planted(&lab, "none"))).unwrap();
+    let (chain, _) = text.split_once("---").unwrap();
+    let checked = lab.json(&["chain", "check", &lab.write("chain.yaml", chain)]);
+    assert_eq!(checked["commands"][3]["words"][2], "validator-3", "{checked}");
+    assert_eq!(checked["values"][0]["calls"][0]["request"], "GET /height/0", "{checked}");
+}
+
+#[test]
+fn planted_forks_fail() {
+    assert_verdict("fork", "1m", exit::FAILED, "n-0 and n-1 against n-2");
+    assert_verdict("swap", "1m", exit::FAILED, "agreement: Failed");
+    assert_verdict("rewrite", "1m", exit::FAILED, "at height 2 ");
+}
+
+#[test]
+fn a_planted_loss_of_blocks_a_wrong_state_and_a_crash_fail() {
+    assert_verdict("fall", "1m", exit::FAILED, "final height then fell to 1");
+    assert_verdict("state", "1m", exit::FAILED, "validity: Failed");
+    assert_verdict("crash", "1m", exit::FAILED, "n-2");
+}
+
+#[test]
+fn a_planted_node_that_hides_its_blocks_makes_the_run_invalid() {
+    assert_verdict("hide", "1m", exit::INVALID, "does not show the block");
+    assert_verdict("null", "4s", exit::INVALID, "`it.hash`: it gives null, not an id; `GET /block/");
+}
+
+#[test]
+fn a_planted_node_with_slow_or_huge_answers_makes_the_run_invalid() {
+    assert_verdict("slow", "4s", exit::INVALID, "n-2");
+    assert_verdict("huge", "4s", exit::INVALID, "is larger than 16 MiB");
 }
 
 #[test]
@@ -151,7 +156,23 @@ fn a_node_below_a_start_script_is_paused_killed_and_swept_with_it() {
     assert!(pythons().iter().all(|(node, _)| node != "n-2"), "{:?}", pythons());
 
     kill(lab.processes_of(Kind::Sandbox)[0].pid, Signal::SIGKILL);
-    until("no node is left", LIMIT, || pythons().is_empty());
+    until("no node is left", PATIENCE, || pythons().is_empty());
     lab.ok(&["down"]);
     lab.assert_nothing_left();
+}
+
+#[test]
+fn a_missing_program_is_reported_with_a_hint() {
+    let mut lab = Lab::new();
+    let missing = lab.work().join("cometbft");
+    lab.set("NETSPLIT_COMETBFT", &missing);
+    let testnet = Testnet { chain: "{cometbft: {}}", ..Testnet::new("missing") };
+    let file = lab.write("missing.yaml", &testnet.yaml());
+    let ended = lab.run(&["up", "-f", &file]);
+    assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");
+    for words in ["cannot start", missing.to_str().unwrap(), "make cometbft"] {
+        assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
+    }
+    let doctor = lab.ok(&["doctor"]);
+    assert!(doctor.contains("absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
 }

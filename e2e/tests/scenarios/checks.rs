@@ -69,7 +69,7 @@ metadata: {name: crash}
 spec:
   testnet: forgetful
   settle: 1s
-  faults: [{at: 1500ms, for: 1s, kill: [n-0]}]
+  faults: [{at: 3s, for: 1s, kill: [n-0]}]
   expect: [CHECKS]
 "#;
     lab.write("forgetful.yaml", &text.replace("DEFECT", defect).replace("CHECKS", checks))
@@ -81,10 +81,11 @@ fn durability_finds_a_transaction_that_is_lost_or_repeated() {
     for (defect, words) in
         [("lose", "the chain of n-0 lacks 1 of"), ("repeat", "the chain of n-0 repeats 1 of")]
     {
-        let (code, outcome) = lab.decided(&forgetful(
+        let (code, outcome) = lab.experiment(&forgetful(
             &lab,
             defect,
-            "durability, query: {holds: \"get('/height/0') > 5\"}, log: {never: a}",
+            // `recover` makes the others wait until the node has started again.
+            "durability, query: {holds: \"get('/height/0') > 5\", within: 1m}, log: {never: a}, recover: {within: 1m}",
         ));
         assert!(
             code == exit::FAILED && outcome.words().contains(words),

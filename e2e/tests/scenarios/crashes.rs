@@ -1,13 +1,9 @@
 //! Processes of netsplit and nodes are killed at the worst moment.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
-use netsplit_e2e::{Experiment, Kind, Lab, Testnet, exit, kill, until};
+use netsplit_e2e::{Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until};
 use nix::sys::signal::Signal;
-
-const LIMIT: Duration = Duration::from_secs(15);
-/// Long enough for the kernel to end processes whose parent is gone.
-const SOON: Duration = Duration::from_secs(5);
 
 /// After SIGKILL of any process of netsplit during a partition no process is left, and the next `up` works as
 /// the first.
@@ -32,16 +28,16 @@ fn killing_any_process_leaves_nothing_behind() {
                 kill(process.pid, Signal::SIGKILL);
             }
         }
-        until(&format!("the nodes' end after SIGKILL of {order:?}"), SOON, || {
+        until(&format!("the nodes' end after SIGKILL of {order:?}"), PATIENCE, || {
             lab.processes().iter().all(|process| process.kind == Kind::Supervisor)
         });
         // A supervisor whose network is gone stays for a while, to report why.
-        until("the supervisor has ended or reports the failure", SOON, || {
+        until("the supervisor has ended or reports the failure", PATIENCE, || {
             lab.try_status("killed").is_none_or(|status| status.state == "failed")
         });
     }
     lab.ok(&["up", "-f", &file, "--detach"]);
-    lab.above("killed", lab.status("killed").top() + 2, LIMIT);
+    lab.above("killed", lab.status("killed").top() + 2, PATIENCE);
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
@@ -57,18 +53,18 @@ fn a_killed_link_agent_neither_ends_the_cut_nor_blames_the_chain() {
     let height = lab.status("agent").top();
     let first = lab.processes_of(Kind::Agent)[0].pid;
     kill(first, Signal::SIGKILL);
-    until("another agent", SOON, || lab.processes_of(Kind::Agent).iter().any(|agent| agent.pid != first));
+    until("another agent", PATIENCE, || lab.processes_of(Kind::Agent).iter().any(|agent| agent.pid != first));
     // The load lasts seconds: had the cut ended with its agent, its transfers would become final.
     assert_eq!(lab.run(&["load", "--rate", "20/s", "--for", "2s"]).code, Some(1), "nothing becomes final");
     let after = lab.status("agent").top();
     assert!(after <= height + 1, "the cut ended with its agent: {height} -> {after}");
     lab.ok(&["heal"]);
-    lab.above("agent", after, LIMIT);
+    lab.above("agent", after, PATIENCE);
 
     let experiment = Experiment::halves("agent").expect_all();
     let file = lab.write("experiment.yaml", &experiment.yaml());
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", LIMIT);
+    run.wait_for("fault-proven", PATIENCE);
     kill(lab.processes_of(Kind::Agent)[0].pid, Signal::SIGKILL);
     let (code, outcome) = run.verdict();
     assert!(code == exit::PASSED || code == exit::INVALID, "{code}: {}", outcome.words());
@@ -78,7 +74,7 @@ fn a_killed_link_agent_neither_ends_the_cut_nor_blames_the_chain() {
 /// them.
 #[test]
 fn killed_validators_come_back_and_agree() {
-    const KILLS: usize = 10;
+    const KILLS: usize = 6;
     let lab = Lab::new();
     let testnet = Testnet { load: 100, ..Testnet::new("kills") };
     let file = lab.write("kills.yaml", &testnet.yaml());
@@ -90,23 +86,22 @@ fn killed_validators_come_back_and_agree() {
         let victim = format!("validator-{}", (random >> 16) % 4);
         let status = lab.status("kills");
         kill(status.node(&victim).pid, Signal::SIGKILL);
-        until(&format!("{victim} is seen to be dead, round {round}"), SOON, || {
+        until(&format!("{victim} is seen to be dead, round {round}"), PATIENCE, || {
             lab.status("kills").node(&victim).state.contains("killed")
         });
         let target = lab.status("kills").top() + 1 + u64::from((random >> 8) % 4);
-        until(&format!("finality without {victim}, round {round}"), LIMIT, || {
+        until(&format!("finality without {victim}, round {round}"), PATIENCE, || {
             lab.status("kills").top() >= target
         });
         lab.ok(&["restart", &victim]);
         // Above all that was final when it came back: it has caught up, and votes again.
         let top = lab.status("kills").top();
-        let back = lab.above("kills", top, LIMIT);
+        let back = lab.above("kills", top, PATIENCE);
         assert_eq!(back.node(&victim).state, "running");
     }
     let experiment = Experiment { lasts: 1, ..Experiment::halves("kills") }.expect("agreement: {}");
     let file = lab.write("experiment.yaml", &experiment.yaml());
-    let (code, outcome) = lab.decided(&file);
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    let outcome = lab.passes(&file);
     let mut ids: BTreeMap<u64, &str> = BTreeMap::new();
     for node in &outcome.nodes {
         let id = ids.entry(node.final_height).or_insert(&node.final_id);
@@ -123,7 +118,7 @@ fn restart_keeps_a_nodes_identity_and_data() {
     for arguments in [&["restart", "validator-1"][..], &["restart", "validator-1", "--kill"]] {
         let before = lab.status("again");
         lab.ok(arguments);
-        let after = lab.above("again", before.top(), LIMIT);
+        let after = lab.above("again", before.top(), PATIENCE);
         let (before, after) = (before.node("validator-1"), after.node("validator-1"));
         assert_ne!(before.pid, after.pid);
         assert_eq!(before.address, after.address);

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_e2e::{Experiment, Lab, Testnet, exit, kill, until, until_some};
+use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit, kill, until, until_some};
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     poll::{PollFd, PollFlags, PollTimeout, poll},
@@ -20,7 +20,6 @@ use nix::{
 };
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(15);
 /// How long `docker stop` and many pipelines wait before SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -47,7 +46,7 @@ fn a_run_that_is_ended_by_sigterm_in_a_container_has_a_report() {
         .stderr(File::create(lab.work().join("errors")).unwrap())
         .spawn()
         .expect("unshare can be started");
-    until("the fault is proven", 2 * LIMIT, || fs::read_to_string(&output).unwrap().contains("fault-proven"));
+    until("the fault is proven", PATIENCE, || fs::read_to_string(&output).unwrap().contains("fault-proven"));
     let is_first = |command: &str| command.contains("netsplit run ") && !command.starts_with("unshare");
     let first = lab.processes().into_iter().find(|process| is_first(&process.command)).expect("the run");
     let sent = Instant::now();
@@ -79,17 +78,17 @@ fn ctrl_c_between_two_phases_of_up_takes_the_testnet_down() {
     fcntl(&writer, FcntlArg::F_SETPIPE_SZ(1)).unwrap();
     fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).unwrap();
     let mut up = lab.netsplit(&["up", "-f", &file]).stdin(Stdio::null()).stdout(writer).spawn().unwrap();
-    until("the first line", 2 * LIMIT, || {
+    until("the first line", PATIENCE, || {
         poll(&mut [PollFd::new(reader.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO).unwrap() > 0
     });
     kill(up.id().cast_signed(), Signal::SIGINT);
-    until("the command has the signal", LIMIT, || {
+    until("the command has the signal", PATIENCE, || {
         let status = fs::read_to_string(format!("/proc/{}/status", up.id())).unwrap();
         status.contains("ShdPnd:\t0000000000000000")
     });
     let mut reader = File::from(reader);
     let mut printed = String::new();
-    let status = until_some("the end of the command", LIMIT, || {
+    let status = until_some("the end of the command", PATIENCE, || {
         // A shorter buffer would lose the rest of a write.
         let mut write = [0; 4096];
         match reader.read(&mut write) {
@@ -109,10 +108,10 @@ fn a_signal_that_a_command_does_not_read_kills_it() {
     let lab = Lab::new();
     let file = lab.write("unread.yaml", &Testnet::new("unread").yaml());
     let mut up = lab.start(&["up", "-f", &file]);
-    up.wait_for("is up", 2 * LIMIT);
+    up.wait_for("is up", PATIENCE);
     up.signal(Signal::SIGTERM);
     assert_eq!(up.wait(GRACE).code, None);
-    lab.wait_until_empty(LIMIT);
+    lab.wait_until_empty(PATIENCE);
 }
 
 /// The test holds the lock that a command holds while it starts a testnet; a run waits a minute for that.
@@ -124,7 +123,7 @@ fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
     let directory = File::open(lab.state()).unwrap();
     directory.lock().unwrap();
     let mut run = lab.start(&["run", &file, "--report", "report"]);
-    run.wait_for("starting waits", LIMIT);
+    run.wait_for("starting waits", PATIENCE);
     run.signal(Signal::SIGINT);
     let ended = run.wait(GRACE);
     assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");

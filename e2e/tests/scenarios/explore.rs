@@ -8,7 +8,8 @@ use netsplit_e2e::{Lab, exit, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_mins(4);
+/// A search makes about ten runs, one after the other.
+const LIMIT: Duration = Duration::from_mins(8);
 
 /// Its nodes fork when one but the first is killed.
 fn torn(lab: &Lab) -> String {
@@ -50,7 +51,7 @@ fn a_search_goes_on_after_ctrl_c_and_leaves_a_file_that_fails_by_its_one_fault()
 fn a_sweep_gives_each_run_its_value() {
     let lab = Lab::new();
     let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: crash}\n\
-                      spec: {testnet: flawed, faults: [{at: 1s, for: 1s, kill: [n]}], expect: [{recover: {within: 30s}}]}\n";
+                      spec: {testnet: flawed, faults: [{at: 1s, for: 1s, kill: [n]}], expect: [{recover: {within: 1m}}]}\n";
     lab.write("crash.yaml", &(torn(&lab) + experiment));
     let swept = lab.json(&["sweep", "crash.yaml", "--vary", "spec.nodes[n].count=1..2", "--repeat", "1"]);
     assert_eq!(swept["shape"], json!({ "kind": "edge", "below": "1", "above": "2", "passesBelow": true }));

@@ -4,12 +4,10 @@ use std::{
     fs,
     os::unix::fs::{PermissionsExt as _, symlink},
     path::Path,
-    time::Duration,
 };
 
-use netsplit_e2e::{Experiment, Lab, Testnet, exit};
+use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit};
 
-const LIMIT: Duration = Duration::from_secs(15);
 const BYZANTINE: &str = "validator-2|validator-3";
 
 /// Half of the validators sign for both sides of a partition, more than consensus tolerates. Each side
@@ -21,7 +19,7 @@ fn a_fork_by_byzantine_validators_fails_and_is_named() {
     experiment.fault = "partition: [[validator-0], [validator-1]]\n      rest: bridge".to_owned();
     let file = lab.write("betrayed.yaml", &experiment.with(&Testnet::new("betrayed")));
     let mut run = lab.start(&["run", &file, "--json", "--keep"]);
-    run.wait_for("fault-proven", LIMIT);
+    run.wait_for("fault-proven", PATIENCE);
     fs::write(lab.state().with_file_name("bin").join("betray"), "").unwrap();
     let (code, outcome) = run.verdict();
     let words = outcome.words();

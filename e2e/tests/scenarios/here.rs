@@ -2,12 +2,10 @@
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-use netsplit_e2e::{Kind, Lab, NodeStatus, programs};
+use netsplit_e2e::{Kind, Lab, NodeStatus, PATIENCE, programs};
 use nix::unistd::{getegid, geteuid};
 
 use crate::everywhere::Place;
-
-const LIMIT: Duration = Duration::from_secs(15);
 
 pub struct Here {
     lab: Lab,
@@ -25,7 +23,7 @@ impl Place for Here {
     }
 
     fn limit(&self) -> Duration {
-        LIMIT
+        PATIENCE
     }
 
     fn process(&self, testnet: &str, node: &str) -> i32 {

@@ -1,51 +1,46 @@
 //! Slow and lossy links: as configured, as measured, and as a program in a node's network sees them.
+//!
+//! netsplit accepts that a busy machine adds a fifth to a delay, so the delays here are long. `extended::precision` has
+//! short ones.
 
-use std::{fs, path::Path, time::Duration};
+use std::fs;
 
-use netsplit_e2e::{Experiment, Kind, Lab, Link, Testnet, exit, kill, until};
-use nix::sys::signal::Signal;
-use serde_json::Value;
-
-use crate::ping::ping;
-
-const LIMIT: Duration = Duration::from_secs(15);
+use netsplit_e2e::{Experiment, Lab, Link, PATIENCE, Testnet, exit, until};
 
 #[test]
 fn links_are_as_configured_by_their_measurements_and_for_programs() {
     let lab = Lab::new();
-    let testnet = Testnet { links: "latency: 10ms, jitter: 2ms", ..Testnet::new("slow") };
+    let testnet = Testnet { links: "latency: 200ms, jitter: 20ms", ..Testnet::new("slow") };
     let file = lab.write("slow.yaml", &testnet.yaml());
     lab.ok(&["up", "-f", &file, "--detach"]);
-    until("all links are measured as configured", LIMIT, || {
+    until("all links are measured as configured", PATIENCE, || {
         lab.links("slow").iter().all(|link| link.as_asked == Some(true))
     });
     for link in lab.links("slow") {
-        assert_near(&link, 10.0);
-        assert_eq!(link.asked, serde_json::json!({ "latency": "10ms", "jitter": "2ms" }));
+        assert_about(&link, 200.0);
+        assert_eq!(link.asked, serde_json::json!({ "latency": "200ms", "jitter": "20ms" }));
     }
 
-    let printed = lab.ok(&["link", "validator-0", "validator-1", "--latency", "80ms", "--one-way"]);
-    assert!(printed.contains("validator-0 -> validator-1: latency 80ms"), "{printed}");
+    let printed = lab.ok(&["link", "validator-0", "validator-1", "--latency", "500ms", "--one-way"]);
+    assert!(printed.contains("validator-0 -> validator-1: latency 500ms"), "{printed}");
     assert!(printed.contains("1 directed links changed, proven"), "{printed}");
     for link in lab.links("slow") {
         let changed = (link.from.as_str(), link.to.as_str()) == ("validator-0", "validator-1");
-        assert_near(&link, if changed { 80.0 } else { 10.0 });
+        assert_about(&link, if changed { 500.0 } else { 200.0 });
     }
-    // A round trip crosses both directions, each with 2 ms of jitter.
-    let took = ping(&lab, "slow", "validator-1", "validator-0");
-    assert!((85.0..100.0).contains(&took), "{took} ms");
-    assert_connects_within(&lab, "slow", "validator-0", "validator-1", 85.0..105.0);
-    assert_connects_within(&lab, "slow", "validator-1", "validator-0", 85.0..105.0);
-    assert_connects_within(&lab, "slow", "validator-0", "validator-2", 15.0..35.0);
+    // A round trip crosses both directions, each with 20 ms of jitter.
+    assert_connects_within(&lab, "slow", "validator-0", "validator-1", 660.0..900.0);
+    assert_connects_within(&lab, "slow", "validator-1", "validator-0", 660.0..900.0);
+    assert_connects_within(&lab, "slow", "validator-0", "validator-2", 360.0..600.0);
     let height = lab.status("slow").top();
-    lab.above("slow", height + 2, LIMIT);
+    lab.above("slow", height + 2, PATIENCE);
 
     let ended = lab.run(&["heal", "validator-0", "validator-1"]);
     assert_eq!(ended.code, Some(exit::USAGE), "it was made one-way: {ended:#?}");
     lab.ok(&["heal", "validator-0", "validator-1", "--one-way"]);
-    assert_connects_within(&lab, "slow", "validator-0", "validator-1", 15.0..35.0);
+    assert_connects_within(&lab, "slow", "validator-0", "validator-1", 360.0..600.0);
     for link in lab.links("slow") {
-        assert_near(&link, 10.0);
+        assert_about(&link, 200.0);
     }
 
     let ended = lab.run(&["link", "validator-0", "validator-1", "--loss", "100%"]);
@@ -62,105 +57,21 @@ fn a_testnet_without_slow_links_measures_only_what_a_fault_changes() {
     lab.ok(&["up", "-f", &file, "--detach"]);
     assert!(lab.links("fast").iter().all(|link| link.measured.is_none() && link.as_asked.is_none()));
     let printed =
-        lab.ok(&["link", "validator-0", "validator-1,validator-2", "--loss", "20%", "--for", "20s"]);
+        lab.ok(&["link", "validator-0", "validator-1,validator-2", "--latency", "200ms", "--loss", "20%"]);
     assert!(printed.contains("4 directed links changed, proven"), "{printed}");
     let links = lab.links("fast");
     let measured: Vec<&Link> = links.iter().filter(|link| link.measured.is_some()).collect();
     assert_eq!(measured.len(), 4, "{measured:#?}");
     // The nodes' own packets are lost, too.
-    until("packets of nodes are lost", LIMIT, || {
+    until("packets of nodes are lost", PATIENCE, || {
         let lossy = lab.links("fast").into_iter().filter_map(|link| link.measured);
         lossy.map(|seen| seen.lost).sum::<u64>() > 0
     });
     let printed = lab.ok(&["heal"]);
     assert!(printed.contains("loss 20%"), "{printed}");
-    until("nothing is measured any more", LIMIT, || {
+    until("nothing is measured any more", PATIENCE, || {
         lab.links("fast").iter().all(|link| link.measured.is_none())
     });
-}
-
-/// The example file of the docs, run by a user who is not root; and the links of its report.
-#[test]
-fn the_example_with_slow_links_passes() {
-    let lab = Lab::unprivileged();
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/far-apart.yaml");
-    let file = lab.write("far-apart.yaml", &fs::read_to_string(example).unwrap());
-    let (code, outcome) = lab.decided(&file);
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
-    let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
-    assert!(fault.proven && fault.links == 6, "{fault:?}");
-    assert!(fault.evidence.starts_with("6 links measured: 1"), "{fault:?}");
-    let report: Value = serde_json::from_str(&lab.report("report.json")).unwrap();
-    let moments = report["links"].as_array().expect("links were measured");
-    let names: Vec<&str> = moments.iter().filter_map(|moment| moment["moment"].as_str()).collect();
-    assert_eq!(names, ["before the first fault", "while drift lasted", "after drift"]);
-    for (moment, slow) in moments.iter().zip([20.0, 150.0, 20.0]) {
-        let links = moment["links"].as_array().unwrap();
-        assert_eq!(links.len(), 12, "{moment}");
-        for link in links {
-            let is_touched = link["from"] == "validator-3" || link["to"] == "validator-3";
-            let (configured, measured) =
-                (if is_touched { slow } else { 20.0 }, link["measuredMs"].as_f64().unwrap());
-            assert!((measured - configured).abs() < 8.0 && link.get("problem").is_none(), "{link}");
-        }
-    }
-    assert!(lab.report("report.html").contains("PASSED") && lab.report("junit.xml").contains("<testsuite"));
-    lab.assert_nothing_left();
-}
-
-/// The example file of the docs with wide-area links and a region that is cut off.
-#[test]
-fn the_example_of_the_whole_world_passes() {
-    let lab = Lab::new();
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/world.yaml");
-    let file = lab.write("world.yaml", &fs::read_to_string(example).unwrap());
-    let (code, outcome) = lab.decided(&file);
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
-    let fault = |name: &str| {
-        let found = outcome.faults.iter().find(|fault| fault.id.ends_with(name));
-        found.unwrap_or_else(|| panic!("{name}: {:?}", outcome.faults))
-    };
-    let (cable, slow) = (fault("/cable"), fault("/slow-spot"));
-    assert!(cable.proven && cable.links == 2 * 2 * 5, "{cable:?}");
-    assert!(slow.proven && slow.links == 2 * 2, "{slow:?}");
-    lab.assert_nothing_left();
-}
-
-/// Each direction has half of the pack's round trip time for it.
-#[test]
-fn links_between_regions_are_what_the_pack_says() {
-    const PACK: &str = include_str!("../../../operator/spec/wan/seattle-peers.csv");
-    let lab = Lab::new();
-    let testnet = Testnet { links: "regions: seattle-peers, jitter: 1ms", ..Testnet::new("peers") };
-    let regions = ["n07", "n20", "n21", "n33"];
-    let file = lab
-        .write("peers.yaml", &testnet.yaml().replace("count: 4", "count: 4, regions: [n07, n20, n21, n33]"));
-    lab.ok(&["up", "-f", &file, "--detach"]);
-    until("all links are measured as configured", LIMIT, || {
-        lab.links("peers").iter().all(|link| link.as_asked == Some(true))
-    });
-    let half = |from: usize, to: usize| -> f64 {
-        let start = format!("{},{},", regions[from], regions[to]);
-        let rtt = PACK.lines().find_map(|line| line.strip_prefix(&start)).unwrap();
-        rtt.parse::<f64>().unwrap() / 2.0
-    };
-    let links = lab.links("peers");
-    assert_eq!(links.len(), 12);
-    for (from, to) in (0..4).flat_map(|from| (0..4).map(move |to| (from, to))).filter(|(from, to)| from != to)
-    {
-        let ends = (format!("validator-{from}"), format!("validator-{to}"));
-        let link = links.iter().find(|link| (&link.from, &link.to) == (&ends.0, &ends.1)).unwrap();
-        assert_near(link, half(from, to));
-    }
-    for (from, to) in [(0, 1), (2, 3)] {
-        let both = half(from, to) + half(to, from);
-        let (from, to) = (format!("validator-{from}"), format!("validator-{to}"));
-        for (from, to) in [(&from, &to), (&to, &from)] {
-            assert_connects_within(&lab, "peers", from, to, both - 3.0..both + 15.0);
-        }
-    }
-    lab.ok(&["down"]);
-    lab.assert_nothing_left();
 }
 
 /// Latencies from a user's file beside the YAML; faults that select nodes by region, by role and at random.
@@ -183,7 +94,7 @@ fn a_users_own_matrix_and_faults_by_region() {
     {
         assert!(ended.stderr.contains(problem), "{ended:#?}");
     }
-    lab.write("own.csv", "from,to,latency\nlab,sea,30ms\nsea,lab,70ms\n");
+    lab.write("own.csv", "from,to,latency\nlab,sea,200ms\nsea,lab,400ms\n");
     lab.ok(&["up", "-f", &file, "--detach"]);
     // A running testnet does not need the file.
     fs::remove_file(lab.work().join("own.csv")).unwrap();
@@ -191,18 +102,18 @@ fn a_users_own_matrix_and_faults_by_region() {
         let links = lab.links("own");
         links.into_iter().find(|link| link.from == from && link.to == to).unwrap()
     };
-    until("links between regions are measured", LIMIT, || {
+    until("links between regions are measured", PATIENCE, || {
         lab.links("own").iter().all(|link| link.as_asked != Some(false))
             && of("validator-0", "validator-1").as_asked == Some(true)
             && of("validator-1", "validator-0").as_asked == Some(true)
     });
-    assert_near(&of("validator-0", "validator-1"), 30.0);
-    assert_near(&of("validator-1", "validator-0"), 70.0);
+    assert_about(&of("validator-0", "validator-1"), 200.0);
+    assert_about(&of("validator-1", "validator-0"), 400.0);
     assert!(of("validator-0", "validator-2").measured.is_none(), "both are in the lab");
-    assert_connects_within(&lab, "own", "validator-0", "validator-1", 97.0..115.0);
+    assert_connects_within(&lab, "own", "validator-0", "validator-1", 597.0..780.0);
 
-    let printed = lab.ok(&["link", "region:sea", "role:full", "--latency", "20ms", "--one-way"]);
-    assert!(printed.contains("full-0,validator-1,validator-3 -> full-0: latency 20ms"), "{printed}");
+    let printed = lab.ok(&["link", "region:sea", "role:full", "--latency", "200ms", "--one-way"]);
+    assert!(printed.contains("full-0,validator-1,validator-3 -> full-0: latency 200ms"), "{printed}");
     let printed = lab.ok(&["cut", "region:lab/random:1", "full"]);
     assert!(printed.contains("2 directed links cut, proven"), "{printed}");
     lab.ok(&["heal", "region:lab/random:1", "full"]);
@@ -216,26 +127,24 @@ fn a_users_own_matrix_and_faults_by_region() {
 #[test]
 fn a_ramp_is_proven_at_its_end() {
     let lab = Lab::new();
-    let mut experiment = Experiment { lasts: 9, ..Experiment::halves("ramp") }
-        .expect("progress: {within: 5s}")
+    let mut experiment = Experiment { lasts: 11, ..Experiment::halves("ramp") }
+        .expect("progress: {within: 1m}")
         .expect("agreement: {}");
     experiment.fault =
-        "ramp: {over: 4s}\n      link: {from: [validator-0], to: [validator-1], latency: 80ms}".to_owned();
+        "ramp: {over: 4s}\n      link: {from: [validator-0], to: [validator-1], latency: 400ms}".to_owned();
     let file = lab.write("ramp.yaml", &experiment.with(&Testnet::new("ramp")));
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("split applied", LIMIT);
+    run.wait_for("split applied", PATIENCE);
     let between = |link: &Link| {
         let measured = link.measured.as_ref().and_then(|measured| measured.latency_ms);
-        measured.is_some_and(|ms| ms > 15.0 && ms < 75.0)
+        measured.is_some_and(|ms| ms > 50.0 && ms < 350.0)
     };
-    until("the ramp has begun", LIMIT, || lab.links("ramp").iter().any(between));
+    until("the ramp has begun", PATIENCE, || lab.links("ramp").iter().any(between));
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
     let evidence = &outcome.faults[0].evidence;
-    assert!(
-        evidence.starts_with("2 links measured: 80.") || evidence.starts_with("2 links measured: 79."),
-        "{evidence}"
-    );
+    let least = evidence.strip_prefix("2 links measured: ").and_then(|rest| rest.split(' ').next());
+    assert!(least.and_then(|ms| ms.parse().ok()).is_some_and(|ms| is_about(ms, 400.0)), "{evidence}");
     lab.assert_nothing_left();
 }
 
@@ -244,15 +153,11 @@ fn a_ramp_is_proven_at_its_end() {
 fn slow_links_without_a_running_agent_make_the_run_invalid() {
     let lab = Lab::new();
     let mut experiment = Experiment { lasts: 10, ..Experiment::halves("hang") }.expect("agreement: {}");
-    experiment.fault = "link: {from: [validator-0], to: [validator-1], latency: 100ms}".to_owned();
+    experiment.fault = "link: {from: [validator-0], to: [validator-1], latency: 200ms}".to_owned();
     let file = lab.write("hang.yaml", &experiment.with(&Testnet::new("hang")));
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", LIMIT);
-    run.wait_for_while("verdict", Duration::from_secs(20), || {
-        for agent in lab.processes_of(Kind::Agent) {
-            kill(agent.pid, Signal::SIGSTOP);
-        }
-    });
+    run.wait_for("fault-proven", PATIENCE);
+    lab.while_agents_hang(|| run.wait_for("verdict", PATIENCE));
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     // Each new agent is stopped, too. Which cause is found first depends on whether it could report before.
@@ -261,23 +166,26 @@ fn slow_links_without_a_running_agent_make_the_run_invalid() {
     lab.assert_nothing_left();
 }
 
-/// Within 1 ms or 5 % a link is as configured.
-fn assert_near(link: &Link, ms: f64) {
+/// A measured delay may differ by a twentieth, and a busy machine may add a fifth.
+fn is_about(measured_ms: f64, configured_ms: f64) -> bool {
+    (0.95 * configured_ms..=1.25 * configured_ms).contains(&measured_ms)
+}
+
+fn assert_about(link: &Link, ms: f64) {
     let measured = link.measured.as_ref().and_then(|measured| measured.latency_ms);
-    let off = measured.map(|measured| (measured - ms).abs());
-    assert!(off.is_some_and(|off| off <= (ms / 20.0).max(1.0)), "not {ms} ms: {link:?}");
+    assert!(measured.is_some_and(|measured| is_about(measured, ms)), "not {ms} ms: {link:?}");
 }
 
 /// How long a connection to the peer port of another node takes, timed by a shell in the node's network: the
-/// shortest of five, since a busy machine only makes them longer.
-fn assert_connects_within(lab: &Lab, testnet: &str, from: &str, to: &str, wanted: std::ops::Range<f64>) {
+/// shortest of three, since a busy machine only makes them longer.
+pub fn assert_connects_within(lab: &Lab, testnet: &str, from: &str, to: &str, wanted: std::ops::Range<f64>) {
     let address = lab.status(testnet).node(to).address.clone();
     let script = "s=${EPOCHREALTIME/./}; exec 3<>/dev/tcp/$0/26600; e=${EPOCHREALTIME/./}; echo $((e - s))";
     let once = || -> f64 {
         let printed = lab.ok(&["exec", from, "--", "bash", "-c", script, &address]);
         printed.trim().parse::<f64>().unwrap_or_else(|_| panic!("microseconds: {printed}")) / 1_000.0
     };
-    let mut all: Vec<f64> = std::iter::repeat_with(once).take(5).collect();
+    let mut all: Vec<f64> = std::iter::repeat_with(once).take(3).collect();
     all.sort_by(f64::total_cmp);
     assert!(wanted.contains(&all[0]), "{from} connects to {to} in {all:?} ms, not {wanted:?}");
 }

@@ -1,24 +1,27 @@
 //! Machines that are busy or lack something, and users without privileges.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use netsplit_e2e::{Busy, BusyLoops, Experiment, Lab, Testnet, busy_run, exit};
 
-/// A busy machine is not a failing chain. `make soak` has fifty runs.
+/// The one scenario in which netsplit measures the real host. It must notice the overload, and must not blame the chain
+/// for a limit that the overload makes it miss. `make soak` has fifty runs.
 #[test]
-fn a_busy_machine_is_never_a_failing_chain() {
-    const RUNS: usize = 2;
-    let lab = Lab::new();
+fn a_busy_machine_is_noticed_and_is_never_a_failing_chain() {
+    let lab = Lab::on_the_real_host();
     let file = lab.write("busy.yaml", &Testnet::new("busy").yaml());
     lab.ok(&["up", "-f", &file, "--detach"]);
-    let file = lab.write("experiment.yaml", &Experiment::halves("busy").expect_all().yaml());
-    let busy = BusyLoops::start();
-    for run in 0..RUNS {
-        if let Busy::Wrong(why) = busy_run(&lab, &file) {
-            panic!("run {run}: {why}");
-        }
+    let file = lab.write("experiment.yaml", &Experiment::halves("busy").expect_all_within("5s").yaml());
+    // With three loops for each processor, some task waits on each of them all the time.
+    let loops = BusyLoops::of(3 * std::thread::available_parallelism().unwrap().get());
+    let result = busy_run(&lab, &file);
+    drop(loops);
+    assert!(!matches!(result, Busy::Wrong(_)), "{result:?}");
+    // A kernel without pressure stall information leaves only the scheduling lag, which busy loops hardly raise.
+    if fs::read("/proc/pressure/cpu").is_ok() {
+        let report = lab.report("report.json");
+        assert!(report.contains("host overloaded"), "{report}");
     }
-    drop(busy);
 }
 
 /// A user who may only make user namespaces can run everything.
@@ -31,8 +34,7 @@ fn an_ordinary_user_gets_the_same_verdict() {
         "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3]]".to_owned();
     // The working directory belongs to the user, and the file only has to be readable.
     let file = lab.write("rootless.yaml", &experiment.with(&testnet));
-    let (code, outcome) = lab.decided(&file);
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+    let outcome = lab.passes(&file);
     assert!(outcome.faults[0].proven && outcome.faults[0].links == 12, "{:?}", outcome.faults);
     lab.assert_nothing_left();
 }
@@ -99,7 +101,7 @@ fn tests_run_without_programs_that_cannot_be_built() {
         // The test run has done these steps already.
         .arg("--old-file=setup")
         .arg(format!("--old-file={}/netsplit/tools/bin/cargo-nextest", folder.path().display()))
-        .args(["test", "STAGES=programs tests"])
+        .args(["test-all", "STAGES=programs tests"])
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
         .env("PATH", format!("{}:{path}", folder.path().display()))
         .env("CARGO", program("cargo", r#"echo "cargo $*""#))
@@ -114,4 +116,22 @@ fn tests_run_without_programs_that_cannot_be_built() {
     for part in ["setup-cluster", "setup-observe", "cometbft"] {
         assert!(warned.contains(&format!("*** make {part} FAILED")), "{warned}");
     }
+}
+
+#[test]
+fn a_missing_prometheus_or_a_taken_port_is_named_before_anything_starts() {
+    let mut lab = Lab::new();
+    let file = lab.write("net.yaml", &Testnet::new("net").yaml());
+    lab.set("PATH", Path::new("/nowhere"));
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let on_taken = format!("--metrics-port={}", taken.local_addr().unwrap().port());
+    for (option, why) in [
+        ("--observe", "apt-get install prometheus"),
+        (&on_taken, "address in use"),
+        ("--metrics-port=65534", "ports end at 65535"),
+    ] {
+        let ended = lab.run(&["up", "-f", &file, "--detach", option]);
+        assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains(why), "{ended:#?}");
+    }
+    lab.assert_nothing_left();
 }

@@ -1,12 +1,12 @@
 //! Scenarios on real testnets, driven through the command line as a user does.
 //!
-//! One binary, one scenario at a time: testnets are judged by their timing.
+//! `make test` runs them side by side, so none may need a quiet machine. `make test-all` adds the module `extended`,
+//! and `make soak` the module `soak`.
 
 mod by_hand;
 mod chains;
 mod checks;
 mod clocks;
-mod cometbft;
 mod consensus;
 mod crashes;
 mod disks;
@@ -14,17 +14,16 @@ mod endings;
 #[path = "../everywhere/mod.rs"]
 mod everywhere;
 mod explore;
+mod extended;
 mod files;
 mod fork;
 mod here;
-mod ipv6;
 mod leases;
 mod links;
 mod machine;
 mod node_faults;
-mod observe;
 mod peers;
-mod ping;
+mod soak;
 mod suites;
 mod topologies;
 mod upgrades;

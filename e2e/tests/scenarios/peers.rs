@@ -1,6 +1,6 @@
 //! Nodes that come, go, cheat and listen.
 
-use netsplit_e2e::{Lab, exit};
+use netsplit_e2e::{Lab, exit, with_generous_limits};
 
 use crate::{
     everywhere::peers::{self, BYZANTINE, ECLIPSE},
@@ -21,20 +21,45 @@ fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
 fn the_victim_of_an_eclipse_keeps_an_honest_peer_unless_it_is_cut_off() {
     let lab = Lab::new();
     peers::passes(&lab, ECLIPSE);
-    let cut_off = ECLIPSE
+    let cut_off = with_generous_limits(ECLIPSE)
         .replace("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
-        .replace("[victim], within: 10s", "[victim], within: 1s");
-    let (code, outcome) = lab.decided(&lab.write("cut-off.yaml", &cut_off));
+        .replace("[victim], within: 1m", "[victim], within: 1s");
+    let (code, outcome) = lab.experiment(&lab.write("cut-off.yaml", &cut_off));
     assert_eq!(code, exit::FAILED, "{}", outcome.words());
     assert!(outcome.words().contains("victim-0 had no honest outbound peer"), "{}", outcome.words());
 }
 
+const SPY_AND_LEECH: &str = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: watched}
+spec:
+  consensus: {bft: {blockTime: 500ms}}
+  nodes:
+    - {name: validator, role: validator}
+    - {name: full, role: full, count: 2}
+    - {name: spy, role: full, byzantine: spy}
+    - {name: leech, role: full, byzantine: leech}
+  load: {transfersPerSecond: 40}
+  dandelion: on
+  files: {upload: 40mbit, disk: 1GB}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: watched}
+spec:
+  testnet: watched
+  baseline: 2s
+  settle: 8s
+  expect:
+    - anonymity: {guessedAtMost: 99%}
+    - download: {size: 4MB, within: 1m}
+";
+
+/// This shows that both are measured on a real testnet. The module `soak` has the claims about their figures.
 #[test]
-fn spies_guess_fewer_origins_with_dandelion() {
+fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
     let lab = Lab::new();
-    let file = lab.write("spies.yaml", include_str!("../../../examples/spies.yaml"));
-    for (name, expected) in [("hidden", exit::PASSED), ("exposed", exit::FAILED)] {
-        let (code, outcome) = lab.start(&["run", &file, "--name", name, "--json"]).verdict();
-        assert_eq!(code, expected, "{}", outcome.words());
-    }
+    let outcome = lab.passes(&lab.write("watched.yaml", SPY_AND_LEECH));
+    assert!(outcome.words().contains("the spies were right about "), "{}", outcome.words());
 }

@@ -1,12 +1,10 @@
 //! Several experiments by one command.
 
-use std::{fs, time::Duration};
+use std::fs;
 
-use netsplit_e2e::{Experiment, Lab, Outcome, Testnet, exit};
+use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-
-const LIMIT: Duration = Duration::from_mins(1);
 
 #[test]
 fn a_suite_goes_on_after_a_failure_and_passes_nothing_that_ctrl_c_kept_from_running() {
@@ -15,44 +13,30 @@ fn a_suite_goes_on_after_a_failure_and_passes_nothing_that_ctrl_c_kept_from_runn
     lab.write("suite/shared.yaml", &Testnet::new("shared").yaml());
     // Without `--set`, none of them would end within the limit.
     let halves = || Experiment { lasts: 600, ..Experiment::halves("shared") };
-    // The others go on without it. A busy machine can excuse a chain that is slow, but not one that does not stall.
+    // The others go on without it.
     let one_paused = Experiment { fault: "pause: [validator-0]".to_owned(), ..halves() };
     lab.write("suite/a.yaml", &one_paused.expect("stall: {within: 1s}").yaml());
     for file in ["b", "c", "d"] {
         lab.write(&format!("suite/{file}.yaml"), &halves().expect("agreement: {}").yaml());
     }
-    let mut suite = Value::Null;
-    let (code, _) = Lab::decided_by(|| {
-        let mut run = lab.start(&[
-            "run",
-            "suite",
-            "--set",
-            "spec.faults[split].for=3s",
-            "--json",
-            "--report",
-            "report",
-        ]);
-        run.wait_for("[3/4]", LIMIT);
-        run.signal(Signal::SIGINT);
-        let ended = run.wait(LIMIT);
-        suite = serde_json::from_str(&ended.stdout).unwrap_or_else(|error| panic!("{error}: {ended:#?}"));
-        let [first, second] = [0, 1].map(|place| {
-            serde_json::from_value::<Outcome>(suite["experiments"][place]["runs"][0]["outcome"].clone())
-                .unwrap()
-        });
-        if second.blames_host() { (exit::INVALID, second) } else { (ended.code.unwrap(), first) }
-    });
+    let mut run =
+        lab.start(&["run", "suite", "--set", "spec.faults[split].for=6s", "--json", "--report", "report"]);
+    run.wait_for("[3/4]", 2 * PATIENCE);
+    run.signal(Signal::SIGINT);
+    let ended = run.wait(PATIENCE);
+    let suite: Value =
+        serde_json::from_str(&ended.stdout).unwrap_or_else(|error| panic!("{error}: {ended:#?}"));
     let experiments = suite["experiments"].as_array().unwrap();
     let phases: Vec<&Value> = experiments.iter().map(|one| &one["runs"][0]["phase"]).collect();
     assert_eq!(phases, ["Failed", "Passed", "Aborted", "NotRun"], "{suite:#}");
-    assert_eq!(code, exit::FAILED);
+    assert_eq!(ended.code, Some(exit::FAILED));
     lab.assert_nothing_left();
 
     let junit = lab.report("junit.xml");
     assert_eq!(junit.matches("<testsuite ").count(), 4, "{junit}");
     assert!(junit.contains("<error message=\"not run: the suite was ended by Ctrl-C\""), "{junit}");
     assert!(lab.report("index.html").contains("href=\"runs/halves@b.yaml/1/report.html\""));
-    assert!(lab.report("runs/halves@b.yaml/1/repeat/spec.yaml").contains("for: 3s"));
+    assert!(lab.report("runs/halves@b.yaml/1/repeat/spec.yaml").contains("for: 6s"));
 
     let compared = lab.json(&["compare", "report", "report"]);
     let memory = &compared["experiments"][1]["figures"][0];

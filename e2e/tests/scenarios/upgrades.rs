@@ -4,8 +4,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
-use netsplit_e2e::{Lab, exit, programs};
-use serde_json::Value;
+use netsplit_e2e::{Lab, PATIENCE, exit, programs};
 
 const TESTNET: &str = "
 apiVersion: netsplit.dev/v1alpha1
@@ -19,7 +18,7 @@ spec:
 ";
 
 /// A program that says what it is, and then does this.
-fn script(lab: &Lab, name: &str, then: &str) {
+pub fn script(lab: &Lab, name: &str, then: &str) {
     lab.write(name, &format!("#!/bin/sh\necho \"{name} $WORD $(cat note)\"\n{then}\n"));
     fs::set_permissions(lab.work().join(name), fs::Permissions::from_mode(0o755)).unwrap();
 }
@@ -64,13 +63,11 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 
     // Each logs it in its own turn only.
     let faults = "{name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
-    let expect = "{log: {seen: ^new, within: 20s, after: turns, of: [v-3, f]}}, agreement";
-    let (code, outcome) = lab.experiment(&experiment(&lab, faults, expect));
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    let expect = "{log: {seen: ^new, within: 1m, after: turns, of: [v-3, f]}}, agreement";
+    lab.passes(&experiment(&lab, faults, expect));
 
     let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}";
-    let (code, outcome) = lab.experiment(&experiment(&lab, faults, "{recover: {within: 20s}}, agreement"));
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    let outcome = lab.passes(&experiment(&lab, faults, "{recover: {within: 1m}}, agreement"));
     let is_told =
         outcome.faults.iter().any(|fault| fault.evidence.starts_with("v-0, v-1: from old (sha256:"));
     assert!(is_told, "{:?}", outcome.faults);
@@ -140,58 +137,10 @@ fn a_sidecar_that_crashes_fails_the_run() {
     // Only an end in order is excused while another of its processes is killed.
     let file = experiment(&lab, "{at: 0, for: 5s, kill: [f], process: node}", "agreement");
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", std::time::Duration::from_mins(1));
+    run.wait_for("fault-proven", PATIENCE);
     fs::write(sign, "").unwrap();
     let (code, outcome) = run.verdict();
     assert!(code == exit::FAILED && outcome.words().contains("f-0 exited"), "{}", outcome.words());
     lab.ok(&["down"]);
-    lab.assert_nothing_left();
-}
-
-#[test]
-fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
-    let lab = Lab::with_cometbft();
-    let (code, outcome) =
-        lab.decided(&lab.write("sidecar.yaml", include_str!("../../../examples/sidecar.yaml")));
-    assert_eq!(code, exit::PASSED, "{}", outcome.words());
-    let killed = "`app` of validator-0: no process; `node` of validator-0 has ended, too";
-    assert!(outcome.faults.iter().any(|fault| fault.evidence == killed), "{:?}", outcome.faults);
-    lab.assert_nothing_left();
-}
-
-#[test]
-fn the_page_about_releases_works_as_it_is_written() {
-    let lab = Lab::new();
-    for version in ["old", "new"] {
-        fs::create_dir(lab.work().join(version)).unwrap();
-        let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
-        script(&lab, &format!("{version}/netsplit-node"), &node);
-    }
-    let page = include_str!("../../../docs/releases.md");
-    let mut printed = String::new();
-    for line in page.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
-        let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
-        if words[0] != "run" {
-            printed = lab.ok(&words);
-            continue;
-        }
-        let (code, outcome) = Lab::decided_by(|| {
-            let ended = lab.run(&[words.as_slice(), &["--json"]].concat());
-            let told: Value = serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:#?}"));
-            let runs = told["experiments"][0]["runs"].as_array().into_iter().flatten();
-            let worst = runs.min_by_key(|run| run["phase"] == "Passed").map_or(&told, |run| &run["outcome"]);
-            (ended.code.unwrap(), serde_json::from_value(worst.clone()).unwrap())
-        });
-        assert_eq!(code, exit::PASSED, "{line}: {}", outcome.words());
-    }
-    assert!(
-        ["recovery", "latency", "throughput", "memory"].iter().all(|it| printed.contains(it)),
-        "{printed}"
-    );
-    let page_of = |folder: &str| fs::read_to_string(lab.work().join(folder).join("report.html")).unwrap();
-    assert!(page_of("after/runs/crash/1").contains("/new/netsplit-node"));
-    let repeat = format!("(cd {} &amp;&amp; netsplit run -) &lt; repeat/spec.yaml", lab.work().display());
-    assert!(page_of("upgrade").contains(&repeat));
-    assert!(!page_of("before/runs/crash/1").contains("/new/netsplit-node"));
     lab.assert_nothing_left();
 }

@@ -1,12 +1,10 @@
 //! A node that computes another state than the others from the same block.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use netsplit_core::{decode, encode, ledger::Account};
-use netsplit_e2e::{Experiment, Lab, Testnet, exit};
+use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit};
 use netsplit_store::{Batch, Column, RocksStore, Store as _};
-
-const LIMIT: Duration = Duration::from_secs(15);
 
 /// The damage shows only when a block touches one of those accounts.
 #[test]
@@ -21,7 +19,7 @@ fn a_node_whose_balances_were_damaged_misses_validity() {
     let fault = "cut: {from: [validator-0], to: [validator-1]}".to_owned();
     let experiment = Experiment { fault, lasts: 60, ..Experiment::halves("damaged") }.expect("validity: {}");
     let mut run = lab.start(&["run", &lab.write("validity.yaml", &experiment.yaml()), "--json"]);
-    run.wait_for("every node finalizes blocks", LIMIT);
+    run.wait_for("every node finalizes blocks", PATIENCE);
     lab.ok(&["load", "--rate", "20/s", "--for", "1s"]);
     let (code, outcome) = run.verdict();
     let words = outcome.words();

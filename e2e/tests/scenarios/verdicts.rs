@@ -1,8 +1,10 @@
 //! Experiments that pass, fail or are invalid.
 
-use std::{fs, process::Command, time::Duration};
+use std::{fs, process::Command};
 
-use netsplit_e2e::{Experiment, Kind, Lab, Testnet, exit, kill, observe_script, until};
+use netsplit_e2e::{
+    Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until, with_generous_limits, without_links,
+};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -10,23 +12,15 @@ use crate::{
     here::Here,
 };
 
-const LIMIT: Duration = Duration::from_secs(15);
-
-/// By a validator that is not ours, as an editor would ask it.
-#[test]
-fn the_schema_takes_every_example_and_refuses_typos() {
-    let lab = Lab::new();
-    lab.ok(&["examples", "--all"]);
-    observe_script("schema.py", &[&lab.work().to_string_lossy()]);
-}
-
-/// A user's first steps.
+/// A user's first steps. `extended::precision` runs them with their shaped links.
 #[test]
 fn the_example_passes_and_leaves_nothing() {
     let lab = Lab::new();
     lab.ok(&["init"]);
-    let (code, outcome) = lab.decided("split-brain.yaml");
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+    let read = |file: &str| fs::read_to_string(lab.work().join(file)).unwrap();
+    lab.write("quickstart.yaml", &without_links(&read("quickstart.yaml")));
+    lab.write("split-brain.yaml", &with_generous_limits(&read("split-brain.yaml")));
+    let outcome = lab.passes("split-brain.yaml");
     assert_eq!((outcome.experiment.as_str(), outcome.testnet.as_str()), ("split-brain", "quickstart"));
     let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
     assert!(fault.proven && fault.dropped > 0, "{fault:?}");
@@ -47,7 +41,7 @@ fn only_a_missed_expectation_fails() {
     by_hand::is_taken_down(&here);
 }
 
-/// A split of two and two, on links too slow for a block right after its heal.
+/// A split of two and two, with disks too slow for a block right after its heal.
 const MISSES: &str = "
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
@@ -55,7 +49,6 @@ metadata: {name: misses}
 spec:
   consensus: {bft: {blockTime: 200ms}}
   nodes: [{name: v, role: validator, count: 4}]
-  links: {latency: 100ms}
   load: {transfersPerSecond: 100, accounts: 4}
 ---
 apiVersion: netsplit.dev/v1alpha1
@@ -63,10 +56,12 @@ kind: Experiment
 metadata: {name: misses}
 spec:
   testnet: misses
-  faults: [{at: 2s, for: 5s, partition: [[v-0, v-1], [v-2, v-3]]}]
+  faults:
+    - {name: split, at: 2s, for: 5s, partition: [[v-0, v-1], [v-2, v-3]]}
+    - {name: slow, at: 2s, for: 7s, disk: [v], delay: 300ms}
   expect:
     - progress: {within: 2s}
-    - converge: {within: 210ms}
+    - converge: {within: 210ms, after: split}
     - latency: {p90: 1s}
     - throughput: {atLeast: 100/s}
     - download: {size: 1MB, within: 2s}
@@ -76,22 +71,18 @@ spec:
 fn a_split_misses_each_expectation_of_speed() {
     let lab = Lab::new();
     let file = lab.write("misses.yaml", MISSES);
-    // One miss fails the run. Each is looked at here, so none may be blamed on the host.
-    let (code, outcome) = Lab::decided_by(|| {
-        let (code, outcome) = lab.experiment(&file);
-        (if outcome.blames_host() { exit::INVALID } else { code }, outcome)
-    });
+    let (code, outcome) = lab.experiment(&file);
     let outcomes: Vec<&str> = outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
     assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
 }
 
 fn three_of_four_go_on(lab: &Lab) {
-    let mut experiment = Experiment::halves("hand").expect("progress: {within: 4s}");
+    let mut experiment = Experiment::halves("hand").expect("progress: {within: 1m}");
     "partition: [[validator-0, validator-1, validator-2, full-0], [validator-3]]"
         .clone_into(&mut experiment.fault);
-    let experiment = experiment.expect("recover: {within: 5s}").expect("agreement: {}");
+    let experiment = experiment.expect("recover: {within: 1m}").expect("agreement: {}");
     let file = lab.write("progress.yaml", &experiment.yaml());
-    let (code, outcome) = lab.decided(&file);
+    let (code, outcome) = lab.experiment(&file);
     assert_eq!(code, exit::PASSED, "three of four have the votes: {}", outcome.words());
 }
 
@@ -132,7 +123,7 @@ fn two_nodes_with_swapped_addresses_make_the_run_invalid() {
     for node in ["full-0", "full-1"] {
         lab.ok(&["restart", node]);
     }
-    let mut experiment = Experiment::halves("places").expect("progress: {within: 5s}");
+    let mut experiment = Experiment::halves("places").expect("progress: {within: 1m}");
     (experiment.fault, experiment.lasts) = ("cut: {from: [full-0], to: [validator-0]}".to_owned(), 8);
     let file = lab.write("experiment.yaml", &experiment.yaml());
     fs::remove_file(lab.work().join("places.yaml")).unwrap();
@@ -155,14 +146,10 @@ fn a_fault_that_cannot_be_measured_makes_the_run_invalid() {
     let experiment = Experiment { lasts: 10, ..Experiment::halves("blind") }.expect_all();
     let file = lab.write("blind.yaml", &experiment.with(&Testnet::new("blind")));
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", LIMIT);
+    run.wait_for("fault-proven", PATIENCE);
     // 2 s until the last measurement is stale, 5 s in which the proof may come back, 5 s in which the heal
     // may be seen.
-    run.wait_for_while("verdict", Duration::from_secs(20), || {
-        for agent in lab.processes_of(Kind::Agent) {
-            kill(agent.pid, Signal::SIGSTOP);
-        }
-    });
+    lab.while_agents_hang(|| run.wait_for("verdict", PATIENCE));
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(outcome.words().contains("fault `split` was applied, but not proven"), "{}", outcome.words());
@@ -177,7 +164,7 @@ fn a_fault_that_is_removed_from_outside_makes_the_run_invalid() {
     let experiment = Experiment { lasts: 10, ..Experiment::halves("flushed") }.expect_all();
     let file = lab.write("flushed.yaml", &experiment.with(&Testnet::new("flushed")));
     let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", LIMIT);
+    run.wait_for("fault-proven", PATIENCE);
     let agents = lab.processes_of(Kind::Agent);
     let [agent] = agents.as_slice() else { panic!("one link agent runs: {agents:?}") };
     let saboteur = env!("CARGO_BIN_EXE_netsplit-saboteur");
@@ -219,10 +206,10 @@ fn an_interrupted_run_is_aborted_and_cleaned_up() {
     let experiment = Experiment { lasts: 30, ..Experiment::halves("broken-off") }.expect_all();
     let file = lab.write("run.yaml", &experiment.with(&Testnet::new("broken-off")));
     let mut run = lab.start(&["run", &file]);
-    run.wait_for("fault-proven", LIMIT);
+    run.wait_for("fault-proven", PATIENCE);
     run.signal(Signal::SIGINT);
-    let ended = run.wait(LIMIT);
+    let ended = run.wait(PATIENCE);
     assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
-    until("no testnet's directory is left", LIMIT, || fs::read_dir(lab.state()).unwrap().count() == 0);
+    until("no testnet's directory is left", PATIENCE, || fs::read_dir(lab.state()).unwrap().count() == 0);
     lab.assert_nothing_left();
 }

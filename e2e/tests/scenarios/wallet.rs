@@ -1,51 +1,40 @@
 //! What people do with the chain.
 
-use std::{path::Path, process::Command, time::Duration};
+use netsplit_e2e::{Lab, Testnet};
 
-use netsplit_e2e::{Lab, observe_script, programs, until};
-
-use crate::{
-    everywhere::{Place as _, wallet},
-    here::Here,
-};
+use crate::{everywhere::wallet, here::Here};
 
 #[test]
 fn people_trade_and_call_contracts_beside_a_mixed_load() {
-    let here = Here::new();
-    wallet::people_trade_and_call_contracts_beside_a_mixed_load(&here);
-    observe_script("explorer.py", &[here.lab().json(&["page"])["url"].as_str().unwrap()]);
-    a_client_in_python_signs_and_sends(here.lab());
+    wallet::people_trade_and_call_contracts_beside_a_mixed_load(&Here::new());
 }
 
-fn a_client_in_python_signs_and_sends(lab: &Lab) {
-    let client = |key: &str, transfer: &[&str]| {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let mut python = Command::new(folder.join("observe/python.sh"));
-        python.arg(folder.join("../examples/transfer.py")).arg(lab.state().join(key)).args(transfer);
-        let ended = python.output().expect("python.sh can be started");
-        assert!(ended.status.success(), "{ended:?}");
-        String::from_utf8_lossy(&ended.stdout).trim().to_owned()
-    };
-    let sender = client("sender.key", &[]);
-    let receiver = client("receiver.key", &[]);
-    lab.ok(&["wallet", "send", &sender, "1000"]);
-    let height = lab.status("market").top();
-    // validator-0 has been cut off.
-    until("the node has the block", Duration::from_secs(30), || {
-        lab.status("market").node("validator-1").final_height > height
-    });
-    let status = lab.status("market");
-    let node = status.node("validator-1");
-    let coins = |address: &str| lab.json(&["wallet", "balance", address])["balances"][0]["units"].as_u64();
-    assert!(client("sender.key", &[&node.api, &receiver, "500"]).contains("is final in block"));
-    assert_eq!([coins(&sender), coins(&receiver)], [Some(499), Some(500)]);
-}
-
+/// `make test-all` runs examples/swap.sh, which disturbs swaps and waits for their locks to expire.
 #[test]
-fn a_partition_a_dead_node_or_a_late_party_in_a_swap_costs_nobody_money() {
+fn two_parties_swap_tokens_between_two_chains() {
     let lab = Lab::new();
-    let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap());
-    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/swap.sh"));
-    assert!(script.env("PATH", path).env("NETSPLIT_STATE_DIR", lab.state()).status().unwrap().success());
-    lab.assert_nothing_left();
+    let wallet = |line: &str| lab.ok(&["wallet"].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+    wallet("new alice");
+    wallet("new bob");
+    for (testnet, token) in [("east", "100GOLD --from alice"), ("west", "100TIN --from bob")] {
+        let file = lab.write("testnet.yaml", &Testnet { validators: 1, ..Testnet::new(testnet) }.yaml());
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        wallet(&format!("send alice 1000 -t {testnet}"));
+        wallet(&format!("send bob 1000 -t {testnet}"));
+        wallet(&format!("create {token} -t {testnet}"));
+    }
+
+    let swap = |party: &str, line: &str| wallet(&format!("swap {line} --from {party} -t east --with west"));
+    let offered = swap("alice", "offer bob 10GOLD 30TIN --for 1h");
+    let id =
+        offered.lines().find_map(|line| line.strip_prefix("created")).expect("the offer has an id").trim();
+    swap("bob", &format!("accept {id} 10GOLD 30TIN"));
+    for party in ["alice", "bob"] {
+        let finished = swap(party, &format!("finish {id}"));
+        assert!(finished.lines().any(|line| line == "swapped"), "{party}: {finished}");
+    }
+    for (account, holds) in [("alice -t west", " 30 TIN\n"), ("bob -t east", " 10 GOLD\n")] {
+        let balance = wallet(&format!("balance {account}"));
+        assert!(balance.contains(holds), "{account}: {balance}");
+    }
 }

@@ -94,7 +94,7 @@ fn soak(cli: &Cli) -> Result<bool> {
     let wanted = |part| cli.only.is_empty() || cli.only.contains(&part);
     let mut report = Report::default();
     if wanted(Part::Hour) {
-        let mut lab = Lab::new();
+        let mut lab = Lab::on_the_real_host();
         let shape = Shape::new(cli.duration, cli.seed, cli.rate);
         report.hour = Some(hour::run(&mut lab, &shape, cli.readings.as_deref())?);
     }
@@ -120,7 +120,7 @@ fn soak(cli: &Cli) -> Result<bool> {
 /// Passed, or Invalid because the host was overloaded: never Failed.
 fn busy(runs: u32) -> Result<Runs> {
     let testnet = Testnet::new("busy");
-    let experiment = Experiment::halves("busy").expect_all();
+    let experiment = Experiment::halves("busy").expect_all_within("5s");
     let name = "a busy machine is never a failing chain";
     again_and_again(name, &testnet, &experiment, "beside two busy loops", runs, true)
 }
@@ -145,7 +145,7 @@ fn again_and_again(
     beside_loops: bool,
 ) -> Result<Runs> {
     ensure!(runs > 0, "a trial of no runs shows nothing");
-    let lab = Lab::new();
+    let lab = Lab::on_the_real_host();
     let progress = Progress::new();
     let file = lab.write("testnet.yaml", &testnet.yaml());
     lab.ok(&["up", "-f", &file, "--detach"]);
@@ -170,7 +170,7 @@ fn again_and_again(
 }
 
 fn leases(times: u32) -> Check {
-    let lab = Lab::new();
+    let lab = Lab::on_the_real_host();
     let progress = Progress::new();
     let wrong = held_beyond_their_lease(&lab, LEASE, times, |line| progress.say(line));
     let detail = if wrong.is_empty() { format!("{times} times each") } else { wrong.join("; ") };

@@ -28,15 +28,23 @@ fn main() -> ExitCode {
     // The address family is set for the whole process.
     arguments.test_threads = Some(1);
     let skipped = std::env::var_os("NETSPLIT_SKIP_NAMESPACES").is_some_and(|value| value == "1");
-    let lists = scenarios::FAMILIES.into_iter().zip([scenarios::ALL, scenarios::IPV6]);
-    let all = lists.flat_map(|(family, list)| list.iter().map(move |(name, run)| (family, name, run)));
-    let trials = all.map(|(family, name, scenario)| {
+    // `make test` leaves the names that begin with `extended` to `make test-all`.
+    let [ipv4, ipv6] = scenarios::FAMILIES;
+    let lists = [
+        ("", ipv4, scenarios::ESSENTIAL),
+        ("extended::", ipv4, scenarios::PRECISION),
+        ("extended::", ipv6, scenarios::IPV6),
+    ];
+    let all = lists
+        .into_iter()
+        .flat_map(|(tier, family, list)| list.iter().map(move |(name, run)| (tier, family, name, run)));
+    let trials = all.map(|(tier, family, name, scenario)| {
         let trial = move || {
             lab::set_family(family);
             Runtime::new().unwrap().block_on(scenario());
             Ok(())
         };
-        Trial::test(format!("{}::{name}", family.to_string().to_lowercase()), trial)
+        Trial::test(format!("{tier}{}::{name}", family.to_string().to_lowercase()), trial)
             .with_ignored_flag(skipped)
     });
     libtest_mimic::run(&arguments, trials.collect()).exit_code()

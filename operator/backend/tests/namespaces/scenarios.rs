@@ -53,7 +53,7 @@ macro_rules! scenarios {
 }
 
 scenarios![
-    ALL:
+    ESSENTIAL:
     a_partition_is_silent_proven_and_healed,
     the_same_without_root,
     a_one_way_cut_is_one_way,
@@ -74,6 +74,19 @@ scenarios![
     as_root_nodes_answer_this_machine_and_cannot_connect_to_it,
     impossible_requests_are_refused,
     the_doctor_finds_no_problem,
+    an_agent_refuses_older_tables,
+    pods_are_cut_proven_and_healed,
+    cuts_of_pods_expire_with_their_lease,
+    agents_follow_a_later_leader_and_refuse_an_earlier_one,
+    rules_flushed_in_a_pod_are_noticed,
+    a_replaced_pod_is_cut_before_its_first_packet,
+    a_cut_that_an_agent_does_not_confirm_is_undone,
+    a_cut_includes_the_other_address_family,
+];
+
+// These measure short delays to a few milliseconds.
+scenarios![
+    PRECISION:
     links_have_the_configured_latency_each_way,
     jitter_is_measured_as_the_spread_of_probes,
     latency_applies_from_the_first_packet,
@@ -83,18 +96,10 @@ scenarios![
     faulted_links_expire_with_their_lease,
     a_restarted_agent_gets_the_links_again,
     a_shaped_link_can_be_cut,
-    an_agent_refuses_older_tables,
-    pods_are_cut_proven_and_healed,
-    cuts_of_pods_expire_with_their_lease,
-    agents_follow_a_later_leader_and_refuse_an_earlier_one,
-    rules_flushed_in_a_pod_are_noticed,
-    a_replaced_pod_is_cut_before_its_first_packet,
-    a_cut_that_an_agent_does_not_confirm_is_undone,
     links_of_pods_have_the_configured_latency_each_way,
     faulted_links_of_pods_expire_with_their_lease,
     a_killed_or_hanging_agent_of_a_pod_leaves_links_unshaped_and_is_reported,
     shaped_links_survive_a_change_of_leaders_and_follow_a_replaced_pod,
-    a_cut_includes_the_other_address_family,
 ];
 
 // Scenarios that depend on the address family also run with IPv6.

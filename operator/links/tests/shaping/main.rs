@@ -1,5 +1,7 @@
 //! Shaping of real packets, each scenario in a network namespace of its own: as root, and rootless.
 //!
+//! `make test` leaves those with IPv6, and those that time packets, to `make test-all`: their names begin with `extended`.
+//!
 //! On a machine without namespaces it fails; `NETSPLIT_SKIP_NAMESPACES=1` skips it and reports what was not
 //! run.
 
@@ -45,7 +47,10 @@ fn main() -> ExitCode {
             let status = Command::new(program).args(["inside", mode, family, name]).status()?;
             if status.success() { Ok(()) } else { Err(Failed::from(status)) }
         };
-        Trial::test(format!("{mode}::{}::{name}", family.to_lowercase()), trial).with_ignored_flag(skipped)
+        let is_essential = *family == "IPv4" && scenarios::UNTIMED.contains(name);
+        let tier = if is_essential { "" } else { "extended::" };
+        Trial::test(format!("{tier}{mode}::{}::{name}", family.to_lowercase()), trial)
+            .with_ignored_flag(skipped)
     });
     libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

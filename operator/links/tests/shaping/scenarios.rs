@@ -40,6 +40,13 @@ pub(crate) const ALL: [(&str, Scenario); 15] = [
     ("no_rules_remain_on_a_kernel_without_owned_tables", oldest_kernel),
 ];
 
+/// The scenarios that count packets, and so do not depend on how soon this machine sends or delivers them.
+pub(crate) const UNTIMED: [&str; 3] = [
+    "the_seed_decides_which_packets_are_lost",
+    "duplicated_packets_arrive_twice_and_corrupt_ones_never",
+    "packets_above_a_links_limit_are_reported",
+];
+
 const MS: Duration = Duration::from_millis(1);
 
 fn share(percent: u32) -> Share {

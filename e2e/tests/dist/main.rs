@@ -1,0 +1,98 @@
+//! A user's ways in: the packages, the README, and the action for GitHub.
+#![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
+
+mod extended;
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Output},
+};
+
+use netsplit_e2e::programs;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+fn checkout() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Runs a line of bash in the folder; `$CHECKOUT`, `$BIN` and `$VERSION` are set.
+fn attempt(folder: &Path, line: &str) -> Output {
+    let mut shell = Command::new("bash");
+    shell.args(["-euo", "pipefail", "-c", line]).current_dir(folder);
+    shell.env("CHECKOUT", checkout()).env("BIN", programs()).env("VERSION", VERSION).output().unwrap()
+}
+
+/// The same, which must succeed; returns its output.
+fn sh(folder: &Path, line: &str) -> String {
+    let ended = attempt(folder, line);
+    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    assert!(ended.status.success(), "{line}\n{said}\n{}", String::from_utf8_lossy(&ended.stderr));
+    said
+}
+
+#[test]
+fn a_folder_of_the_builder_is_found_in_what_is_packed() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    let check = r#"CARGO_HOME=/home/builder/.cargo "$CHECKOUT/scripts/dist/paths.sh" dist"#;
+    sh(folder, &format!("mkdir dist; echo cargo/registry/lib.rs | gzip >dist/clean.tar.gz; {check}"));
+    sh(folder, r"printf '\0at/home/builder/.cargo/registry\0' | gzip >dist/other.tar.gz");
+    let ended = attempt(folder, check);
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(said, "dist/other.tar.gz names folders of this machine: /home/builder/.cargo/\n");
+    assert_eq!(ended.status.code(), Some(1));
+}
+
+#[test]
+fn the_file_in_the_readme_is_an_experiment() {
+    let readme = fs::read_to_string(checkout().join("README.md")).unwrap();
+    let (_, rest) = readme.split_once("```yaml\n").unwrap();
+    let (yaml, _) = rest.split_once("```").unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("readme.yaml"), yaml).unwrap();
+    sh(folder.path(), r#""$BIN/netsplit" run readme.yaml --dry-run"#);
+}
+
+/// Ends with the code that its file is named after, and writes a report unless that is 2. A suite passes.
+const NETSPLIT: &str = r#"#!/bin/bash
+[ "$1" != --version ] || exec echo netsplit 1.2.3
+[ "$2" != suite/ ] || { mkdir -p "${!#}"; echo '### PASSED' | tee "${!#}/index.html" >"${!#}/summary.md"; exit; }
+[ "$2" = 2.yaml ] || { mkdir -p "${!#}"; echo "$*" >"${!#}/report.html"; }
+exit "${2%.yaml}"
+"#;
+
+#[test]
+fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    let program = folder.join("top/bin/netsplit");
+    fs::create_dir_all(program.parent().unwrap()).unwrap();
+    fs::write(&program, NETSPLIT).unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    sh(folder, "tar -czf netsplit.tar.gz top");
+
+    for (archive, experiments, code, verdict) in [
+        ("net*.tar.gz", "0.yaml\r\n\n# none\n0.yaml --name $(other)", 0, "Passed"),
+        ("net*.tar.gz", "0.yaml\n137.yaml", 3, "Invalid"),
+        ("net*.tar.gz", " \n", 2, "Error"),
+        ("missing.tar.gz", "0.yaml", 2, "Error"),
+        ("top/bin/netsplit", "0.yaml", 2, "Error"),
+        ("net*.tar.gz", "3.yaml\n1.yaml\n2.yaml\n0.yaml\nsuite/", 1, "Failed"),
+    ] {
+        let line = format!(
+            r#": >output; : >summary; export GITHUB_OUTPUT=output GITHUB_STEP_SUMMARY=summary GITHUB_PATH=path
+               RUNNER_TEMP=$PWD ARCHIVE='{archive}' EXPERIMENTS='{experiments}' "$CHECKOUT/scripts/action.sh""#
+        );
+        let ended = attempt(folder, &line);
+        assert_eq!(ended.status.code(), Some(code), "{experiments}: {ended:?}");
+        assert_eq!(sh(folder, "cat output"), format!("verdict={verdict}\n"));
+    }
+    let summary = sh(folder, "cat summary");
+    assert!(summary.contains("| `1.yaml` | Failed | 2-1 |\n| `2.yaml` | Error | none |\n"), "{summary}");
+    assert!(summary.ends_with("| Passed | 5-suite |\n\n## 5-suite\n\n### PASSED\n"), "{summary}");
+    let given = sh(folder, "cat netsplit-reports/2-0/report.html");
+    assert_eq!(given, "run 0.yaml --name $(other) --report netsplit-reports/2-0\n");
+}

@@ -1,0 +1,76 @@
+//! A testnet's status says what keeps its pods from running, and what to do about it; once that is fixed, the
+//! testnet starts by itself.
+
+use netsplit_e2e::{Claim, Cluster};
+
+use crate::installed::{Installed, testnet};
+
+/// Waits until the condition has this reason. Its message must have the pod's name and each text, and an
+/// event must have the same message.
+pub fn is_reported(here: &Installed<'_>, testnet: &str, reason: &str, texts: &[&str]) {
+    let object = format!("testnet/{testnet}");
+    let of_ready = "{.status.conditions[?(@.type==\"Ready\")].reason}";
+    here.wait_for(&object, &format!("jsonpath={of_ready}={reason}"));
+    let message = here.message(&object, "Ready");
+    let pod = format!("pod {testnet}-validator-");
+    for text in texts.iter().copied().chain([pod.as_str()]) {
+        assert!(message.contains(text), "{text:?} is not in: {message}");
+    }
+    assert_eq!(here.get(&object, ".status.conditions[?(@.type==\"Ready\")].status"), "False");
+    assert_eq!(here.get(&object, ".status.problem"), message);
+    here.until_event(&message);
+}
+
+#[test]
+fn an_exceeded_quota_is_reported_until_it_is_raised() {
+    let here = Installed::shared("quota");
+    // It leaves room for the first of two nodes. On a user's cluster the operator's pod is in this namespace, too.
+    let pods = here.namespace.ok(&["get", "pods", "--output=name"]).lines().count() + 1;
+    here.namespace.ok(&["create", "quota", "small", &format!("--hard=pods={pods}")]);
+    here.namespace.apply(&testnet("net", 2, ""));
+    is_reported(
+        &here,
+        "net",
+        "QuotaExceeded",
+        &["exceeded quota: small", "raise the namespace's ResourceQuota"],
+    );
+    here.namespace.ok(&["delete", "quota", "small"]);
+    here.wait_for("testnet/net", "condition=Ready");
+}
+
+/// The cluster has no default storage class until this is dropped.
+struct NoDefaultClass<'a>(&'a Installed<'a>);
+
+impl<'a> NoDefaultClass<'a> {
+    fn begin(here: &'a Installed<'a>) -> Self {
+        let this = Self(here);
+        this.set("false");
+        this
+    }
+
+    fn set(&self, is_default: &str) {
+        let annotation = format!("storageclass.kubernetes.io/is-default-class={is_default}");
+        self.0.namespace.ok(&["annotate", "--overwrite", "storageclass/standard", &annotation]);
+    }
+}
+
+impl Drop for NoDefaultClass<'_> {
+    fn drop(&mut self) {
+        self.set("true");
+    }
+}
+
+#[test]
+fn a_missing_volume_is_reported_until_there_is_one() {
+    if !Cluster::is_ours_or("it changes its storage class") {
+        return;
+    }
+    let here = Installed::shared("volume");
+    let _no_default = NoDefaultClass::begin(&here);
+    here.namespace.apply(&testnet("net", 1, "  storage: 64Mi\n"));
+    is_reported(&here, "net", "VolumePending", &["make a default StorageClass or a PersistentVolume"]);
+    let claim =
+        Claim { namespace: &here.namespace.name, name: "data-net-validator-0", class: "", size: "64Mi" };
+    let _volume = here.cluster.volume(&claim);
+    here.wait_for("testnet/net", "condition=Ready");
+}

@@ -1,0 +1,65 @@
+//! A user changes the objects of a testnet by hand.
+
+use std::time::{Duration, Instant};
+
+use netsplit_e2e::until;
+
+use crate::installed::{Installed, PATIENCE, testnet};
+
+/// Far above the time after which the operator reverts a change.
+const LEFT_ALONE: Duration = Duration::from_secs(10);
+
+/// The operator reverts each change, and an event says what was changed and by which user; unless the testnet
+/// is paused.
+#[test]
+fn manual_changes_to_a_testnets_objects_are_reverted() {
+    let here = Installed::shared("edited");
+    here.namespace.apply(&testnet("net", 2, ""));
+    here.wait_for("testnet/net", "condition=Ready");
+    let replicas = || here.get("statefulset/net-validator", ".spec.replicas");
+
+    here.namespace.ok(&["annotate", "testnet/net", "netsplit.dev/paused=true"]);
+    here.wait_for("testnet/net", "condition=Paused");
+    here.namespace.ok(&["scale", "statefulset/net-validator", "--replicas=1"]);
+    here.wait_for("testnet/net", "jsonpath={.status.ready}=1");
+    let began = Instant::now();
+    until("the operator had time to revert it", PATIENCE, || {
+        replicas() != "1" || began.elapsed() > LEFT_ALONE
+    });
+    assert_eq!(replicas(), "1");
+    here.namespace.ok(&["annotate", "testnet/net", "netsplit.dev/paused-"]);
+    until("it is reverted", PATIENCE, || replicas() == "2");
+    here.until_event("StatefulSet net-validator was changed by kubectl");
+
+    let data = || here.get("configmap/net", ".data");
+    let genesis = data();
+    let patch = |object: &str, patch: &str| {
+        let patch = format!("--patch={patch}");
+        here.namespace.ok(&["patch", object, "--type=merge", "--field-manager=somebody", &patch]);
+    };
+    patch("service/net", "{\"spec\":{\"selector\":{\"netsplit.dev/testnet\":\"another\"}}}");
+    patch("configmap/net", "{\"data\":{\"genesis.json\":\"nonsense\"}}");
+    here.namespace.ok(&["delete", "secret/net-validator"]);
+    until("everything is as it was", PATIENCE, || {
+        here.get("service/net", ".spec.selector.netsplit\\.dev/testnet") == "net"
+            && data() == genesis
+            && !here.namespace.ok(&["get", "secret/net-validator", "--ignore-not-found"]).is_empty()
+    });
+    // An event may lack the user's name when others are being reverted.
+    for object in ["Service net was changed", "ConfigMap net was changed", "Secret net-validator was deleted"]
+    {
+        here.until_event(object);
+    }
+    patch("service/net", "{\"spec\":{\"publishNotReadyAddresses\":false}}");
+    here.until_event("Service net was changed by somebody");
+    here.wait_for("testnet/net", "condition=Ready");
+
+    // A change that cannot be applied: all nodes run as before, and the testnet is not ready.
+    patch("secret/net-validator", "{\"immutable\":true}");
+    patch("testnet/net", "{\"spec\":{\"retention\":{\"blocks\":500}}}");
+    here.wait_for("testnet/net", "condition=Ready=false");
+    let message = here.message("testnet/net", "Ready");
+    assert!(message.contains("cannot apply the Secret net-validator"), "{message}");
+    patch("testnet/net", "{\"spec\":{\"retention\":null}}");
+    here.wait_for("testnet/net", "condition=Ready");
+}

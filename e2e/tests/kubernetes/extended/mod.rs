@@ -1,0 +1,21 @@
+//! The scenarios that `make test-all` adds. They use the shared operator, except those of `own_operator` and
+//! `own_cluster`.
+
+mod blocked;
+mod changes;
+mod chart;
+mod checks;
+mod clocks;
+mod command_line;
+mod edits;
+mod evicted;
+mod experiments;
+mod images;
+mod limits;
+mod neighbours;
+mod node_faults;
+mod own_cluster;
+mod own_operator;
+mod peers;
+mod precision;
+mod restored;

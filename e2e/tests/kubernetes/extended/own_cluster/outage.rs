@@ -1,0 +1,73 @@
+//! An operator that loses its API server during a fault.
+
+use std::time::{Duration, Instant};
+
+use netsplit_e2e::{Cluster, until};
+
+use crate::{
+    alone,
+    installed::{Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, height_at, partition, split_brain},
+};
+
+/// A cluster of its own, since its API server is stopped.
+const SLOT: u8 = 13;
+
+/// How long it is stopped: longer than the leader's lease and a fault's together.
+const AWAY: Duration = Duration::from_secs(20);
+
+/// The API server of the cluster is stopped until this is dropped.
+struct Outage<'a>(&'a Cluster);
+
+impl<'a> Outage<'a> {
+    fn begin(cluster: &'a Cluster) -> Self {
+        cluster.part("stop", "apiserver");
+        Self(cluster)
+    }
+}
+
+impl Drop for Outage<'_> {
+    fn drop(&mut self) {
+        self.0.part("start", "apiserver");
+        until("the API server answers again", PATIENCE, || {
+            self.0.kubectl(&["get", "--raw", "/readyz"]).output().is_ok_and(|answer| answer.status.success())
+        });
+    }
+}
+
+/// Without its API server the operator can neither read requests nor write its state. It lets the faults
+/// expire, and reports that once the API server is back.
+#[test]
+fn faults_expire_and_runs_are_invalid_when_the_api_server_is_down() {
+    if !Cluster::is_ours_or("it stops its API server") {
+        return;
+    }
+    let alone = alone();
+    let cluster = Cluster::up(SLOT).unwrap_or_else(|why| panic!("{why}"));
+    let here = Installed::on(&cluster, alone, "away", &[SHORT_LEASE]);
+    here.quickstart();
+    let node = here.address("quickstart-validator-0");
+    // The example's fault, but longer than the outage; and a fault without expectations.
+    here.namespace.apply(&split_brain(Duration::from_hours(1)));
+    here.until_fault_is("split-brain", "proven");
+    here.namespace.apply(&partition("cut", "1h"));
+    here.until_fault_is("cut", "proven");
+    let stalled = height_at(node).expect("the node answers");
+
+    let outage = Outage::begin(here.cluster);
+    let began = Instant::now();
+    until("blocks become final again", SHORT_LEASE_OVER, || height_at(node) > Some(stalled + 2));
+    until("the outage was long enough", AWAY, || began.elapsed() >= AWAY);
+    drop(outage);
+
+    for name in ["split-brain", "cut"] {
+        let (phase, status) = here.verdict(name);
+        assert_eq!(phase, "Invalid", "{name}: {status}");
+        let reason = here.get(&format!("experiment/{name}"), ".status.reasons[0]");
+        assert!(
+            reason.contains("no operator renewed it for") && reason.contains("its lease of 10 s expired"),
+            "{name}: {reason}"
+        );
+    }
+    here.the_chain_lives("after");
+    assert_eq!(here.restarts(&here.leader()), "0", "the operator did not need a restart");
+}

@@ -1,0 +1,26 @@
+//! A Chain that is an object of the cluster.
+
+use netsplit_e2e::{cometbft, with_generous_limits};
+
+use crate::{essentials::with_image, everywhere::Place as _, namespaced::Namespaced};
+
+#[test]
+fn a_testnet_waits_for_its_chain_and_keeps_it() {
+    let Some(place) = Namespaced::with_own_operator("cometbft", &[]) else { return };
+    let here = &place.here;
+    let example = include_str!("../../../../../examples/cometbft.yaml").replace("cometbft: {}", "name: mine");
+    let (testnet, experiment) = example.split_once("---\n").unwrap();
+    here.namespace.apply(testnet);
+    here.wait_for("testnet/cometbft", "condition=Ready=false");
+    assert!(here.message("testnet/cometbft", "Ready").contains("waits for the Chain `mine`"));
+
+    let chain = with_image(&place, "cometbft", &cometbft(), "");
+    here.namespace.apply(&chain.replace("{name: cometbft}", "{name: mine}"));
+    here.wait_for("testnet/cometbft", "condition=Ready");
+    here.namespace.ok(&["delete", "chains.netsplit.dev/mine"]);
+    here.replace_operator();
+
+    let lab = place.lab();
+    lab.passes(&lab.write("split.yaml", &with_generous_limits(experiment)));
+    assert!(lab.status("cometbft").nodes.iter().all(|node| node.final_height > 0 && node.peers > 0));
+}

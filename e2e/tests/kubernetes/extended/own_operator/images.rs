@@ -1,0 +1,76 @@
+//! The operator is given other images for its nodes.
+
+use std::time::{Duration, Instant};
+
+use netsplit_e2e::{Cluster, until};
+
+use crate::{
+    extended::blocked::is_reported,
+    installed::{Installed, PATIENCE, testnet},
+};
+
+#[test]
+fn a_missing_image_is_reported_until_it_is_loaded() {
+    if !Cluster::is_ours_or("it loads an image into its node") {
+        return;
+    }
+    let here = Installed::own("image", &[]);
+    let images = here.cluster.images();
+    let late = format!("localhost/netsplit-node:late-{}", std::process::id());
+    let operator = here.namespace.ok(&["get", "deployment/netsplit", "--output=json"]);
+    here.namespace.apply(&operator.replace(&images.node, &late));
+    here.namespace.ok(&["rollout", "status", "deployment/netsplit", "--timeout=60s"]);
+    here.namespace.apply(&testnet("net", 1, ""));
+    is_reported(
+        &here,
+        "net",
+        "ImageMissing",
+        &[&late, "push it there, load it into the cluster's nodes", "pullSecrets"],
+    );
+    here.cluster.tag(&images.node, &late);
+    here.wait_for("testnet/net", "condition=Ready");
+}
+
+/// Pods are replaced one at a time, also across two groups of validators: the network needs three of four.
+#[test]
+fn finality_goes_on_while_the_image_is_upgraded() {
+    if !Cluster::is_ours_or("it loads an image into its node") {
+        return;
+    }
+    let here = Installed::own("upgraded", &[]);
+    let groups = "{name: a, role: validator, count: 2}, {name: b, role: validator, count: 2}";
+    here.namespace
+        .apply(&testnet("net", 1, "").replace("{name: validator, role: validator, count: 1}", groups));
+    here.wait_for("testnet/net", "condition=Ready");
+    let images = here.cluster.images();
+    let next = format!("next-{}", std::process::id());
+    let renamed = |image: &str| {
+        let (name, _) = image.rsplit_once(':').expect("name:tag");
+        let renamed = format!("{name}:{next}");
+        here.cluster.tag(image, &renamed);
+        renamed
+    };
+    let [node, _] = [&images.node, &images.netsplit].map(|image| renamed(image));
+
+    here.helm("upgrade", &[&format!("image.tag={next}")]);
+    let look = || {
+        let pod = "{.spec.containers[0].image} {.status.conditions[?(@.type==\"Ready\")].status}";
+        let output = format!("--output=jsonpath={{range .items[*]}}{pod}{{\"\\n\"}}{{end}}");
+        here.namespace.ok(&["get", "pods", "--selector=netsplit.dev/testnet=net", &output])
+    };
+    let (mut height, mut since, mut longest) = (0, Instant::now(), Duration::ZERO);
+    until("every pod has the other image", PATIENCE, || {
+        let pods = look();
+        let ready = pods.lines().filter(|pod| pod.ends_with("True")).count();
+        assert!(ready >= 3, "more than one pod is not ready:\n{pods}");
+        let seen =
+            here.heights(&["net-a-0", "net-a-1", "net-b-0", "net-b-1"]).into_iter().max().unwrap_or_default();
+        if seen > height {
+            longest = longest.max(since.elapsed());
+            (height, since) = (seen, Instant::now());
+        }
+        ready == 4 && pods.lines().all(|pod| pod.starts_with(&node))
+    });
+    assert!(longest < Duration::from_secs(15), "no block was final for {longest:?}");
+    here.wait_for("testnet/net", "condition=Ready");
+}

@@ -1,0 +1,11 @@
+//! Scenarios that stop or reconfigure their operator, or need a namespace without one.
+
+pub mod admission;
+mod chains;
+mod images;
+mod leases;
+mod observe;
+mod refused;
+mod succession;
+mod upgrades;
+mod waiting;

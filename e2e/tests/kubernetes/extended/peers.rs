@@ -1,0 +1,9 @@
+//! Nodes that come and go in pods.
+
+use crate::{everywhere::peers, namespaced::Namespaced};
+
+#[test]
+fn nodes_join_leave_and_are_scaled_while_the_others_run_on() {
+    let Some(place) = Namespaced::new("churn") else { return };
+    peers::nodes_join_leave_and_are_scaled_while_the_others_run_on(&place);
+}

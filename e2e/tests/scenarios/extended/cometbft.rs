@@ -1,0 +1,96 @@
+//! CometBFT, a chain that knows nothing of netsplit, with the same spec, links, load, observer and verdict.
+
+use std::collections::BTreeMap;
+
+use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit, until};
+
+use crate::chains::{passes, read};
+
+/// The example file of the docs.
+#[test]
+fn the_example_passes_on_another_chain() {
+    let outcome = passes(&Lab::with_cometbft(), &read("examples/cometbft.yaml"));
+    let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
+    assert!(fault.proven && fault.dropped > 0 && fault.links == 12, "{fault:?}");
+}
+
+/// Half of its links are slow. The kernel's round trip times show that of connections over them, and of no
+/// others.
+#[test]
+fn cometbft_sees_a_slow_link_and_fails_when_it_does_not_stall() {
+    const SLOW_MS: f64 = 200.0;
+    let mut lab = Lab::with_cometbft();
+    // A `CMTHOME` of the user must not be passed on to the nodes.
+    let home = lab.work().join("my-own-node");
+    lab.set("CMTHOME", &home);
+    let testnet = Testnet { full: 1, load: 20, chain: "{cometbft: {}}", ..Testnet::new("outside") };
+    let file = lab.write("outside.yaml", &testnet.yaml());
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    assert!(!home.exists(), "{} was written to", home.display());
+    until("transfers are final", PATIENCE, || {
+        lab.status("outside").load.is_some_and(|load| load.committed > 20)
+    });
+    let loaded = lab.ok(&["load", "--rate", "100/s", "--for", "2s", "--json"]);
+    let loaded: serde_json::Value = serde_json::from_str(&loaded).unwrap();
+    assert_eq!(loaded["signaturesChecked"], false, "{loaded}");
+    assert!(loaded["committed"].as_u64() > Some(150), "{loaded}");
+
+    let printed =
+        lab.ok(&["link", "validator-0,validator-1", "validator-2,validator-3", "--latency", "200ms"]);
+    assert!(printed.contains("8 directed links changed, proven"), "{printed}");
+    until("round trips of 400 ms over four connections, none over the others", PATIENCE, || {
+        let trips = round_trips_ms(&lab, "validator-0");
+        eprintln!("validator-0's round trips: {trips:?}");
+        let slow = |node: &str| (2.0 * SLOW_MS - 3.0..4.0 * SLOW_MS).contains(&trips[node]);
+        slow("validator-2")
+            && slow("validator-3")
+            && trips["validator-1"] < SLOW_MS
+            && trips["full-0"] < SLOW_MS
+    });
+    lab.ok(&["heal"]);
+
+    // All validators are on one side, so a stall is missed.
+    let mut experiment = Experiment::halves("outside").expect("stall: {within: 100ms}");
+    experiment.fault = "partition: [[validator], [full-0]]".to_owned();
+    let file = lab.write("stall.yaml", &experiment.yaml());
+    let (code, outcome) = lab.experiment(&file);
+    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::FAILED, "Failed"), "{}", outcome.words());
+    assert!(outcome.words().contains("still finalized height"), "{}", outcome.words());
+    assert!(outcome.faults[0].proven, "the fault was real: {:?}", outcome.faults);
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+/// The longest round trip that the kernel measured on a node's connections, by the other node.
+fn round_trips_ms(lab: &Lab, from: &str) -> BTreeMap<String, f64> {
+    let printed = lab.ok(&["exec", from, "--", "ss", "-H", "-t", "-i", "-n", "-O", "state", "established"]);
+    let status = lab.status("outside");
+    let mut trips = BTreeMap::new();
+    for node in status.nodes.iter().filter(|node| node.name != from) {
+        let to = format!(" {}:", node.address);
+        let peers = printed.lines().filter(|line| line.contains(&to) && line.contains(":26600 "));
+        let trip = |line: &str| -> Option<f64> {
+            let (_, rest) = line.split_once(" rtt:")?;
+            rest.split('/').next()?.parse().ok()
+        };
+        let longest = peers.filter_map(trip).reduce(f64::max);
+        trips.insert(
+            node.name.clone(),
+            longest.unwrap_or_else(|| panic!("{from} to {}: {printed}", node.name)),
+        );
+    }
+    trips
+}
+
+#[test]
+fn a_ceremony_makes_the_genesis_and_a_node_joins_with_it() {
+    passes(&Lab::with_cometbft(), &read("examples/ceremony.yaml"));
+}
+
+#[test]
+fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
+    let lab = Lab::with_cometbft();
+    let outcome = passes(&lab, &read("examples/sidecar.yaml"));
+    let killed = "`app` of validator-0: no process; `node` of validator-0 has ended, too";
+    assert!(outcome.faults.iter().any(|fault| fault.evidence == killed), "{:?}", outcome.faults);
+}

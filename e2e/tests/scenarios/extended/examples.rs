@@ -1,0 +1,68 @@
+//! Long examples and guides, typed as they are written.
+
+use std::{fs, process::Command};
+
+use netsplit_e2e::{Lab, exit, programs, with_generous_limits};
+
+use crate::{
+    chains::{passes, read},
+    upgrades::script,
+};
+
+#[test]
+fn a_partition_a_dead_node_or_a_late_party_in_a_swap_costs_nobody_money() {
+    let lab = Lab::new();
+    let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap());
+    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/swap.sh"));
+    assert!(script.env("PATH", path).env("NETSPLIT_STATE_DIR", lab.state()).status().unwrap().success());
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_page_about_releases_works_as_it_is_written() {
+    let lab = Lab::new();
+    for version in ["old", "new"] {
+        fs::create_dir(lab.work().join(version)).unwrap();
+        let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
+        script(&lab, &format!("{version}/netsplit-node"), &node);
+    }
+    let page = include_str!("../../../../docs/releases.md");
+    let mut printed = String::new();
+    for line in page.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
+        let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
+        printed = lab.ok(&words);
+        if words[0] == "examples" {
+            let example = fs::read_to_string(lab.work().join("release.yaml")).unwrap();
+            lab.write("release.yaml", &with_generous_limits(&example));
+        }
+    }
+    assert!(
+        ["recovery", "latency", "throughput", "memory"].iter().all(|it| printed.contains(it)),
+        "{printed}"
+    );
+    let page_of = |folder: &str| fs::read_to_string(lab.work().join(folder).join("report.html")).unwrap();
+    assert!(page_of("after/runs/crash/1").contains("/new/netsplit-node"));
+    let repeat = format!("(cd {} &amp;&amp; netsplit run -) &lt; repeat/spec.yaml", lab.work().display());
+    assert!(page_of("upgrade").contains(&repeat));
+    assert!(!page_of("before/runs/crash/1").contains("/new/netsplit-node"));
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_tutorial_works_as_it_is_written_and_a_mistake_is_named_with_its_line() {
+    let lab = Lab::new();
+    let page = read("docs/bring-your-own-node.md");
+    let parts: Vec<&str> =
+        page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
+    let [chain, rest] = parts.as_slice() else { panic!("{parts:?}") };
+    let checked = lab.json(&["chain", "check", &lab.write("mine.yaml", chain)]);
+    assert_eq!(checked["commands"][3]["words"][2], "validator-3", "{checked}");
+    assert_eq!(checked["values"][0]["calls"][0]["request"], "POST /v3/maintenance/status {}", "{checked}");
+
+    let wrong = lab.write("mine.yaml", &chain.replace("it.value", "it.hash"));
+    let ended = lab.run(&["chain", "check", &wrong, "--timeout", "20s"]);
+    assert_eq!(ended.code, Some(exit::FAILED), "{ended:#?}");
+    let line = chain.lines().position(|line| line.contains("it.value")).unwrap() + 1;
+    assert!(ended.stdout.contains(&format!("mine.yaml:{line}: Chain/mine: spec.block.id")), "{ended:#?}");
+    passes(&lab, &format!("{chain}{rest}"));
+}

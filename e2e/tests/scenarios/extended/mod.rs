@@ -1,0 +1,11 @@
+//! The scenarios that `make test-all` adds: those that need a browser, Python packages, Go or IPv6, those that measure
+//! links to the millisecond, and long examples of features that a shorter scenario covers too.
+
+mod browser;
+mod cometbft;
+mod dashboards;
+mod examples;
+mod ipv6;
+mod ping;
+mod precision;
+mod python;
