@@ -137,11 +137,12 @@ pub fn a_clock_that_is_reset_from_outside_makes_the_run_invalid(place: &impl Pla
     let mut run = lab.start(&["run", &file, "--json"]);
     run.wait_for("skew proven", place.limit());
     let socket = format!("unix://{}", place.admin_socket("righted", "validator-0").display());
-    witness.0.block_on(async {
-        let channel = Endpoint::from_shared(socket).expect("an address").connect().await.expect("a node");
-        let right = SetClockRequest::default();
-        AdminClient::new(channel).set_clock(right).await.expect("it is set");
-    });
+    let endpoint = Endpoint::from_shared(socket).expect("an address");
+    let mut admin = AdminClient::new(witness.0.block_on(endpoint.connect()).expect("a node"));
+    let mut reset = || witness.0.block_on(admin.set_clock(SetClockRequest::default()));
+    reset().expect("it is set");
+    // A renewal that is under way overwrites a single reset within milliseconds, before anything has read the clock.
+    until("the run has taken its testnet down", place.limit(), || reset().is_err());
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(

@@ -8,7 +8,10 @@ use crate::{essentials::with_image, everywhere::Place as _, namespaced::Namespac
 fn a_testnet_waits_for_its_chain_and_keeps_it() {
     let Some(place) = Namespaced::with_own_operator("cometbft", &[]) else { return };
     let here = &place.here;
-    let example = include_str!("../../../../../examples/cometbft.yaml").replace("cometbft: {}", "name: mine");
+    // With the example's load, CometBFT in pods needs most of two cores.
+    let example = include_str!("../../../../../examples/cometbft.yaml")
+        .replace("cometbft: {}", "name: mine")
+        .replace("50/s", "5/s");
     let (testnet, experiment) = example.split_once("---\n").unwrap();
     here.namespace.apply(testnet);
     here.wait_for("testnet/cometbft", "condition=Ready=false");
