@@ -13,7 +13,10 @@ use std::{
     },
 };
 
-use crate::{lab::QUIET_HOST, programs::programs, summary};
+use crate::{
+    programs::{QUIET_HOST, programs},
+    summary,
+};
 
 /// Names an existing cluster to use instead of one of our own. Without it no user's cluster is touched.
 const THEIRS: &str = "NETSPLIT_KUBECONFIG";

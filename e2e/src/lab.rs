@@ -21,13 +21,11 @@ use crate::{
     exit,
     outcome::{Link, Outcome, Status},
     process::{self, Kind, Process, kill},
-    programs::programs,
+    programs::{QUIET_HOST, programs},
 };
 
 /// The limit of a single command, so that a hung one does not hang the suite.
 const COMMAND_LIMIT: Duration = Duration::from_mins(4);
-/// Makes a `netsplit` with the feature `replaceable-host` assume that its host is never under pressure.
-pub(crate) const QUIET_HOST: (&str, &str) = ("NETSPLIT_TEST_HOST", "quiet");
 
 /// Where reports of experiments are written, in the working directory.
 const REPORT: &str = "report";

@@ -7,6 +7,9 @@ use std::{
     process::{Command, Stdio},
 };
 
+/// Makes a `netsplit` with the feature `replaceable-host` assume that its host is never under pressure.
+pub(crate) const QUIET_HOST: (&str, &str) = ("NETSPLIT_TEST_HOST", "quiet");
+
 /// Where the programs under test are: `$NETSPLIT_BIN`, else beside this program, or beside its folder if it
 /// is a test: where cargo puts them.
 pub fn programs() -> PathBuf {
