@@ -53,3 +53,10 @@ pub trait Place {
     /// Waits until nothing is left of any testnet.
     fn nothing_left(&self);
 }
+
+/// The example without its load. Litecoin's wallet signs slowly and answers no other call meanwhile, so on a busy machine
+/// the node that sends cannot be observed. `make soak SOAK_ONLY=examples` runs it with the load.
+pub fn litecoin_example() -> String {
+    let lines = include_str!("../../../examples/litecoin.yaml").split_inclusive('\n');
+    lines.filter(|line| !line.starts_with("  load:")).collect()
+}

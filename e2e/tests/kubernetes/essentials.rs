@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use netsplit_e2e::{Lab, exit, until, with_generous_limits};
 
 use crate::{
-    everywhere::Place as _,
+    everywhere::{Place as _, litecoin_example},
     installed::{Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, partition, split_brain},
     namespaced::Namespaced,
 };
@@ -124,8 +124,7 @@ pub fn with_image(place: &Namespaced<'_>, chain: &str, program: &Path, user: &st
 fn a_split_forks_litecoin_and_the_report_draws_it() {
     let Some(place) = Namespaced::new("litecoin") else { return };
     let lab = place.lab();
-    let example =
-        lab.write("litecoin.yaml", &with_generous_limits(include_str!("../../../examples/litecoin.yaml")));
+    let example = lab.write("litecoin.yaml", &with_generous_limits(&litecoin_example()));
     let refused = lab.run(&["run", &example]);
     assert!(
         refused.code == Some(exit::USAGE) && refused.stderr.contains("pods need `image`"),

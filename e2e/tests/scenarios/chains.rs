@@ -7,6 +7,8 @@ use std::{fs, path::Path};
 use netsplit_e2e::{Kind, Lab, Outcome, PATIENCE, Testnet, exit, kill, until, with_generous_limits};
 use nix::sys::signal::Signal;
 
+use crate::everywhere::litecoin_example;
+
 pub fn read(file: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)).unwrap()
 }
@@ -22,7 +24,7 @@ pub fn passes(lab: &Lab, text: &str) -> Outcome {
 #[test]
 fn a_split_forks_litecoin_and_the_report_draws_it() {
     let lab = Lab::new();
-    passes(&lab, &read("examples/litecoin.yaml"));
+    passes(&lab, &litecoin_example());
     let report = lab.report("report.html");
     let height = |rest: &str| rest.split(',').next().unwrap().parse::<u64>().unwrap();
     let lowest_fork = report.split("a fork after block ").skip(1).map(height).min();
