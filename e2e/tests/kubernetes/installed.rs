@@ -112,7 +112,8 @@ impl<'a> Installed<'a> {
         if !cluster.is_temporary() {
             return Self::own(purpose, &[]);
         }
-        let (alone, operator) = (alone(), Operator::Shared);
+        let alone = alone();
+        let operator = Operator::Shared;
         let turn = Turn::take(cluster, operator);
         Self { cluster, namespace: cluster.namespace(purpose), operator, _turn: turn, _alone: alone }
     }

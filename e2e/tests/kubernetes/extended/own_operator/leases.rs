@@ -61,9 +61,7 @@ fn a_clock_offset_survives_a_new_pod_and_a_new_leader_and_expires_with_its_lease
     assert!(witness.is_at(before, -3_000), "{:?}", witness.lead_ms(before));
 
     // The operator and the pod's agent are killed: their successors renew the lease, and the offset stays.
-    let operator = here.get("lease/netsplit-operator", ".spec.holderIdentity");
-    let operator = operator.rsplit_once('-').expect("a pod's name and a process's suffix").0;
-    let processes = [here.process(operator, "netsplit"), here.process(pod, "netsplit")];
+    let processes = [here.process(&here.leader(), "netsplit"), here.process(pod, "netsplit")];
     for process in processes {
         demand(Command::new("kill").args(["-KILL", &process.to_string()]));
     }
