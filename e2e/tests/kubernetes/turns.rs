@@ -4,7 +4,9 @@
 
 use std::fs::{self, File};
 
-use netsplit_e2e::Cluster;
+use netsplit_e2e::{Cluster, until};
+
+use crate::installed::PATIENCE;
 
 pub const SHARED_NAMESPACE: &str = "shared-operator";
 const INSTALLED: &str = "installed";
@@ -67,16 +69,16 @@ fn install(cluster: &Cluster) {
     cluster.ok(helm);
 }
 
-/// Returns when the operator's pod is gone.
+/// Returns when the operator's pod is gone. That is not left to `helm uninstall --wait`: Helm 4.2 can end it with an
+/// error long before its timeout, while the Deployment is still terminating.
 fn uninstall(cluster: &Cluster) {
-    let uninstall = [
+    cluster.ok(cluster.helm(&[
         "uninstall",
         "netsplit",
         "--ignore-not-found",
-        "--cascade=foreground",
-        "--wait",
         "--namespace",
         SHARED_NAMESPACE,
-    ];
-    cluster.ok(cluster.helm(&uninstall));
+    ]));
+    let remains = ["get", "deployments,replicasets,pods", "--output=name", "--namespace", SHARED_NAMESPACE];
+    until("the shared operator is gone", PATIENCE, || cluster.ok(cluster.kubectl(&remains)).is_empty());
 }
