@@ -6,6 +6,7 @@
 
 mod busy;
 mod cluster;
+mod edit;
 mod generous;
 mod http;
 mod lab;
@@ -23,6 +24,7 @@ pub use netsplit_testkit::{until, until_some};
 
 pub use busy::{Busy, BusyLoops, busy_run};
 pub use cluster::{Claim, Cluster, Images, Namespace, Volume};
+pub use edit::Edit;
 pub use generous::{PATIENCE, with_generous_limits, without_links};
 pub use http::http_get;
 pub use lab::{Background, Ended, Lab};

@@ -3,7 +3,7 @@
 
 use std::{io::Write as _, process::Stdio};
 
-use netsplit_e2e::{Status, Testnet, exit, http_get, until};
+use netsplit_e2e::{Edit as _, Status, Testnet, exit, http_get, until};
 use nix::sys::signal::Signal;
 
 use super::Place;
@@ -20,7 +20,7 @@ pub fn is_brought_up_once(place: &impl Place) -> Status {
         "{ended:#?}"
     );
     let testnet = Testnet { full: 1, ..Testnet::new("hand") }.yaml();
-    let file = lab.write("hand.yaml", &testnet.replace("  topology:", "  storage: 64Mi\n  topology:"));
+    let file = lab.write("hand.yaml", &testnet.edited("  topology:", "  storage: 64Mi\n  topology:"));
     let up = lab.ok(&["up", "-f", &file, "--detach"]);
     assert!(up.contains("hand is up: first block final after"), "{up}");
     assert!(

@@ -1,6 +1,6 @@
 //! Miners and elected validators, in the examples.
 
-use netsplit_e2e::{exit, until};
+use netsplit_e2e::{Edit as _, exit, until};
 use serde_json::Value;
 
 use super::{Place, peers::passes};
@@ -9,7 +9,7 @@ use super::{Place, peers::passes};
 pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
     // The sides must find each other again before either has mined so many blocks, which takes longer on a busy machine.
-    let example = include_str!("../../../examples/mining.yaml").replace("finalDepth: 50", "finalDepth: 100");
+    let example = include_str!("../../../examples/mining.yaml").edited("finalDepth: 50", "finalDepth: 100");
     passes(lab, &format!("{example}    - forks: {{deepest: 100}}\n"));
     let report = lab.report("report.html");
     let forks = report.matches(" transfers undone").count();
@@ -34,9 +34,9 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
     // The control: the same miners meet both limits when all are honest.
     let honest = documents[2..]
         .join("---")
-        .replace(", byzantine: selfish", "")
-        .replace("settle: 12s", "settle: 5s")
-        .replace("{stale: 12%}", "{stale: 12%, deepest: 3}");
+        .edited(", byzantine: selfish", "")
+        .edited("settle: 12s", "settle: 5s")
+        .edited("{stale: 12%}", "{stale: 12%, deepest: 3}");
     passes(lab, &honest);
 }
 

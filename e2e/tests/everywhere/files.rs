@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use netsplit_e2e::{exit, until, until_some};
+use netsplit_e2e::{Edit as _, exit, until, until_some};
 
 use super::{Place, peers::passes};
 
@@ -27,8 +27,8 @@ pub fn leechers_get_little(place: &impl Place) {
     passes(
         place.lab(),
         &include_str!("../../../examples/files.yaml")
-            .replace("honestKeep: 90%", "honestKeep: 75%")
-            .replace("40MB", "25MB"),
+            .edited("honestKeep: 90%", "honestKeep: 75%")
+            .edited("40MB", "25MB"),
     );
     assert!(place.lab().report("report.html").contains("leechers got"));
 }

@@ -1,6 +1,6 @@
 //! Verdicts on a testnet that runs: `hand`, of four validators and a full node.
 
-use netsplit_e2e::{Experiment, exit, kill};
+use netsplit_e2e::{Edit as _, Experiment, exit, kill};
 use nix::sys::signal::Signal;
 
 use super::Place;
@@ -32,7 +32,7 @@ pub fn a_stall_that_does_not_happen_fails(place: &impl Place) {
     assert!(outcome.words().contains("still finalized height"), "{}", outcome.words());
     assert!(outcome.faults[0].proven, "the fault was real: {:?}", outcome.faults);
 
-    let typo = lab.write("typo.yaml", &experiment.yaml().replace("validator-3", "validator-9"));
+    let typo = lab.write("typo.yaml", &experiment.yaml().edited("validator-3", "validator-9"));
     let ended = lab.run(&["run", &typo]);
     assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("typo.yaml:"), "{ended:#?}");
 }

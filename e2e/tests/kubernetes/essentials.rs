@@ -3,7 +3,7 @@
 
 use std::{path::Path, time::Duration};
 
-use netsplit_e2e::{Lab, exit, until, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, exit, until, with_generous_limits};
 
 use crate::{
     everywhere::{Place as _, litecoin_example},
@@ -61,7 +61,7 @@ fn a_split_passes(here: &Installed<'_>) {
 
 fn errors_become_conditions(here: &Installed<'_>) {
     // Errors that only the operator can find become a condition and an event, and the experiment ends.
-    here.namespace.apply(&partition("typo", "1h").replace("validator-3", "validator-9"));
+    here.namespace.apply(&partition("typo", "1h").edited("validator-3", "validator-9"));
     let (phase, status) = here.verdict("typo");
     assert_eq!(phase, "Invalid", "{status}");
     for condition in ["Accepted", "Passed"] {
@@ -78,8 +78,8 @@ fn errors_become_conditions(here: &Installed<'_>) {
     here.wait_for("experiment/typo", "condition=Complete=false");
     here.namespace.ok(&["delete", "experiment/typo"]);
 
-    let other = QUICKSTART.replace("  consensus:", "  chain: {cometbft: {}}\n  consensus:");
-    here.namespace.apply(&other.replace("name: quickstart", "name: other"));
+    let other = QUICKSTART.edited("  consensus:", "  chain: {cometbft: {}}\n  consensus:");
+    here.namespace.apply(&other.edited("name: quickstart", "name: other"));
     here.wait_for("testnet/other", "condition=Accepted=false");
     let why = here.message("testnet/other", "Accepted");
     assert!(why.contains("pods need `image` in the Chain `cometbft`"), "{why}");
@@ -104,7 +104,7 @@ fn a_link_is_shaped_and_measured(here: &Installed<'_>) {
 
 /// The operator is killed at the beginning of a split, which lasts long enough for another one to start.
 fn another_operator_adopts_a_fault(here: &Installed<'_>) {
-    let experiment = split_brain(Duration::from_secs(20)).replace("name: split-brain", "name: adopted");
+    let experiment = split_brain(Duration::from_secs(20)).edited("name: split-brain", "name: adopted");
     here.namespace.apply(&experiment);
     here.until_fault_is("adopted", "proven");
     here.kill_operator();
@@ -116,7 +116,7 @@ fn another_operator_adopts_a_fault(here: &Installed<'_>) {
 /// A bundled chain with an image, as a user would copy and edit it.
 pub fn with_image(place: &Namespaced<'_>, chain: &str, program: &Path, user: &str) -> String {
     let image = place.here.cluster.image_of(program, user);
-    place.lab().ok(&["chain", "show", chain]).replace("\nspec:\n", &format!("\nspec:\n  image: {image}\n"))
+    place.lab().ok(&["chain", "show", chain]).edited("\nspec:\n", &format!("\nspec:\n  image: {image}\n"))
 }
 
 /// Its image holds the program and nothing else, not even a shell.

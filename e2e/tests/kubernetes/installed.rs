@@ -8,7 +8,8 @@ use std::{
 };
 
 use netsplit_e2e::{
-    Cluster, Namespace, http_get, process_of_pod, until, until_some, with_generous_limits, without_links,
+    Cluster, Edit as _, Namespace, http_get, process_of_pod, until, until_some, with_generous_limits,
+    without_links,
 };
 
 use crate::{
@@ -21,15 +22,15 @@ pub const SPLIT_BRAIN: &str = include_str!("../../../examples/split-brain.yaml")
 
 /// The example's testnet without shaped links, and with little load.
 pub fn quickstart() -> String {
-    without_links(QUICKSTART).replace("100/s", "10/s")
+    without_links(QUICKSTART).edited("100/s", "10/s")
 }
 
 /// The example's experiment with generous limits, and with a split that begins sooner and lasts so long.
 pub fn split_brain(lasts: Duration) -> String {
     with_generous_limits(SPLIT_BRAIN)
-        .replace("at: 5s", "at: 2s")
-        .replace("for: 15s", &format!("for: {}s", lasts.as_secs()))
-        .replace("stall: {within: 5s}", "stall: {within: 2s}")
+        .edited("at: 5s", "at: 2s")
+        .edited("for: 15s", &format!("for: {}s", lasts.as_secs()))
+        .edited("stall: {within: 5s}", "stall: {within: 2s}")
 }
 
 /// Long enough to act while the split is proven, and for `stall` to see four block times.

@@ -1,6 +1,8 @@
 //! Scenarios about the built-in chain itself, in pods. Their twins on one machine prove the same about the chain, so
 //! only `make soak SOAK_ONLY=kubernetes` runs these.
 
+use netsplit_e2e::Edit as _;
+
 use crate::{
     everywhere::{
         consensus, files,
@@ -53,7 +55,7 @@ fn cheats_and_an_eclipse_hold_up_neither_the_chain_nor_their_victim() {
     let cheats: Vec<&str> =
         BYZANTINE.lines().filter(|line| line.contains("byzantine: ") && !line.contains("slow")).collect();
     let both = ECLIPSE
-        .replace("count: 4}", &format!("count: 3}}\n{}", cheats.join("\n")))
-        .replace("outbound: 3", "outbound: 8");
+        .edited("count: 4}", &format!("count: 3}}\n{}", cheats.join("\n")))
+        .edited("outbound: 3", "outbound: 8");
     peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&place, &both);
 }

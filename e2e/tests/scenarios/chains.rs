@@ -4,7 +4,9 @@
 
 use std::{fs, path::Path};
 
-use netsplit_e2e::{Kind, Lab, Outcome, PATIENCE, Testnet, exit, kill, until, with_generous_limits};
+use netsplit_e2e::{
+    Edit as _, Kind, Lab, Outcome, PATIENCE, Testnet, exit, kill, until, with_generous_limits,
+};
 use nix::sys::signal::Signal;
 
 use crate::everywhere::litecoin_example;
@@ -34,7 +36,7 @@ fn a_split_forks_litecoin_and_the_report_draws_it() {
 #[test]
 fn etcd_goes_on_without_its_leader() {
     // Each transfer is a block, and a busy machine may not let netsplit read twenty of them a second.
-    let example = read("examples/etcd.yaml").replace("transfersPerSecond: 20", "transfersPerSecond: 1");
+    let example = read("examples/etcd.yaml").edited("transfersPerSecond: 20", "transfersPerSecond: 1");
     let outcome = passes(&Lab::new(), &example);
     assert_eq!(outcome.faults.len(), 3);
 }
@@ -132,7 +134,7 @@ fn a_testnet_is_up_only_when_each_node_has_the_blocks_of_prepare() {
     let lab = Lab::new();
     let text = fs::read_to_string(lab.work().join(planted(&lab, "none"))).unwrap();
     // The call fails until the first node has that block.
-    let text = text.replace("  height: get", "  prepare: get('/block/12')\n  height: get");
+    let text = text.edited("  height: get", "  prepare: get('/block/12')\n  height: get");
     lab.ok(&["up", "-f", &lab.write("planted.yaml", &text), "--detach"]);
     let lowest = lab.status("planted").floor();
     assert!(lowest >= 12, "a node is at height {lowest}");

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use netsplit_e2e::{Lab, exit, until};
+use netsplit_e2e::{Edit as _, Lab, exit, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_mins(8);
 /// Its nodes fork when one but the first is killed.
 fn torn(lab: &Lab) -> String {
     lab.write("flawed.py", include_str!("../../chains/flawed.py"));
-    include_str!("../../chains/flawed.yaml").replace("--defect=none", "--defect=torn")
+    include_str!("../../chains/flawed.yaml").edited("--defect=none", "--defect=torn")
 }
 
 #[test]

@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use netsplit_e2e::{Experiment, Lab, Link, PATIENCE, Testnet, exit, until};
+use netsplit_e2e::{Edit as _, Experiment, Lab, Link, PATIENCE, Testnet, exit, until};
 
 #[test]
 fn links_are_as_configured_by_their_measurements_and_for_programs() {
@@ -80,9 +80,8 @@ fn a_users_own_matrix_and_faults_by_region() {
     let lab = Lab::new();
     let testnet = Testnet { links: "matrix: own.csv", full: 1, ..Testnet::new("own") };
     let yaml = testnet.yaml();
-    let yaml = yaml
-        .replace("count: 4", "count: 4, regions: [lab, sea]")
-        .replace("count: 1", "count: 1, region: sea");
+    let yaml =
+        yaml.edited("count: 4", "count: 4, regions: [lab, sea]").edited("count: 1", "count: 1, region: sea");
     let file = lab.write("own.yaml", &yaml);
     let ended = lab.run(&["up", "-f", &file, "--detach"]);
     assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");

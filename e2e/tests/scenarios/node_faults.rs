@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_e2e::{Kind, Lab, PATIENCE, exit, kill, until, until_some};
+use netsplit_e2e::{Edit as _, Kind, Lab, PATIENCE, exit, kill, until, until_some};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -127,7 +127,7 @@ fn a_node_that_exits_without_a_fault_fails_the_run() {
 fn the_example_with_crashes_passes() {
     // The time between two crashes is a limit for the recovery, too.
     let example =
-        read("examples/crashes.yaml").replace("every: 10s", "every: 22s").replace("repeat: 3", "repeat: 2");
+        read("examples/crashes.yaml").edited("every: 10s", "every: 22s").edited("repeat: 3", "repeat: 2");
     let outcome = passes(&Lab::new(), &example);
     let ids: Vec<&str> = outcome.faults.iter().map(|fault| fault.id.as_str()).collect();
     assert_eq!(ids, ["crashes/crash/1", "crashes/crash/2"]);

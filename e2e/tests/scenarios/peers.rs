@@ -1,6 +1,6 @@
 //! Nodes that come, go, cheat and listen.
 
-use netsplit_e2e::{Lab, exit, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
 
 use crate::{
     everywhere::peers::{self, BYZANTINE, ECLIPSE},
@@ -22,8 +22,8 @@ fn the_victim_of_an_eclipse_keeps_an_honest_peer_unless_it_is_cut_off() {
     let lab = Lab::new();
     peers::passes(&lab, ECLIPSE);
     let cut_off = with_generous_limits(ECLIPSE)
-        .replace("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
-        .replace("[victim], within: 1m", "[victim], within: 1s");
+        .edited("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
+        .edited("[victim], within: 1m", "[victim], within: 1s");
     let (code, outcome) = lab.experiment(&lab.write("cut-off.yaml", &cut_off));
     assert_eq!(code, exit::FAILED, "{}", outcome.words());
     assert!(outcome.words().contains("victim-0 had no honest outbound peer"), "{}", outcome.words());

@@ -4,7 +4,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
-use netsplit_e2e::{Lab, PATIENCE, exit, programs};
+use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit, programs};
 
 const TESTNET: &str = "
 apiVersion: netsplit.dev/v1alpha1
@@ -133,7 +133,7 @@ fn a_sidecar_that_crashes_fails_the_run() {
     script(&lab, "old", &format!("exec {} \"$@\"", programs().join("netsplit-node").display()));
     let sign = lab.work().join("crash");
     script(&lab, "helper", &format!("until [ -e {} ]; do sleep 0.1; done; kill -SEGV $$", sign.display()));
-    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &TESTNET.replace("sleep 600", "./helper")), "--detach"]);
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &TESTNET.edited("sleep 600", "./helper")), "--detach"]);
     // Only an end in order is excused while another of its processes is killed.
     let file = experiment(&lab, "{at: 0, for: 5s, kill: [f], process: node}", "agreement");
     let mut run = lab.start(&["run", &file, "--json"]);

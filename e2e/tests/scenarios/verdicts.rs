@@ -3,7 +3,8 @@
 use std::{fs, process::Command};
 
 use netsplit_e2e::{
-    Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until, with_generous_limits, without_links,
+    Edit as _, Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until, with_generous_limits,
+    without_links,
 };
 use nix::sys::signal::Signal;
 
@@ -190,7 +191,7 @@ fn a_typo_is_a_usage_error_with_the_nearest_name() {
     lab.assert_nothing_left();
 
     let text = Experiment::halves("typo").expect("stal: {within: 1s}").with(&Testnet::new("typo"));
-    let file = lab.write("typo.yaml", &text.replace("topology", "topologi"));
+    let file = lab.write("typo.yaml", &text.edited("topology", "topologi"));
     let ended = lab.run(&["run", &file]);
     assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");
     for nearest in ["topology", "stall"] {

@@ -1,6 +1,6 @@
 //! The command line's verbs on a cluster: they print and return the same as on one machine.
 
-use netsplit_e2e::{Claim, Experiment, Testnet, exit};
+use netsplit_e2e::{Claim, Edit as _, Experiment, Testnet, exit};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -74,6 +74,6 @@ fn a_run_brings_its_testnet_and_takes_it_away() {
 fn nodes_find_each_other_by_the_headless_service() {
     let Some(place) = Namespaced::new("discovery") else { return };
     let testnet =
-        discovery::EXAMPLE.replace("full, count: 4", "full, count: 1").replace("count: 3", "count: 1");
+        discovery::EXAMPLE.edited("full, count: 4", "full, count: 1").edited("count: 3", "count: 1");
     discovery::the_network_is_found_and_outlives_its_seed(&place, &testnet);
 }

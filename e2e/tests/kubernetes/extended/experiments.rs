@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use netsplit_e2e::{Cluster, programs, until};
+use netsplit_e2e::{Cluster, Edit as _, programs, until};
 
 use crate::installed::{Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, partition, quickstart, split_brain};
 
@@ -71,7 +71,7 @@ fn a_restricted_namespace_takes_a_testnet_without_faults() {
     here.namespace.ok(&["delete", "testnet/quickstart"]);
     here.nothing_is_left();
 
-    here.namespace.apply(&quickstart().replace("  load:", "  faults: off\n  load:"));
+    here.namespace.apply(&quickstart().edited("  load:", "  faults: off\n  load:"));
     here.wait_for("testnet/quickstart", "condition=Ready");
     here.namespace.apply(&partition("cut", "5s"));
     here.wait_for("experiment/cut", "condition=Accepted=false");

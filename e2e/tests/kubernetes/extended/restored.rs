@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_e2e::{Claim, Cluster, until, until_some};
+use netsplit_e2e::{Claim, Cluster, Edit as _, until, until_some};
 use serde_json::{Value, json};
 
 use crate::installed::{Installed, PATIENCE, demand, experiment, height_at, testnet};
@@ -49,7 +49,7 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
     let claim = Claim { namespace: &here.namespace.name, name: CLAIM, class: "kept", size: "64Mi" };
     let volume = here.cluster.volume(&claim);
     let net = testnet("quickstart", 1, "  storage: 64Mi\n  storageClassName: kept\n  rules: 1\n");
-    here.namespace.apply(&net.replace("500ms", "50ms"));
+    here.namespace.apply(&net.edited("500ms", "50ms"));
     here.wait_for(TESTNET, "condition=Ready");
     let kept = until_some("there is something to keep", PATIENCE, || {
         Some(here.height()).filter(|height| *height > 60)

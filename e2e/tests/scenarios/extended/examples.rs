@@ -2,7 +2,7 @@
 
 use std::{fs, process::Command};
 
-use netsplit_e2e::{Lab, exit, programs, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, exit, programs, with_generous_limits};
 
 use crate::{
     chains::{passes, read},
@@ -59,7 +59,7 @@ fn the_tutorial_works_as_it_is_written_and_a_mistake_is_named_with_its_line() {
     assert_eq!(checked["commands"][3]["words"][2], "validator-3", "{checked}");
     assert_eq!(checked["values"][0]["calls"][0]["request"], "POST /v3/maintenance/status {}", "{checked}");
 
-    let wrong = lab.write("mine.yaml", &chain.replace("it.value", "it.hash"));
+    let wrong = lab.write("mine.yaml", &chain.edited("it.value", "it.hash"));
     let ended = lab.run(&["chain", "check", &wrong, "--timeout", "20s"]);
     assert_eq!(ended.code, Some(exit::FAILED), "{ended:#?}");
     let line = chain.lines().position(|line| line.contains("it.value")).unwrap() + 1;

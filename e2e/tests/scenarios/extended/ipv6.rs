@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, until};
+use netsplit_e2e::{Edit as _, Experiment, Lab, PATIENCE, Testnet, until};
 
 use super::ping::{ECHO, ping};
 use crate::{everywhere::discovery, here::Here};
@@ -53,7 +53,7 @@ fn a_ping_shows_the_configured_latency() {
 #[test]
 fn nodes_find_each_other_by_a_list_and_gossip_over_ipv6() {
     let testnet = discovery::EXAMPLE
-        .replace("[dns, gossip, udp]", "[list, gossip]")
-        .replace("  nodes:", "  ipFamily: IPv6\n  nodes:");
+        .edited("[dns, gossip, udp]", "[list, gossip]")
+        .edited("  nodes:", "  ipFamily: IPv6\n  nodes:");
     discovery::the_network_is_found_and_outlives_its_seed(&Here::new(), &testnet);
 }

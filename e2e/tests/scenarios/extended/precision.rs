@@ -1,7 +1,7 @@
 //! Short delays are right to the millisecond. A machine whose processors are all taken releases packets later than
 //! that, and netsplit rightly reports it, so no other test runs beside these.
 
-use netsplit_e2e::{Lab, Link, PATIENCE, Testnet, until, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, Link, PATIENCE, Testnet, until, with_generous_limits};
 use serde_json::Value;
 
 use super::ping::ping;
@@ -87,7 +87,7 @@ fn links_between_regions_are_what_the_pack_says() {
     let testnet = Testnet { links: "regions: seattle-peers, jitter: 1ms", ..Testnet::new("peers") };
     let regions = ["n07", "n20", "n21", "n33"];
     let file = lab
-        .write("peers.yaml", &testnet.yaml().replace("count: 4", "count: 4, regions: [n07, n20, n21, n33]"));
+        .write("peers.yaml", &testnet.yaml().edited("count: 4", "count: 4, regions: [n07, n20, n21, n33]"));
     lab.ok(&["up", "-f", &file, "--detach"]);
     until("all links are measured as configured", PATIENCE, || {
         lab.links("peers").iter().all(|link| link.as_asked == Some(true))

@@ -1,6 +1,6 @@
 //! A Chain that is an object of the cluster.
 
-use netsplit_e2e::{cometbft, with_generous_limits};
+use netsplit_e2e::{Edit as _, cometbft, with_generous_limits};
 
 use crate::{essentials::with_image, everywhere::Place as _, namespaced::Namespaced};
 
@@ -10,15 +10,15 @@ fn a_testnet_waits_for_its_chain_and_keeps_it() {
     let here = &place.here;
     // With the example's load, CometBFT in pods needs most of two cores.
     let example = include_str!("../../../../../examples/cometbft.yaml")
-        .replace("cometbft: {}", "name: mine")
-        .replace("50/s", "5/s");
+        .edited("cometbft: {}", "name: mine")
+        .edited("50/s", "5/s");
     let (testnet, experiment) = example.split_once("---\n").unwrap();
     here.namespace.apply(testnet);
     here.wait_for("testnet/cometbft", "condition=Ready=false");
     assert!(here.message("testnet/cometbft", "Ready").contains("waits for the Chain `mine`"));
 
     let chain = with_image(&place, "cometbft", &cometbft(), "");
-    here.namespace.apply(&chain.replace("{name: cometbft}", "{name: mine}"));
+    here.namespace.apply(&chain.edited("{name: cometbft}", "{name: mine}"));
     here.wait_for("testnet/cometbft", "condition=Ready");
     here.namespace.ok(&["delete", "chains.netsplit.dev/mine"]);
     here.replace_operator();

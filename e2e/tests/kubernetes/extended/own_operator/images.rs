@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_e2e::{Cluster, until};
+use netsplit_e2e::{Cluster, Edit as _, until};
 
 use crate::{
     extended::blocked::is_reported,
@@ -18,7 +18,7 @@ fn a_missing_image_is_reported_until_it_is_loaded() {
     let images = here.cluster.images();
     let late = format!("localhost/netsplit-node:late-{}", std::process::id());
     let operator = here.namespace.ok(&["get", "deployment/netsplit", "--output=json"]);
-    here.namespace.apply(&operator.replace(&images.node, &late));
+    here.namespace.apply(&operator.edited(&images.node, &late));
     here.namespace.ok(&["rollout", "status", "deployment/netsplit", "--timeout=60s"]);
     here.namespace.apply(&testnet("net", 1, ""));
     is_reported(
@@ -40,7 +40,7 @@ fn finality_goes_on_while_the_image_is_upgraded() {
     let here = Installed::own("upgraded", &[]);
     let groups = "{name: a, role: validator, count: 2}, {name: b, role: validator, count: 2}";
     here.namespace
-        .apply(&testnet("net", 1, "").replace("{name: validator, role: validator, count: 1}", groups));
+        .apply(&testnet("net", 1, "").edited("{name: validator, role: validator, count: 1}", groups));
     here.wait_for("testnet/net", "condition=Ready");
     let images = here.cluster.images();
     let next = format!("next-{}", std::process::id());
