@@ -307,9 +307,7 @@ impl Lab {
             scope.spawn(move || {
                 while has_ended.recv_timeout(Duration::from_millis(2)) == Err(RecvTimeoutError::Timeout) {
                     for child in process::children_of(sandbox) {
-                        if read(Path::new(&format!("/proc/{child}/cmdline"))).split('\0').nth(1)
-                            == Some("agent")
-                        {
+                        if process::kind_of(child) == Some(Kind::Agent) {
                             kill(child, Signal::SIGSTOP);
                         }
                     }

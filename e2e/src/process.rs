@@ -26,6 +26,21 @@ pub enum Kind {
     Other,
 }
 
+impl Kind {
+    fn of(arguments: &[String]) -> Option<Self> {
+        let program = Path::new(arguments.first()?).file_name()?.to_str()?;
+        Some(match arguments.get(1).map(String::as_str) {
+            _ if program.starts_with("netsplit-node") => Self::Node,
+            Some("__outer") => Self::Supervisor,
+            Some("__inner") => Self::Sandbox,
+            Some("agent") => Self::Agent,
+            Some("__watchdog") => Self::Watchdog,
+            Some("__sweeper") => Self::Sweeper,
+            _ => Self::Other,
+        })
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Process {
     pub pid: i32,
@@ -50,23 +65,19 @@ fn read(pid: i32, wanted: &str) -> Option<Process> {
     entries.clone().find(|entry| *entry == wanted.as_bytes())?;
     let node = entries.find_map(|entry| entry.strip_prefix(b"NETSPLIT_NODE="));
     let node = node.map(|name| String::from_utf8_lossy(name).into_owned());
+    let arguments = arguments_of(pid)?;
+    Some(Process { pid, kind: Kind::of(&arguments)?, node, command: arguments.join(" ") })
+}
+
+fn arguments_of(pid: i32) -> Option<Vec<String>> {
     let arguments = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let arguments: Vec<String> = arguments
-        .split(|byte| *byte == 0)
-        .filter(|argument| !argument.is_empty())
-        .map(|argument| String::from_utf8_lossy(argument).into_owned())
-        .collect();
-    let program = Path::new(arguments.first()?).file_name()?.to_str()?.to_owned();
-    let kind = match arguments.get(1).map(String::as_str) {
-        _ if program.starts_with("netsplit-node") => Kind::Node,
-        Some("__outer") => Kind::Supervisor,
-        Some("__inner") => Kind::Sandbox,
-        Some("agent") => Kind::Agent,
-        Some("__watchdog") => Kind::Watchdog,
-        Some("__sweeper") => Kind::Sweeper,
-        _ => Kind::Other,
-    };
-    Some(Process { pid, kind, node, command: arguments.join(" ") })
+    let arguments = arguments.split(|byte| *byte == 0).filter(|argument| !argument.is_empty());
+    Some(arguments.map(|argument| String::from_utf8_lossy(argument).into_owned()).collect())
+}
+
+/// What a process is; `None` if it has ended.
+pub(crate) fn kind_of(pid: i32) -> Option<Kind> {
+    Kind::of(&arguments_of(pid)?)
 }
 
 /// The children of a process, with those that have ended and that it has not reaped. A process that is gone has none.

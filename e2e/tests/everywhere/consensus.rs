@@ -3,14 +3,14 @@
 use netsplit_e2e::{Edit as _, exit, until};
 use serde_json::Value;
 
-use super::{Place, peers::passes};
+use super::{Place, peers::passes_and_stays_up};
 
 /// `then` gets the testnet after the verdict.
 pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
     // The sides must find each other again before either has mined so many blocks, which takes longer on a busy machine.
     let example = include_str!("../../../examples/mining.yaml").edited("finalDepth: 50", "finalDepth: 100");
-    passes(lab, &format!("{example}    - forks: {{deepest: 100}}\n"));
+    passes_and_stays_up(lab, &format!("{example}    - forks: {{deepest: 100}}\n"));
     let report = lab.report("report.html");
     let forks = report.matches(" transfers undone").count();
     assert!(forks > report.matches(" 0 transfers undone").count(), "no fork has undone a transfer");
@@ -37,12 +37,12 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
         .edited(", byzantine: selfish", "")
         .edited("settle: 12s", "settle: 5s")
         .edited("{stale: 12%}", "{stale: 12%, deepest: 3}");
-    passes(lab, &honest);
+    passes_and_stays_up(lab, &honest);
 }
 
 pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place) {
     let lab = place.lab();
-    passes(lab, include_str!("../../../examples/stake.yaml"));
+    passes_and_stays_up(lab, include_str!("../../../examples/stake.yaml"));
     let candidate = |node: &str| {
         let printed = lab.json(&["stake"]);
         let mut all = printed["candidates"].as_array().into_iter().flatten();

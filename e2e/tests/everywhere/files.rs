@@ -4,7 +4,7 @@ use std::fs;
 
 use netsplit_e2e::{Edit as _, exit, until, until_some};
 
-use super::{Place, peers::passes};
+use super::{Place, peers::passes_and_stays_up};
 
 /// The way from `origin` to `far` leads through `middle`.
 const LINE: &str = "
@@ -24,7 +24,7 @@ spec:
 
 pub fn leechers_get_little(place: &impl Place) {
     // The share that honest nodes keep compares two times on a shared machine. `node/files` holds it to 90 % under virtual time.
-    passes(
+    passes_and_stays_up(
         place.lab(),
         &include_str!("../../../examples/files.yaml")
             .edited("honestKeep: 90%", "honestKeep: 75%")

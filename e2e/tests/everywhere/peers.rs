@@ -9,7 +9,7 @@ pub const ECLIPSE: &str = include_str!("../../../examples/eclipse.yaml");
 const CHURN: &str = include_str!("../../../examples/churn.yaml");
 
 /// Runs an example with generous limits, and leaves its testnet running.
-pub fn passes(lab: &Lab, example: &str) {
+pub fn passes_and_stays_up(lab: &Lab, example: &str) {
     let file = lab.write("example.yaml", &with_generous_limits(example));
     lab.ok(&["up", "-f", &file, "--detach"]);
     lab.passes(&file);
@@ -22,7 +22,7 @@ fn has_logged(lab: &Lab, node: &str, text: &str) {
 
 pub fn nodes_join_leave_and_are_scaled_while_the_others_run_on(place: &impl Place) {
     let lab = place.lab();
-    passes(lab, CHURN);
+    passes_and_stays_up(lab, CHURN);
     has_logged(lab, "late-0", "made this node a newcomer");
 
     let processes = || ["validator-0", "full-0", "phone-0"].map(|node| place.process("churn", node));
@@ -47,7 +47,7 @@ pub fn nodes_join_leave_and_are_scaled_while_the_others_run_on(place: &impl Plac
 
 pub fn cheats_hold_up_neither_the_chain_nor_a_newcomer(place: &impl Place, example: &str) {
     let lab = place.lab();
-    passes(lab, example);
+    passes_and_stays_up(lab, example);
     has_logged(lab, "validator-0", "a validator signed twice");
     lab.ok(&["down"]);
     place.nothing_left();

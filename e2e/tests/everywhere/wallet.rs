@@ -3,7 +3,7 @@
 use netsplit_e2e::{Lab, exit, http_get, until};
 use serde_json::Value;
 
-use super::{Place, peers::passes};
+use super::{Place, peers::passes_and_stays_up};
 
 fn words(line: &str) -> Vec<&str> {
     ["wallet"].into_iter().chain(line.split(' ')).collect()
@@ -24,7 +24,7 @@ fn fails(lab: &Lab, line: &str, code: i32, why: &str) {
 
 pub fn people_trade_and_call_contracts_beside_a_mixed_load(place: &impl Place) {
     let lab = place.lab();
-    passes(lab, include_str!("../../../examples/market.yaml"));
+    passes_and_stays_up(lab, include_str!("../../../examples/market.yaml"));
     assert!(
         ["calls", "trades"]
             .iter()

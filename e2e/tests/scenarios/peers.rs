@@ -20,7 +20,7 @@ fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
 #[test]
 fn the_victim_of_an_eclipse_keeps_an_honest_peer_unless_it_is_cut_off() {
     let lab = Lab::new();
-    peers::passes(&lab, ECLIPSE);
+    peers::passes_and_stays_up(&lab, ECLIPSE);
     let cut_off = with_generous_limits(ECLIPSE)
         .edited("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
         .edited("[victim], within: 1m", "[victim], within: 1s");
