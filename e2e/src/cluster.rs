@@ -1,22 +1,25 @@
 //! A Kubernetes to run scenarios on: the one that `make test` holds for all of them, or one of this process's
 //! own, which ends with the process.
 
+mod namespace;
+mod volume;
+
 use std::{
     env,
     ffi::OsString,
     io::{BufRead as _, BufReader, Write as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Output, Stdio},
-    sync::{
-        OnceLock,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::OnceLock,
 };
 
 use crate::{
     programs::{QUIET_HOST, programs},
     summary,
 };
+
+pub use namespace::Namespace;
+pub use volume::{Claim, Volume};
 
 /// Names an existing cluster to use instead of one of our own. Without it no user's cluster is touched.
 const THEIRS: &str = "NETSPLIT_KUBECONFIG";
@@ -274,15 +277,6 @@ impl Cluster {
         self.kubeconfig.with_file_name("log").join("audit.log")
     }
 
-    /// Makes a namespace for one scenario. It is deleted, with all in it, when this is dropped.
-    pub fn namespace(&self, purpose: &str) -> Namespace<'_> {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let name = format!("e2e-{purpose}-{}-{number}", std::process::id());
-        self.ok(self.kubectl(&["create", "namespace", &name]));
-        Namespace { cluster: self, name }
-    }
-
     /// Starts one part of our own cluster (`apiserver`, `kubelet`, ...), or ends it as a crash does.
     pub fn part(&self, verb: &str, part: &str) {
         self.ok(self.script(&[verb, part]));
@@ -318,60 +312,13 @@ impl Cluster {
         self.ok(self.script(&["tag", image, name]));
     }
 
-    /// Makes a volume on our own cluster's node, for one claim only.
-    pub fn volume(&self, claim: &Claim<'_>) -> Volume<'_> {
-        assert!(self.slot.is_some(), "a user's own cluster has volumes of its own");
-        let Claim { namespace, name, class, size } = claim;
-        let volume = format!("{namespace}-{name}");
-        // Everything of our own cluster lies beside its kubeconfig, and its node sees it there.
-        let folder = self.kubeconfig.with_file_name("volumes").join(&volume);
-        std::fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
-        self.apply(&format!(
-            "apiVersion: v1\nkind: PersistentVolume\nmetadata: {{name: {volume}}}\nspec:\n  capacity: {{storage: {size}}}\n  \
-             accessModes: [ReadWriteOnce]\n  persistentVolumeReclaimPolicy: Retain\n  storageClassName: {class:?}\n  \
-             claimRef: {{namespace: {namespace}, name: {name}}}\n  local: {{path: {}}}\n  nodeAffinity:\n    required:\n      \
-             nodeSelectorTerms: [{{matchExpressions: [{{key: kubernetes.io/os, operator: Exists}}]}}]\n",
-            folder.display()
-        ));
-        Volume { cluster: self, name: volume }
-    }
-
     fn script(&self, arguments: &[&str]) -> Command {
         let slot = self.slot.expect("the parts of a user's own cluster are not ours");
         let mut command = Command::new(tool("cluster.sh"));
         command.args(arguments).env(SLOT, slot.to_string());
         command
     }
-}
 
-/// What a volume is made for.
-#[derive(Clone, Copy, Debug)]
-pub struct Claim<'a> {
-    pub namespace: &'a str,
-    pub name: &'a str,
-    /// Its storage class; empty for none.
-    pub class: &'a str,
-    pub size: &'a str,
-}
-
-/// A volume of our own cluster. It is deleted when this is dropped.
-#[derive(Debug)]
-pub struct Volume<'a> {
-    cluster: &'a Cluster,
-    name: String,
-}
-
-impl Drop for Volume<'_> {
-    fn drop(&mut self) {
-        let delete = ["delete", "persistentvolume", &self.name, "--wait=false"];
-        let ended = run(&mut self.cluster.kubectl(&delete), None);
-        if !ended.status.success() {
-            eprintln!("cannot delete {}: {}", self.name, String::from_utf8_lossy(&ended.stderr));
-        }
-    }
-}
-
-impl Cluster {
     /// Takes down what is left of the cluster of a slot, if anything is.
     pub fn clear(slot: u8) {
         let ended = run(Command::new(tool("cluster.sh")).arg("down").env(SLOT, slot.to_string()), None);
@@ -394,47 +341,6 @@ impl Drop for Cluster {
             if let Err(error) = holder.script.wait() {
                 eprintln!("cannot wait for the end of the cluster: {error}");
             }
-        }
-    }
-}
-
-/// A namespace of the cluster, for one scenario.
-#[derive(Debug)]
-pub struct Namespace<'a> {
-    cluster: &'a Cluster,
-    pub name: String,
-}
-
-impl Namespace<'_> {
-    /// `kubectl` in this namespace, not started yet.
-    pub fn kubectl(&self, arguments: &[&str]) -> Command {
-        let mut command = self.cluster.kubectl(&["--namespace", &self.name]);
-        command.args(arguments);
-        command
-    }
-
-    /// Runs `kubectl` in this namespace, which must succeed; returns what it printed.
-    pub fn ok(&self, arguments: &[&str]) -> String {
-        self.cluster.ok(self.kubectl(arguments))
-    }
-
-    /// Applies objects in this namespace, which must be accepted.
-    pub fn apply(&self, yaml: &str) -> String {
-        let ended = run(&mut self.kubectl(&["apply", "-f", "-"]), Some(yaml));
-        demand(&format!("kubectl apply of\n{yaml}"), &ended)
-    }
-}
-
-impl Drop for Namespace<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let seen = run(&mut self.kubectl(&["get", "all,events", "--output=wide"]), None);
-            eprintln!("what was in {}:\n{}", self.name, String::from_utf8_lossy(&seen.stdout));
-        }
-        let delete = ["delete", "namespace", &self.name, "--wait=false"];
-        let ended = run(&mut self.cluster.kubectl(&delete), None);
-        if !ended.status.success() {
-            eprintln!("cannot delete {}: {}", self.name, String::from_utf8_lossy(&ended.stderr));
         }
     }
 }
