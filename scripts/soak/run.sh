@@ -9,7 +9,7 @@ bin=$(realpath -m "$1")
 shift
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 cargo=${CARGO:-cargo}
-all=(sim judge examples statistics upgrades explore dist install hour busy clean leases machines kubernetes)
+all=(sim judge examples statistics upgrades explore dist install machines kubernetes hour busy clean leases)
 
 # Runs parts of the program netsplit-soak. It is built together with the programs, so that it shares their dependencies.
 on_real_testnets() { # PART[,PART...]
@@ -18,6 +18,7 @@ on_real_testnets() { # PART[,PART...]
 }
 
 run() { # PART
+    printf '\n=== soak: %s ===\n' "$1"
     case $1 in
     sim) make --no-print-directory sim ;;
     judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth ;;
@@ -46,18 +47,12 @@ for part in "${parts[@]}"; do
 done
 [ ${#parts[@]} != 0 ] || parts=("${all[@]}")
 
-# netsplit-soak writes one report for all of its parts, so they run as one step, at the place of the first.
-steps=() together=''
+# netsplit-soak writes one report for all of its parts, so they run together, after the others.
+together=''
 for part in "${parts[@]}"; do
     case $part in
-    hour | busy | clean | leases)
-        [ -n "$together" ] || { together=${#steps[@]}; steps+=(''); }
-        steps[together]+=${steps[together]:+,}$part
-        ;;
-    *) steps+=("$part") ;;
+    hour | busy | clean | leases) together+=${together:+,}$part ;;
+    *) run "$part" ;;
     esac
 done
-for step in "${steps[@]}"; do
-    printf '\n=== soak: %s ===\n' "$step"
-    run "$step"
-done
+[ -z "$together" ] || run "$together"
