@@ -1,6 +1,9 @@
 //! Several engines: steady blocks, partitions that heal, catching up, large blocks.
 
-#![allow(clippy::unchecked_time_subtraction)]
+#![allow(
+    clippy::unchecked_time_subtraction,
+    reason = "virtual time that runs backwards should fail the test"
+)]
 
 use std::time::{Duration, Instant};
 
