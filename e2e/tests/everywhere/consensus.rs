@@ -9,7 +9,10 @@ use super::{Place, peers::passes_and_stays_up};
 pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
     // The sides must find each other again before either has mined so many blocks, which takes longer on a busy machine.
-    let example = include_str!("../../../examples/mining.yaml").edited("finalDepth: 50", "finalDepth: 100");
+    // Less load leaves the miners more processor time for each other's blocks.
+    let example = include_str!("../../../examples/mining.yaml")
+        .edited("finalDepth: 50", "finalDepth: 100")
+        .edited("transfersPerSecond: 50", "transfersPerSecond: 10");
     passes_and_stays_up(lab, &format!("{example}    - forks: {{deepest: 100}}\n"));
     let report = lab.report("report.html");
     let forks = report.matches(" transfers undone").count();

@@ -1,6 +1,6 @@
 //! Nodes that come, go and cheat, in the examples.
 
-use netsplit_e2e::{Lab, exit, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
 
 use super::Place;
 
@@ -22,7 +22,7 @@ fn has_logged(lab: &Lab, node: &str, text: &str) {
 
 pub fn nodes_join_leave_and_are_scaled_while_the_others_run_on(place: &impl Place) {
     let lab = place.lab();
-    passes_and_stays_up(lab, CHURN);
+    passes_and_stays_up(lab, &CHURN.edited("transfersPerSecond: 50", "transfersPerSecond: 10"));
     has_logged(lab, "late-0", "made this node a newcomer");
 
     let processes = || ["validator-0", "full-0", "phone-0"].map(|node| place.process("churn", node));

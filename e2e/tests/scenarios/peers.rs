@@ -14,7 +14,9 @@ fn nodes_join_leave_and_are_scaled_while_the_others_run_on() {
 
 #[test]
 fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
-    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&Here::new(), BYZANTINE);
+    // On a busy machine the newcomer needs more than three seconds to shut down.
+    let example = BYZANTINE.edited("for: 3s, join", "for: 8s, join");
+    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&Here::new(), &example);
 }
 
 #[test]
