@@ -205,8 +205,12 @@ impl Lab {
                 .unwrap_or_else(|error| panic!("cannot create a file for output: {error}"))
         };
         let ((out, stdout), (err, stderr)) = (file(".out"), file(".err"));
-        let child = self
-            .netsplit(arguments)
+        let mut command = self.netsplit(arguments);
+        // On the real host, netsplit is meant to compete with the busy loops that the scenario starts.
+        if self.environment.iter().any(|(name, _)| *name == QUIET_HOST.0) {
+            process::start_in_own_session(&mut command);
+        }
+        let child = command
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err)

@@ -1,11 +1,14 @@
 //! The processes of one lab, found by the state directory in their environment: also those whose parent is
 //! gone.
 
-use std::{fs, path::Path};
+use std::{fs, os::unix::process::CommandExt as _, path::Path, process::Command};
 
 use nix::{
-    sys::signal::{self, Signal},
-    unistd::Pid,
+    sys::{
+        prctl::set_pdeathsig,
+        signal::{self, Signal},
+    },
+    unistd::{Pid, setsid},
 };
 
 /// What a process is, by its command line.
@@ -94,5 +97,21 @@ pub fn kill(pid: i32, signal: Signal) {
     match signal::kill(Pid::from_raw(pid), signal) {
         Ok(()) | Err(nix::errno::Errno::ESRCH) => {}
         Err(errno) => panic!("cannot send {signal} to {pid}: {errno}"),
+    }
+}
+
+/// Makes a command start in a session of its own. Most distributions divide processor time between sessions first
+/// (autogroup scheduling, see sched(7)). In the session of the test runner, all testnets together would get no more
+/// than one busy program in another terminal, and a testnet with many threads would starve the others.
+///
+/// The terminal's Ctrl-C no longer reaches the command, so it gets SIGTERM when the thread that started it ends.
+#[allow(unsafe_code, reason = "std offers no stable way to start a session")]
+pub(crate) fn start_in_own_session(command: &mut Command) {
+    // SAFETY: the closure runs in the forked child and only makes system calls.
+    unsafe {
+        command.pre_exec(|| {
+            setsid()?;
+            Ok(set_pdeathsig(Signal::SIGTERM)?)
+        });
     }
 }
