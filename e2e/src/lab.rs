@@ -445,6 +445,13 @@ impl Background {
 impl Drop for Background {
     fn drop(&mut self) {
         if !self.ended {
+            if std::thread::panicking() {
+                eprintln!(
+                    "netsplit {} was still running, and had written:\n{}",
+                    self.what,
+                    read(&self.stderr)
+                );
+            }
             // Killing fails only if it has ended; then it only has to be waited for.
             self.child.kill().ok();
             self.child.wait().ok();
