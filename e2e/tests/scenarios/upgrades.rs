@@ -63,7 +63,8 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 
     // Each logs it in its own turn only.
     let faults = "{name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
-    let expect = "{log: {seen: ^new, within: 1m, after: turns, of: [v-3, f]}}, agreement";
+    let expect =
+        "{log: {seen: ^new, within: 1m, after: turns, of: [v-3, f]}}, {recover: {within: 1m}}, agreement";
     lab.passes(&experiment(&lab, faults, expect));
 
     let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}";

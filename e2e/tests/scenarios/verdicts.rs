@@ -13,13 +13,13 @@ use crate::{
     here::Here,
 };
 
-/// A user's first steps. `extended::precision` runs them with their shaped links.
+/// A user's first steps. `extended::precision` runs them with their shaped links and their full load.
 #[test]
 fn the_example_passes_and_leaves_nothing() {
     let lab = Lab::new();
     lab.ok(&["init"]);
     let read = |file: &str| fs::read_to_string(lab.work().join(file)).unwrap();
-    lab.write("quickstart.yaml", &without_links(&read("quickstart.yaml")));
+    lab.write("quickstart.yaml", &without_links(&read("quickstart.yaml")).edited("100/s", "10/s"));
     lab.write("split-brain.yaml", &with_generous_limits(&read("split-brain.yaml")));
     let outcome = lab.passes("split-brain.yaml");
     assert_eq!((outcome.experiment.as_str(), outcome.testnet.as_str()), ("split-brain", "quickstart"));
