@@ -9,8 +9,6 @@ use netsplit_e2e::{
 };
 use nix::sys::signal::Signal;
 
-use crate::everywhere::litecoin_example;
-
 pub fn read(file: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)).unwrap()
 }
@@ -21,16 +19,6 @@ pub fn passes(lab: &Lab, text: &str) -> Outcome {
     assert!(outcome.faults.iter().all(|fault| fault.proven), "{:?}", outcome.faults);
     lab.assert_nothing_left();
     outcome
-}
-
-#[test]
-fn a_split_forks_litecoin_and_the_report_draws_it() {
-    let lab = Lab::new();
-    passes(&lab, &litecoin_example());
-    let report = lab.report("report.html");
-    let height = |rest: &str| rest.split(',').next().unwrap().parse::<u64>().unwrap();
-    let lowest_fork = report.split("a fork after block ").skip(1).map(height).min();
-    assert!(lowest_fork >= Some(150), "only the split forks it, after `prepare`: {lowest_fork:?}");
 }
 
 #[test]

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use netsplit_e2e::{Edit as _, Kind, Lab, PATIENCE, exit, kill, until, until_some};
+use netsplit_e2e::{Kind, Lab, PATIENCE, exit, kill, until, until_some};
 use nix::sys::signal::Signal;
 
 use crate::{
-    chains::{passes, read},
     everywhere::{
         Place as _,
         node_faults::{self, experiment},
@@ -121,15 +120,4 @@ fn a_node_that_exits_without_a_fault_fails_the_run() {
     assert_eq!(code, exit::FAILED, "{words}");
     assert!(words.contains("validator-3 exited during the run") && words.contains("killed (9)"), "{words}");
     assert!(!words.contains("validator-2 exited"), "{words}");
-}
-
-#[test]
-fn the_example_with_crashes_passes() {
-    // The time between two crashes is a limit for the recovery, too.
-    let example =
-        read("examples/crashes.yaml").edited("every: 10s", "every: 22s").edited("repeat: 3", "repeat: 2");
-    let outcome = passes(&Lab::new(), &example);
-    let ids: Vec<&str> = outcome.faults.iter().map(|fault| fault.id.as_str()).collect();
-    assert_eq!(ids, ["crashes/crash/1", "crashes/crash/2"]);
-    assert_eq!(outcome.verdict.expectations.len(), 6, "each recovery is judged: {}", outcome.words());
 }

@@ -3,20 +3,13 @@
 use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
 
 use crate::{
-    everywhere::peers::{self, BYZANTINE, ECLIPSE},
+    everywhere::peers::{self, ECLIPSE},
     here::Here,
 };
 
 #[test]
 fn nodes_join_leave_and_are_scaled_while_the_others_run_on() {
     peers::nodes_join_leave_and_are_scaled_while_the_others_run_on(&Here::new());
-}
-
-#[test]
-fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
-    // On a busy machine the newcomer needs more than three seconds to shut down.
-    let example = BYZANTINE.edited("for: 3s, join", "for: 8s, join");
-    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&Here::new(), &example);
 }
 
 #[test]

@@ -6,6 +6,11 @@ use netsplit_e2e::{Edit as _, Lab, exit, programs, with_generous_limits};
 
 use crate::{
     chains::{passes, read},
+    everywhere::{
+        litecoin_example,
+        peers::{self, BYZANTINE},
+    },
+    here::Here,
     upgrades::script,
 };
 
@@ -65,4 +70,32 @@ fn the_tutorial_works_as_it_is_written_and_a_mistake_is_named_with_its_line() {
     let line = chain.lines().position(|line| line.contains("it.value")).unwrap() + 1;
     assert!(ended.stdout.contains(&format!("mine.yaml:{line}: Chain/mine: spec.block.id")), "{ended:#?}");
     passes(&lab, &format!("{chain}{rest}"));
+}
+
+#[test]
+fn a_split_forks_litecoin_and_the_report_draws_it() {
+    let lab = Lab::new();
+    passes(&lab, &litecoin_example());
+    let report = lab.report("report.html");
+    let height = |rest: &str| rest.split(',').next().unwrap().parse::<u64>().unwrap();
+    let lowest_fork = report.split("a fork after block ").skip(1).map(height).min();
+    assert!(lowest_fork >= Some(150), "only the split forks it, after `prepare`: {lowest_fork:?}");
+}
+
+#[test]
+fn the_example_with_crashes_passes() {
+    // The time between two crashes is a limit for the recovery, too.
+    let example =
+        read("examples/crashes.yaml").edited("every: 10s", "every: 22s").edited("repeat: 3", "repeat: 2");
+    let outcome = passes(&Lab::new(), &example);
+    let ids: Vec<&str> = outcome.faults.iter().map(|fault| fault.id.as_str()).collect();
+    assert_eq!(ids, ["crashes/crash/1", "crashes/crash/2"]);
+    assert_eq!(outcome.verdict.expectations.len(), 6, "each recovery is judged: {}", outcome.words());
+}
+
+#[test]
+fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
+    // On a busy machine the newcomer needs more than three seconds to shut down.
+    let example = BYZANTINE.edited("for: 3s, join", "for: 8s, join");
+    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&Here::new(), &example);
 }
