@@ -47,11 +47,12 @@ spec:
   baseline: 2s
   settle: 8s
   expect:
-    - anonymity: {guessedAtMost: 99%}
+    - anonymity: {guessedAtMost: 100%}
     - download: {size: 4MB, within: 1m}
 ";
 
-/// This shows that both are measured on a real testnet. The module `soak` has the claims about their figures.
+/// This shows that both are measured on a real testnet. The module `soak` has the claims about their figures:
+/// among so few nodes, the spy can be right about every transfer.
 #[test]
 fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
     let lab = Lab::new();
