@@ -56,7 +56,7 @@ cometbft: ## build CometBFT from its Go module, once, and print where: for testn
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft" && echo "NETSPLIT_ABCI_CLI=$$folder/abci-cli"
 
 build: setup ## build netsplit and netsplit-node
-	@echo "building (the first time: 11 to 18 minutes on two cores)"
+	@echo "building (the first time: 11 to 24 minutes on two cores)"
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
 
 install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/local)
