@@ -8,7 +8,7 @@ use std::{
 
 use netsplit_e2e::{Testnet, exit, until};
 use netsplit_proto::{
-    admin::{SetClockRequest, admin_client::AdminClient},
+    admin::{GetClockRequest, SetClockRequest, admin_client::AdminClient},
     node::{GetStatusRequest, StreamBlocksRequest, node_client::NodeClient},
 };
 use tokio::{runtime::Runtime, time::timeout};
@@ -132,17 +132,22 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
 /// The clock shows the right time instead of the configured offset.
 pub fn a_clock_that_is_reset_from_outside_makes_the_run_invalid(place: &impl Place) {
     let (lab, witness) = (place.lab(), Witness::new());
-    let faults = ["{name: skew, at: 2s, for: 20s, clock: [validator-0], offset: -2s}"];
+    let faults = ["{name: skew, at: 2s, for: 30s, clock: [validator-0], offset: -2s}"];
     let file = lab.write("righted.yaml", &experiment("righted", &faults, &["agreement: {}"]));
     let mut run = lab.start(&["run", &file, "--json"]);
     run.wait_for("skew proven", place.limit());
     let socket = format!("unix://{}", place.admin_socket("righted", "validator-0").display());
     let endpoint = Endpoint::from_shared(socket).expect("an address");
     let mut admin = AdminClient::new(witness.0.block_on(endpoint.connect()).expect("a node"));
-    let mut reset = || witness.0.block_on(admin.set_clock(SetClockRequest::default()));
-    reset().expect("it is set");
-    // A renewal that is under way overwrites a single reset within milliseconds, before anything has read the clock.
-    until("the run has taken its testnet down", place.limit(), || reset().is_err());
+    // A renewal reads the clock and then sets it, and would overwrite a reset between the two before it had any effect.
+    // So the reset follows a renewal, when the next one is seconds away.
+    let mut earlier_ms = u64::MAX;
+    until("the lease is renewed", place.limit(), || {
+        let clock = witness.0.block_on(admin.get_clock(GetClockRequest {})).expect("the node answers");
+        let left_ms = clock.into_inner().lease_left_ms;
+        left_ms > std::mem::replace(&mut earlier_ms, left_ms)
+    });
+    witness.0.block_on(admin.set_clock(SetClockRequest::default())).expect("it is set");
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(

@@ -2,11 +2,15 @@
 //! serves `netsplit.admin.v1`. On one machine the supervisor does this, in a pod the agent beside the node.
 //!
 //! The node enforces the lease. It is renewed only when the caller renews the setting, and only while the
-//! node still has it: a lost setting must be observed, not silently applied again.
+//! node still has it: a lost setting must be observed, not silently applied again. That also holds
+//! when a busy node answers late, and has to be connected to again.
 
 use std::{
     fs, io,
-    os::{fd::AsRawFd as _, unix::fs::OpenOptionsExt as _},
+    os::{
+        fd::AsRawFd as _,
+        unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+    },
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -98,39 +102,56 @@ async fn follow(
     mut desired: watch::Receiver<Option<Desired>>,
     sees: watch::Sender<Option<SettingSeen>>,
 ) {
+    let mut last: Option<(SocketFile, Applied)> = None;
     loop {
         // Fails until the node runs.
-        if let Ok(stream) = connect(&socket).await {
-            if let Err(error) = converse(stream, &mut desired, &sees).await {
+        if let Ok((file, stream)) = SocketFile::connect(&socket).await {
+            let of_same_process = last.take().filter(|(earlier, _)| earlier.inode == file.inode);
+            let mut applied = of_same_process.map(|(_, applied)| applied).unwrap_or_default();
+            if let Err(error) = converse(stream, &mut applied, &mut desired, &sees).await {
                 tracing::debug!(%error, "the node's admin socket does not answer");
             }
+            last = Some((file, applied));
             sees.send_if_modified(|seen| seen.take().is_some());
         }
         sleep(CONNECT_PAUSE).await;
     }
 }
 
-/// Connects through a descriptor of the folder, since a socket's address is limited to 107 bytes.
-async fn connect(socket: &Path) -> io::Result<UnixStream> {
-    let (Some(folder), Some(name)) = (socket.parent(), socket.file_name()) else {
-        return Err(io::ErrorKind::InvalidInput.into());
-    };
-    let folder =
-        fs::File::options().read(true).custom_flags(libc::O_PATH | libc::O_DIRECTORY).open(folder)?;
-    UnixStream::connect(Path::new("/proc/self/fd").join(folder.as_raw_fd().to_string()).join(name)).await
+/// Identifies a process of the node, because each one creates its own socket.
+struct SocketFile {
+    inode: u64,
+    /// While the file is open, its inode number cannot be given to the socket of the next process.
+    _open: fs::File,
 }
 
-/// Calls to one process of the node.
-struct Conversation {
-    admin: AdminClient<Channel>,
+impl SocketFile {
+    /// Connects through a descriptor of the file, since a socket's address is limited to 107 bytes.
+    async fn connect(socket: &Path) -> io::Result<(Self, UnixStream)> {
+        let file = fs::File::options().read(true).custom_flags(libc::O_PATH).open(socket)?;
+        let stream = UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await?;
+        Ok((Self { inode: file.metadata()?.ino(), _open: file }, stream))
+    }
+}
+
+/// What is known about the setting of one process. It outlives a connection.
+#[derive(Default)]
+struct Applied {
     /// The newest setting given to the process.
     given: Option<Desired>,
     strayed: bool,
 }
 
-/// Calls one process until it is gone.
+/// Calls to one process of the node, over one connection.
+struct Conversation<'a> {
+    admin: AdminClient<Channel>,
+    applied: &'a mut Applied,
+}
+
+/// Calls one process until it is gone, or answers too late.
 async fn converse(
     stream: UnixStream,
+    applied: &mut Applied,
     desired: &mut watch::Receiver<Option<Desired>>,
     sees: &watch::Sender<Option<SettingSeen>>,
 ) -> Result<(), Status> {
@@ -147,14 +168,15 @@ async fn converse(
         .map_err(|_| Status::deadline_exceeded("no connection"))?
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
-    let mut node = Conversation { admin, given: None, strayed: false };
+    let mut node = Conversation { admin, applied };
+    node.resume().await?;
     loop {
         let now = *desired.borrow_and_update();
         let shown = match now {
             None => node.read().await?,
             Some(now) => node.keep(now).await?,
         };
-        let shown = Some(SettingSeen { strayed: node.strayed, ..shown });
+        let shown = Some(SettingSeen { strayed: node.applied.strayed, ..shown });
         sees.send_if_modified(|seen| std::mem::replace(seen, shown) != shown);
         // A node without settings stays so, also after a restart: it is not read until a setting is desired.
         let is_unset = |desired: Desired| {
@@ -173,23 +195,37 @@ async fn converse(
     }
 }
 
-impl Conversation {
+impl Conversation<'_> {
+    /// A process that could not answer for the rest of its lease, such as a paused one, gets its setting again like a
+    /// new one. The engine decides whether a fault explains so long a silence.
+    async fn resume(&mut self) -> Result<(), Status> {
+        if let Some(given) = self.applied.given.filter(|_| !self.applied.strayed) {
+            // The process may still be paused. What counts is the time of its first answer.
+            self.read().await?;
+            if given.until <= Instant::now() + LEAST_LEASE {
+                self.applied.given = None;
+            }
+        }
+        Ok(())
+    }
+
     /// Applies the desired setting, unless the node has lost it; returns the node's setting.
     async fn keep(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
         let left = desired.until.saturating_duration_since(Instant::now());
         let may_set = desired.setting == Setting::default() || left >= LEAST_LEASE;
-        let is_given = self.given.is_some_and(|given| given.setting == desired.setting);
+        let is_given = self.applied.given.is_some_and(|given| given.setting == desired.setting);
         let shown = if is_given {
             let shown = self.read().await?;
-            let is_renewed =
-                self.given != Some(desired) && shown.setting() == desired.setting && !self.strayed;
+            let is_renewed = self.applied.given != Some(desired)
+                && shown.setting() == desired.setting
+                && !self.applied.strayed;
             if is_renewed && may_set { self.set(desired.setting, left).await? } else { shown }
         } else {
-            self.strayed = false;
+            *self.applied = Applied::default();
             if may_set { self.set(desired.setting, left).await? } else { self.read().await? }
         };
-        self.given = Some(desired);
-        self.strayed |= shown.setting() != desired.setting;
+        self.applied.given = Some(desired);
+        self.applied.strayed |= shown.setting() != desired.setting;
         Ok(shown)
     }
 

@@ -15,6 +15,8 @@ struct Process {
     offset_ms: Arc<Mutex<i64>>,
     /// The offsets and leases that it was given, in order.
     given: Arc<Mutex<Vec<(i64, u64)>>>,
+    /// It answers no call while this is locked.
+    pause: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Process {
@@ -38,6 +40,7 @@ impl Process {
 #[tonic::async_trait]
 impl Admin for Process {
     async fn get_clock(&self, _: Request<GetClockRequest>) -> Result<Response<wire::Clock>, Status> {
+        let _running = self.pause.lock().await;
         Ok(self.clock())
     }
 
@@ -160,6 +163,42 @@ async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
     assert_eq!(process.offsets(), [2_000]);
     node.set(clock(500), LEASE);
     node.shows(clock(500)).await;
+}
+
+#[tokio::test]
+async fn a_setting_that_is_lost_while_the_node_answers_late_is_reported() {
+    let folder = Folder::new();
+    let (process, _life) = folder.start();
+    let node = NodeSetting::follow(folder.socket());
+    node.set(clock(2_000), LEASE);
+    node.shows(clock(2_000)).await;
+    // The second round shows that a loss which was already seen is not forgotten either.
+    for _ in 0..2 {
+        let paused = process.pause.lock().await;
+        until("a call has timed out", || node.seen().is_none()).await;
+        process.set(0);
+        drop(paused);
+        until("it answers", || node.seen().is_some()).await;
+        assert_eq!(node.seen(), Some(seen(0, true)));
+    }
+    assert_eq!(process.offsets(), [2_000]);
+}
+
+#[tokio::test]
+async fn a_node_that_was_paused_beyond_its_lease_gets_its_setting_again() {
+    const SHORT_LEASE: Duration = Duration::from_secs(2);
+    let folder = Folder::new();
+    let (process, _life) = folder.start();
+    let node = NodeSetting::follow(folder.socket());
+    node.set(clock(2_000), SHORT_LEASE);
+    node.shows(clock(2_000)).await;
+    let paused = process.pause.lock().await;
+    sleep(SHORT_LEASE).await;
+    until("a call has timed out", || node.seen().is_none()).await;
+    process.set(0);
+    node.set(clock(2_000), LEASE);
+    drop(paused);
+    until("it is set again", || shows(&node, 2_000)).await;
 }
 
 #[tokio::test]
