@@ -35,6 +35,9 @@ spec:
     - {name: full, role: full, count: 2}
     - {name: spy, role: full, byzantine: spy}
     - {name: leech, role: full, byzantine: leech}
+  topology:
+    - mesh: {nodes: [validator, full, leech]}
+    - edges: [[spy, full-0]]
   load: {transfersPerSecond: 40}
   dandelion: on
   files: {upload: 40mbit, disk: 1GB}
@@ -47,12 +50,12 @@ spec:
   baseline: 2s
   settle: 8s
   expect:
-    - anonymity: {guessedAtMost: 100%}
+    - anonymity: {guessedAtMost: 70%}
     - download: {size: 4MB, within: 1m}
 ";
 
-/// This shows that both are measured on a real testnet. The module `soak` has the claims about their figures:
-/// among so few nodes, the spy can be right about every transfer.
+/// The spy hears everything from its one neighbour, so it is right only about that node's share of the load. With more
+/// neighbours its score would depend on the stems that Dandelion draws at random; the module `soak` tests that.
 #[test]
 fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
     let lab = Lab::new();
