@@ -44,6 +44,8 @@ pub struct Lab {
     on: Option<(PathBuf, String)>,
     /// Variables of every command.
     environment: Vec<(&'static str, PathBuf)>,
+    /// Whether netsplit measures the host, and competes with the busy loops that the scenario starts.
+    is_on_the_real_host: bool,
     _alone: MutexGuard<'static, ()>,
 }
 
@@ -69,7 +71,7 @@ impl Lab {
     /// missed limit is Failed however busy the machine is.
     pub fn on_the_real_host() -> Self {
         let mut lab = Self::new();
-        lab.environment.retain(|(name, _)| *name != QUIET_HOST.0);
+        lab.is_on_the_real_host = true;
         lab
     }
 
@@ -144,8 +146,15 @@ impl Lab {
         for dir in ["state", "work"] {
             fs::create_dir(root.path().join(dir)).expect("the lab's directory is writable");
         }
-        let environment = vec![(QUIET_HOST.0, QUIET_HOST.1.into())];
-        Self { programs, root, user, on: None, environment, _alone: alone }
+        Self {
+            programs,
+            root,
+            user,
+            on: None,
+            environment: Vec::new(),
+            is_on_the_real_host: false,
+            _alone: alone,
+        }
     }
 
     /// What the machine lacks.
@@ -182,15 +191,26 @@ impl Lab {
 
     /// The command, not started yet.
     pub fn netsplit(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(self.programs.join("netsplit"));
+        let mut command = self.command(&self.programs.join("netsplit"));
         if let Some((kubeconfig, namespace)) = &self.on {
             command.args(["--on", "kubernetes", "--namespace", namespace]).env("KUBECONFIG", kubeconfig);
         }
-        command.args(arguments).current_dir(self.work()).env("NETSPLIT_STATE_DIR", self.state());
+        command.args(arguments);
         command.env("NETSPLIT_WALLET", "wallet.json").env("NETSPLIT_PASSPHRASE", "scenario");
+        command
+    }
+
+    /// Any program that uses the lab's testnets, not started yet.
+    pub fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(self.work()).env("NETSPLIT_STATE_DIR", self.state());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(user) = self.user {
             command.uid(user).gid(user).env("HOME", self.work());
+        }
+        if !self.is_on_the_real_host {
+            command.env(QUIET_HOST.0, QUIET_HOST.1);
+            process::start_in_own_session(&mut command);
         }
         command
     }
@@ -205,12 +225,8 @@ impl Lab {
                 .unwrap_or_else(|error| panic!("cannot create a file for output: {error}"))
         };
         let ((out, stdout), (err, stderr)) = (file(".out"), file(".err"));
-        let mut command = self.netsplit(arguments);
-        // On the real host, netsplit is meant to compete with the busy loops that the scenario starts.
-        if self.environment.iter().any(|(name, _)| *name == QUIET_HOST.0) {
-            process::start_in_own_session(&mut command);
-        }
-        let child = command
+        let child = self
+            .netsplit(arguments)
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err)

@@ -1,6 +1,6 @@
 //! Long examples and guides, typed as they are written.
 
-use std::{fs, process::Command};
+use std::{fs, path::Path};
 
 use netsplit_e2e::{Edit as _, Lab, exit, programs, with_generous_limits};
 
@@ -18,8 +18,8 @@ use crate::{
 fn a_partition_a_dead_node_or_a_late_party_in_a_swap_costs_nobody_money() {
     let lab = Lab::new();
     let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap());
-    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/swap.sh"));
-    assert!(script.env("PATH", path).env("NETSPLIT_STATE_DIR", lab.state()).status().unwrap().success());
+    let mut script = lab.command(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/swap.sh")));
+    assert!(script.env("PATH", path).status().unwrap().success());
     lab.assert_nothing_left();
 }
 
