@@ -312,6 +312,14 @@ impl Cluster {
         self.ok(self.script(&["tag", image, name]));
     }
 
+    /// Starts the deletion of an object. A failure is only printed, because this is called while a scenario unwinds.
+    fn discard(&self, kind: &str, name: &str) {
+        let ended = run(&mut self.kubectl(&["delete", kind, name, "--wait=false"]), None);
+        if !ended.status.success() {
+            eprintln!("cannot delete {kind} {name}: {}", String::from_utf8_lossy(&ended.stderr));
+        }
+    }
+
     fn script(&self, arguments: &[&str]) -> Command {
         let slot = self.slot.expect("the parts of a user's own cluster are not ours");
         let mut command = Command::new(tool("cluster.sh"));

@@ -51,10 +51,6 @@ impl Drop for Namespace<'_> {
             let seen = run(&mut self.kubectl(&["get", "all,events", "--output=wide"]), None);
             eprintln!("what was in {}:\n{}", self.name, String::from_utf8_lossy(&seen.stdout));
         }
-        let delete = ["delete", "namespace", &self.name, "--wait=false"];
-        let ended = run(&mut self.cluster.kubectl(&delete), None);
-        if !ended.status.success() {
-            eprintln!("cannot delete {}: {}", self.name, String::from_utf8_lossy(&ended.stderr));
-        }
+        self.cluster.discard("namespace", &self.name);
     }
 }

@@ -1,6 +1,6 @@
 //! Persistent volumes on the test cluster, which has no provisioner.
 
-use super::{Cluster, run};
+use super::Cluster;
 
 impl Cluster {
     /// Makes a volume on our own cluster's node, for one claim only.
@@ -41,10 +41,6 @@ pub struct Volume<'a> {
 
 impl Drop for Volume<'_> {
     fn drop(&mut self) {
-        let delete = ["delete", "persistentvolume", &self.name, "--wait=false"];
-        let ended = run(&mut self.cluster.kubectl(&delete), None);
-        if !ended.status.success() {
-            eprintln!("cannot delete {}: {}", self.name, String::from_utf8_lossy(&ended.stderr));
-        }
+        self.cluster.discard("persistentvolume", &self.name);
     }
 }
