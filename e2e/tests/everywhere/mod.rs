@@ -16,7 +16,7 @@ pub mod wallet;
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-use netsplit_e2e::{Lab, NodeStatus};
+use netsplit_e2e::{Edit as _, Lab, NodeStatus};
 
 /// Where testnets run.
 pub trait Place {
@@ -57,6 +57,5 @@ pub trait Place {
 /// The example without its load. Litecoin's wallet signs slowly and answers no other call meanwhile, so on a busy machine
 /// the node that sends cannot be observed. `make soak SOAK_ONLY=examples` runs it with the load.
 pub fn litecoin_example() -> String {
-    let lines = include_str!("../../../examples/litecoin.yaml").split_inclusive('\n');
-    lines.filter(|line| !line.starts_with("  load:")).collect()
+    include_str!("../../../examples/litecoin.yaml").edited("  load: {transfersPerSecond: 2}\n", "")
 }
