@@ -29,7 +29,7 @@ fn series(prometheus: &str, query: &str) -> usize {
 fn every_panel_has_data_of_an_experiment() {
     let place = Here::new();
     let lab = place.lab();
-    let testnet = Testnet { load: 30, links: "latency: 40ms, rate: 10mbit", ..Testnet::new("seen") };
+    let testnet = Testnet { load: 30, links: "latency: 200ms, rate: 10mbit", ..Testnet::new("seen") };
     let up = lab.ok(&["up", "-f", &lab.write("seen.yaml", &testnet.yaml()), "--detach", "--observe"]);
     let addresses = page::addresses(&place);
     for key in ["url", "token", "prometheus", "grafanaCommand", "targetsFile"] {
