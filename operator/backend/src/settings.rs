@@ -50,6 +50,13 @@ struct Desired {
     until: Instant,
 }
 
+impl Desired {
+    /// Whether a node that was given this must still have it. Its lease is rounded down to milliseconds.
+    fn is_leased(self) -> bool {
+        Instant::now() + LEAST_LEASE < self.until
+    }
+}
+
 /// Applies settings to a node through all its processes, and reads them back.
 #[derive(Debug)]
 pub(crate) struct NodeSetting {
@@ -202,7 +209,7 @@ impl Conversation<'_> {
         if let Some(given) = self.applied.given.filter(|_| !self.applied.strayed) {
             // The process may still be paused. What counts is the time of its first answer.
             self.read().await?;
-            if given.until <= Instant::now() + LEAST_LEASE {
+            if !given.is_leased() {
                 self.applied.given = None;
             }
         }
@@ -221,12 +228,23 @@ impl Conversation<'_> {
                 && !self.applied.strayed;
             if is_renewed && may_set { self.set(desired.setting, left).await? } else { shown }
         } else {
-            *self.applied = Applied::default();
+            self.end_given().await?;
             if may_set { self.set(desired.setting, left).await? } else { self.read().await? }
         };
         self.applied.given = Some(desired);
         self.applied.strayed |= shown.setting() != desired.setting;
         Ok(shown)
+    }
+
+    /// Reads a setting once more before it is replaced. A loss that shows only now is reported with the next setting.
+    async fn end_given(&mut self) -> Result<(), Status> {
+        let Some(given) = self.applied.given else { return Ok(()) };
+        let is_lost = !self.applied.strayed
+            && given.setting != Setting::default()
+            && self.read().await?.setting() != given.setting
+            && given.is_leased();
+        *self.applied = Applied { given: None, strayed: is_lost };
+        Ok(())
     }
 
     async fn read(&mut self) -> Result<SettingSeen, Status> {

@@ -185,6 +185,26 @@ async fn a_setting_that_is_lost_while_the_node_answers_late_is_reported() {
 }
 
 #[tokio::test]
+async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
+    for next_ms in [0, 500] {
+        let folder = Folder::new();
+        let (process, _life) = folder.start();
+        let node = NodeSetting::follow(folder.socket());
+        node.set(clock(2_000), LEASE);
+        node.shows(clock(2_000)).await;
+        let paused = process.pause.lock().await;
+        until("a call has timed out", || node.seen().is_none()).await;
+        process.set(0);
+        node.set(clock(next_ms), LEASE);
+        drop(paused);
+        until("it answers", || node.seen().is_some()).await;
+        assert_eq!(node.seen(), Some(seen(next_ms, true)));
+        node.set(clock(700), LEASE);
+        until("a later setting is not affected", || shows(&node, 700)).await;
+    }
+}
+
+#[tokio::test]
 async fn a_node_that_was_paused_beyond_its_lease_gets_its_setting_again() {
     const SHORT_LEASE: Duration = Duration::from_secs(2);
     let folder = Folder::new();

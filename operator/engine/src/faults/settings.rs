@@ -118,11 +118,14 @@ impl FaultTable {
         }
         let seen = Seen { read, nodes, views };
         let lost = seen.strays(&mut entries.given, self.lease);
+        let loss = |fault: &Fault| {
+            lost.iter().find(|(node, _)| fault.nodes().contains(node)).map(|(_, what)| what.clone())
+        };
         let mut expired = Vec::new();
         for fault in &mut entries.active {
             let Some((proof, measured)) = seen.judge(&fault.effect, &entries.given) else { continue };
-            if let Some((_, what)) = lost.iter().find(|(node, _)| fault.nodes().contains(node)) {
-                fault.violate(what.clone());
+            if let Some(what) = loss(fault) {
+                fault.violate(what);
                 expired.push(fault.id.clone());
                 continue;
             }
@@ -136,6 +139,10 @@ impl FaultTable {
         }
         for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
             let Some((proof, _)) = seen.judge(&fault.effect, &entries.given) else { continue };
+            // A node that answers late shows only after the heal that it had lost its setting.
+            if let Some(what) = loss(fault).filter(|_| fault.violations.is_empty()) {
+                fault.violate(what);
+            }
             let state = if proof.is_proven() { CutState::Open } else { CutState::Healing };
             fault.evidence = Some(evidence(fault, state, proof));
         }
@@ -176,7 +183,7 @@ impl Seen<'_> {
             let is_up = |status: &NodeStatus| status.held.is_none() && status.state == NodeState::Running;
             let silent = given.read_at.elapsed();
             match self.read.get(node) {
-                Some(seen) if seen.strayed && given.is_set() => {
+                Some(seen) if seen.strayed => {
                     let what = difference(node, seen.setting(), given.setting);
                     let what = what.unwrap_or_else(|| format!("{node} lost its setting for a time"));
                     let what = format!(
@@ -375,7 +382,7 @@ mod tests {
         assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
     }
 
-    /// Only a setting can be lost; nodes that are held or down have time to report it.
+    /// Nodes that are held or down have time to report it.
     #[test]
     fn a_setting_that_strayed_or_is_not_reported_is_lost() {
         let lease = Duration::from_secs(15);
@@ -391,7 +398,9 @@ mod tests {
         assert!(
             lost(given(), &strayed(0), &status()).starts_with("the clock of a-0 was at +0s instead of +2s: ")
         );
-        assert_eq!(lost(Given { setting: Setting::default(), ..given() }, &strayed(2_000), &status()), "");
+        let healed = Given { setting: Setting::default(), ..given() };
+        assert_eq!(lost(healed, &reading(0), &status()), "");
+        assert!(lost(healed, &strayed(0), &status()).starts_with("a-0 lost its setting for a time: "));
 
         let long_ago = Instant::now().checked_sub(lease).unwrap();
         let unread = Given { read_at: long_ago, ..given() };

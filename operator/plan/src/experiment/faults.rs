@@ -10,7 +10,7 @@ use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::verdict::TimelineKind;
-use crate::faults::{Kind, PlannedFault, ProcessFault, Words};
+use crate::faults::{Effect, Kind, PlannedFault, ProcessFault, Words};
 
 /// The state of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,7 +208,7 @@ impl FaultState {
         }
         // Once: a later violation must not delay the heal.
         if !self.violated
-            && self.healed_at_ms.is_none()
+            && self.can_be_violated()
             && let Some(violation) = self.violation(seen)
         {
             self.violated = true;
@@ -265,6 +265,14 @@ impl FaultState {
 
     fn is_late(&self) -> bool {
         self.waited_ms > self.proof_ms()
+    }
+
+    /// A setting in a node is read once more when it is removed, and a node that answers late reports a loss only then.
+    fn can_be_violated(&self) -> bool {
+        match self.plan.effect {
+            Effect::Clock(_) | Effect::Disk(_) => self.open_at_ms.is_none(),
+            Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => self.healed_at_ms.is_none(),
+        }
     }
 
     fn violation(&self, seen: &FaultObserved) -> Option<String> {

@@ -55,6 +55,15 @@ fn a_clock_that_was_not_seen_off_or_right_again_is_invalid() {
     }
 }
 
+#[test]
+fn a_loss_of_the_offset_that_is_reported_only_with_the_heal_is_invalid() {
+    let run = run(&mut World { violated: after(13_000), confirms_after: 4_000, ..World::default() });
+    let story = timeline(&run);
+    let (_, after_heal) = story.split_once("skew healed").unwrap();
+    assert!(after_heal.contains("was not as configured"), "{story}");
+    assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
+}
+
 /// As while the node's pod is replaced.
 #[test]
 fn a_node_with_a_wrong_clock_must_recover_like_the_others() {
