@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Restores the times of source files in a fresh clone, so that cargo does not compile unchanged crates again.
+"""Sets the times of source files, so that clones can share a build folder and cargo compiles exactly what differs.
 
-cargo compares times, and a clone gives all files new ones. After a build, `save` notes the time and the git
-object of each file and folder; `restore` restores the time of each one whose content is unchanged.
+cargo compares times. A clone that is newer than the last build would be compiled again in full, and one that is older
+would not be compiled at all, whatever it contains. After a build, `save` notes the time and the git object of each
+file and folder. `restore` gives each unchanged one its noted time, and all others the current time.
 Usage: build-times.py save|restore BUILD_FOLDER
 """
 
@@ -25,7 +26,12 @@ def objects():
 
 def with_their_path():
     """Sources that compile their folder's path in, so that each clone has to compile them again."""
-    return set(git("grep", "-lE", "CARGO_MANIFEST_DIR|insta::", "--", "*.rs").splitlines())
+    command = ["git", "grep", "-lE", "CARGO_MANIFEST_DIR|insta::", "--", "*.rs"]
+    found = subprocess.run(command, check=False, capture_output=True, text=True)
+    # 1 means that nothing matches.
+    if found.returncode != 1:
+        found.check_returncode()
+    return set(found.stdout.splitlines())
 
 
 def last_built(folder):
@@ -34,27 +40,44 @@ def last_built(folder):
     return max((os.stat(path).st_mtime_ns for path in built), default=0)
 
 
-def main():
-    verb, folder = sys.argv[1:]
-    note = os.path.join(folder, "times-of-sources.json")
-    if git("status", "--porcelain"):
-        return
-    if verb == "save":
+def is_clean() -> bool:
+    return not git("status", "--porcelain")
+
+
+def save(note: str, folder: str) -> None:
+    if is_clean():
         times = {path: [found, os.stat(path).st_mtime_ns] for path, found in objects().items()}
         with open(note, "w", encoding="utf-8") as file:
-            json.dump({"built": last_built(folder), "times": times}, file)
-    elif os.path.exists(note):
-        with open(note, encoding="utf-8") as file:
-            noted = json.load(file)
-        # An interrupted build leaves results of other files, so the note is used once.
-        os.remove(note)
-        if noted["built"] != last_built(folder):
-            return
-        moved = with_their_path()
-        for path, found in objects().items():
-            was, time = noted["times"].get(path, (None, 0))
-            if was == found and path not in moved:
-                os.utime(path, ns=(time, time))
+            json.dump({"built": last_built(folder), "clone": os.getcwd(), "times": times}, file)
+
+
+def take_unchanged(note: str, folder: str) -> dict[str, int]:
+    """The noted times of the files and folders from which the build folder is known to have been built."""
+    if not os.path.exists(note):
+        return {}
+    with open(note, encoding="utf-8") as file:
+        noted = json.load(file)
+    # An interrupted build leaves results of other files, so the note is used once.
+    os.remove(note)
+    if noted["built"] != last_built(folder) or not is_clean():
+        return {}
+    moved = set() if noted.get("clone") == os.getcwd() else with_their_path()
+    now = objects()
+    return {path: time for path, (was, time) in noted["times"].items() if now.get(path) == was and path not in moved}
+
+
+def restore(note: str, folder: str) -> None:
+    unchanged = take_unchanged(note, folder)
+    for path in {*objects(), *git("ls-files", "--cached", "--others", "--exclude-standard", "-z").split("\0")}:
+        if path in unchanged:
+            os.utime(path, ns=(unchanged[path], unchanged[path]))
+        elif os.path.exists(path):
+            os.utime(path)
+
+
+def main() -> None:
+    verb, folder = sys.argv[1:]
+    {"save": save, "restore": restore}[verb](os.path.join(folder, "times-of-sources.json"), folder)
 
 
 if __name__ == "__main__":
