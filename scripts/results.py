@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the summary of a JUnit report: the slowest tests, skipped and failed tests, and the counts.
 
-A scenario notes on standard error that it was skipped (e2e/src/summary.rs).
+A scenario notes on standard error that it was skipped (e2e/src/summary.rs). The exit code is 1 if all were skipped.
 Usage: results.py JUNIT.xml
 """
 
@@ -45,9 +45,10 @@ def read(case: ElementTree.Element) -> Test:
 
 def section(title: str, lines: list[str]) -> None:
     print(f"\n=== {title} ===")
-    if len(lines) <= LISTED:
-        for line in lines:
-            print(line)
+    for line in lines[:LISTED]:
+        print(line)
+    if len(lines) > LISTED:
+        print(f"and {len(lines) - LISTED} more")
 
 
 def main() -> None:
@@ -61,6 +62,8 @@ def main() -> None:
     for test in failed[:EXPLAINED]:
         section(f"failed: {test.name}", test.message)
     print(f"\n{len(ran) - len(failed)} passed, {len(failed)} failed, {len(skipped)} skipped")
+    if not ran:
+        sys.exit("no test has run, so nothing is proven")
 
 
 if __name__ == "__main__":

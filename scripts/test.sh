@@ -17,26 +17,32 @@ slots=$((6 * $(nproc)))
 tier=${1:?usage: test.sh default|all [STAGE...]}
 shift
 [ $# != 0 ] || set -- programs gates build tests
+stages=$*
 
+is_asked() { [[ " $stages " == *" $1 "* ]]; } # STAGE
 refuse() { echo "$*" >&2; exit 2; }
 [[ $tier =~ ^(default|all)$ ]] || refuse "there is no tier $tier: write default or all"
 for stage in "$@"; do
     [[ $stage =~ ^(programs|gates|build|tests)$ ]] || refuse "there is no stage $stage: STAGES takes programs, gates, build and tests"
 done
+[[ ${SLOW-} =~ ^1?$ ]] || refuse "SLOW=$SLOW has no meaning: write SLOW=1, or leave it out"
 # The scenarios of the soak need the programs of all tiers.
 [ -z "${SLOW-}" ] || tier=all
 
 # Installs the programs that some tests need. If that fails, those tests fail with the reason and all others run.
 install_programs() {
-    local part parts=(setup-cluster setup-chains)
+    local part parts=(setup-cluster setup-chains) code=0
     [ "$tier" != all ] || parts+=(setup-observe setup-dist cometbft)
     for part in "${parts[@]}"; do
-        make --no-print-directory "$part" || echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***"
+        make --no-print-directory "$part" && continue
+        echo "*** make $part FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***"
+        code=1
     done
     # For the scenario on the oldest Kubernetes, which reports a failure itself.
     if [ "$tier" = all ] && command -v micromamba >/dev/null; then
         NETSPLIT_CLUSTER_VERSION=1.29 NETSPLIT_CLUSTER_HELM=3 e2e/cluster/programs.sh >/dev/null || true
     fi
+    return "$code"
 }
 
 # Downloads need little processor time, so they run beside the gates and the compiler.
@@ -49,7 +55,7 @@ start_installer() {
 await_installer() {
     [ -n "$installer" ] || return 0
     tail --lines=+1 --follow --sleep-interval=0.2 --pid="$installer" "$installer_log" >&2
-    wait "$installer"
+    wait "$installer" || is_installed=no
     installer=''
 }
 
@@ -74,13 +80,15 @@ hold_cluster() {
 tests() {
     local hold holder='' code=0 results=target/nextest/$tier/junit.xml
     rm -f "$results"
+    # The images are packed from these programs, so pods would otherwise run an earlier build.
+    is_asked build || build
     exec {hold}>/dev/null
     [ -n "${NETSPLIT_KUBECONFIG-}" ] || hold_cluster
     # The tests do not inherit the pipe, or a process that outlives them would keep the cluster up.
     NETSPLIT_BIN=$bin "$cargo" nextest run --locked --workspace --profile "$tier" --test-threads "$slots" ${ONLY:+-E "$ONLY"} \
         ${SLOW:+--ignore-default-filter} {hold}>&- || code=$?
     exec {hold}>&-
-    [ -z "$holder" ] || wait "$holder"
+    [ -z "$holder" ] || wait "$holder" || code=1
     [ -e "$results" ] || return $((code == 0 ? 1 : code))
     cp "$results" "$report"
     return "$code"
@@ -88,7 +96,7 @@ tests() {
 
 duration() { printf '%-10s %3d min %02d s' "$1" $(($2 / 60)) $(($2 % 60)); } # NAME SECONDS
 
-report=$(mktemp) installer_log=$(mktemp) installer=''
+report=$(mktemp) installer_log=$(mktemp) installer='' is_installed=yes
 trap 'rm -f "$report" "$installer_log"' EXIT
 times=() failed=
 for stage in "$@"; do
@@ -106,9 +114,15 @@ for stage in "$@"; do
 done
 # Also after a failure: an installation that is cut short can leave the package manager in a broken state.
 await_installer
+# Without tests, nothing else reports a missing program.
+[ "$is_installed" = yes ] || is_asked tests || failed=${failed:-programs}
 times+=("$(duration total "$SECONDS")")
 printf '\n=== times ===\n'
 printf '%s\n' "${times[@]}"
-[ "$tier" = all ] || printf '\n%s\n' "This was the first tier. \`make test-all\` also runs the tests in modules called \`extended\`."
-if [ -s "$report" ]; then scripts/results.py "$report"; fi
+if [ -n "${ONLY-}" ] || ! is_asked gates || ! is_asked tests; then
+    printf '\n%s\n' "This was only a part of the tier: the stages $stages${ONLY:+, and the tests $ONLY}"
+elif [ "$tier" != all ]; then
+    printf '\n%s\n' "This was the first tier. \`make test-all\` also runs the tests in modules called \`extended\`."
+fi
+if [ -s "$report" ]; then scripts/results.py "$report" || failed=tests; fi
 [ -z "$failed" ] || { echo "FAILED: $failed" >&2; exit 1; }
