@@ -6,6 +6,9 @@ set -euo pipefail
 bin=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+# Each version gets a cluster of its own, also if the environment names one for `make test`.
+unset NETSPLIT_KUBECONFIG NETSPLIT_IMAGE_REGISTRY
+
 results=() code=0
 try() { # WHAT COMMAND...
     local what=$1

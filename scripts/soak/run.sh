@@ -22,10 +22,7 @@ run() { # PART
     case $1 in
     sim) make --no-print-directory sim ;;
     judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth ;;
-    statistics)
-        "$cargo" build --locked --workspace --all-targets
-        "$cargo" test --locked --workspace --test scenarios soak::
-        ;;
+    statistics) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='binary(scenarios) & test(/^soak::/)' ;;
     examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
     dist)
         make --no-print-directory dist
