@@ -243,8 +243,7 @@ pub struct SettingSeen {
     /// The node's answer without times. The setting is filled in for nodes of older releases.
     pub node: NodeReport,
     /// The node lost the given setting: the lease was not renewed, or another program changed it. It is not
-    /// set again until the desired setting changes. A loss that is noticed only at such a change is reported with
-    /// the new setting.
+    /// set again until the desired setting changes, and stays reported until a new setting follows the default one.
     pub strayed: bool,
 }
 

@@ -236,13 +236,12 @@ impl Conversation<'_> {
         Ok(shown)
     }
 
-    /// Reads a setting once more before it is replaced. A loss that shows only now is reported with the next setting.
+    /// Reads a setting once more before it is replaced. Its loss stays reported until the node has been without any
+    /// setting, because the engine does not look while it changes one, and may undo that change at once.
     async fn end_given(&mut self) -> Result<(), Status> {
         let Some(given) = self.applied.given else { return Ok(()) };
-        let is_lost = !self.applied.strayed
-            && given.setting != Setting::default()
-            && self.read().await?.setting() != given.setting
-            && given.is_leased();
+        let is_lost = given.setting != Setting::default()
+            && (self.applied.strayed || (self.read().await?.setting() != given.setting && given.is_leased()));
         *self.applied = Applied { given: None, strayed: is_lost };
         Ok(())
     }

@@ -161,6 +161,11 @@ async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
     until("it is seen", || node.seen() == strayed(2_000)).await;
     sleep(3 * BUSY).await;
     assert_eq!(process.offsets(), [2_000]);
+    // As when a second fault is added, taken back because the node did not confirm it, and then the first is healed.
+    for offset_ms in [2_500, 2_000, 0] {
+        node.set(clock(offset_ms), LEASE);
+        until("the loss is still reported", || node.seen() == strayed(offset_ms)).await;
+    }
     node.set(clock(500), LEASE);
     node.shows(clock(500)).await;
 }
@@ -199,8 +204,6 @@ async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
         drop(paused);
         until("it answers", || node.seen().is_some()).await;
         assert_eq!(node.seen(), Some(seen(next_ms, true)));
-        node.set(clock(700), LEASE);
-        until("a later setting is not affected", || shows(&node, 700)).await;
     }
 }
 
