@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{
-    CutState, NodeState, NodeStatus, Proof, Setting, SettingSeen, Settings, SettingsSeen,
+    CutState, Hold, NodeState, NodeStatus, Proof, Setting, SettingSeen, Settings, SettingsSeen,
 };
 use netsplit_observe::NodeView;
 use netsplit_plan::{ClockFault, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
@@ -19,6 +19,24 @@ use tokio::time::Instant;
 use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence};
 use crate::unix_ms;
 
+/// A silence on the admin socket that is shorter than this may be the time that netsplit needs to connect again after
+/// a pause, or to learn that a node has ended.
+const BRIEF_SILENCE: Duration = Duration::from_millis(500);
+
+/// Whether the current process of a node reports its setting.
+#[derive(Clone, Copy, Debug)]
+enum Contact {
+    /// No process runs, or the new one has not reported yet.
+    Awaited,
+    Reporting,
+    /// The process has reported before, runs, and does not answer. The times are those of the first and the latest
+    /// observation that showed this.
+    Silent {
+        first: Instant,
+        latest: Instant,
+    },
+}
+
 /// The newest setting given to a node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
@@ -26,16 +44,51 @@ pub(super) struct Given {
     at_ms: u64,
     /// When the node last reported, or was not running.
     read_at: Instant,
+    contact: Contact,
 }
 
 impl Given {
     fn now(setting: Setting) -> Self {
-        Self { setting, at_ms: unix_ms(), read_at: Instant::now() }
+        Self { setting, at_ms: unix_ms(), read_at: Instant::now(), contact: Contact::Awaited }
     }
 
     fn is_set(&self) -> bool {
         self.setting != Setting::default()
     }
+
+    /// Records one observation of the node. If a fault has paused or ended its process during a silence, returns how
+    /// long that had lasted: only the next answer of a running process shows that it kept its setting meanwhile.
+    ///
+    /// Before any other exit, such as that of a deleted pod, the silence is just the node's shutdown.
+    fn interrupted_silence(
+        &mut self,
+        reports: bool,
+        status: Option<&NodeStatus>,
+        now: Instant,
+    ) -> Option<Duration> {
+        let before = self.contact;
+        let held = status.and_then(|status| status.held);
+        let is_up = status.is_some_and(is_up);
+        self.contact = match before {
+            _ if reports && is_up => Contact::Reporting,
+            Contact::Awaited => Contact::Awaited,
+            Contact::Reporting if is_up => Contact::Silent { first: now, latest: now },
+            Contact::Silent { first, .. } if is_up => Contact::Silent { first, latest: now },
+            _ if held == Some(Hold::Paused) => Contact::Reporting,
+            _ => Contact::Awaited,
+        };
+        match before {
+            Contact::Silent { first, latest } if !reports && held.is_some() => {
+                Some(latest - first).filter(|lasted| *lasted >= BRIEF_SILENCE)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Whether the node runs, and no fault holds it.
+fn is_up(status: &NodeStatus) -> bool {
+    status.held.is_none() && status.state == NodeState::Running
 }
 
 /// Adds the setting of one effect to those of other faults.
@@ -85,8 +138,9 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
     let nodes: Vec<String> = concerned.iter().chain(entries.given.keys()).cloned().collect();
     for node in nodes {
         let setting = settings.get(&node).copied().unwrap_or_default();
-        if entries.given.get(&node).is_none_or(|given| given.setting != setting) {
-            entries.given.insert(node, Given::now(setting));
+        let given = entries.given.entry(node).or_insert_with(|| Given::now(setting));
+        if given.setting != setting {
+            *given = Given { contact: given.contact, ..Given::now(setting) };
         }
     }
 }
@@ -117,7 +171,7 @@ impl FaultTable {
             return Vec::new();
         }
         let seen = Seen { read, nodes, views };
-        let lost = seen.strays(&mut entries.given, self.lease);
+        let lost = seen.strays(&mut entries.given, self.lease, Instant::now());
         let loss = |fault: &Fault| {
             lost.iter().find(|(node, _)| fault.nodes().contains(node)).map(|(_, what)| what.clone())
         };
@@ -177,11 +231,24 @@ impl Seen<'_> {
     }
 
     /// Nodes that lost their setting, each with a sentence about it.
-    fn strays(&self, all: &mut BTreeMap<String, Given>, lease: Duration) -> Vec<(String, String)> {
+    fn strays(
+        &self,
+        all: &mut BTreeMap<String, Given>,
+        lease: Duration,
+        now: Instant,
+    ) -> Vec<(String, String)> {
         let mut lost = Vec::new();
         for (node, given) in all.iter_mut() {
-            let is_up = |status: &NodeStatus| status.held.is_none() && status.state == NodeState::Running;
-            let silent = given.read_at.elapsed();
+            let reports = self.read.contains_key(node);
+            if let Some(silent) = given.interrupted_silence(reports, self.status(node), now) {
+                let silent = silent.as_secs_f64();
+                let what = format!(
+                    "{node} had not reported its setting for {silent:.1} s when another fault paused or ended \
+                     it, so nothing shows that it still had it"
+                );
+                lost.push((node.clone(), what));
+            }
+            let silent = now - given.read_at;
             match self.read.get(node) {
                 Some(seen) if seen.strayed => {
                     let what = difference(node, seen.setting(), given.setting);
@@ -201,7 +268,7 @@ impl Seen<'_> {
                         lost.push((node.clone(), what));
                     }
                 }
-                _ => given.read_at = Instant::now(),
+                _ => given.read_at = now,
             }
         }
         lost
@@ -289,160 +356,4 @@ fn difference(node: &str, shown: Setting, given: Setting) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use netsplit_backend::{Hold, NodeReport};
-    use netsplit_observe::ToldTime;
-    use netsplit_plan::DiskFault;
-    use netsplit_spec::FaultKind;
-
-    use super::*;
-
-    const AT: u64 = 100_000;
-
-    fn clock(offset_ms: i64) -> Setting {
-        Setting { offset_ms, ..Setting::default() }
-    }
-
-    fn given() -> Given {
-        Given { setting: clock(2_000), at_ms: AT, read_at: Instant::now() }
-    }
-
-    fn status() -> NodeStatus {
-        NodeStatus {
-            name: "a-0".to_owned(),
-            state: NodeState::Running,
-            pid: Some(7),
-            address: std::net::Ipv4Addr::LOCALHOST.into(),
-            restarts: 0,
-            paused: false,
-            held: None,
-            runs: netsplit_backend::Runs::default(),
-        }
-    }
-
-    fn view(status: (u64, i64), block: (u64, i64)) -> NodeView {
-        let time = |(at_ms, lead_ms)| Some(ToldTime { at_ms, lead_ms });
-        NodeView {
-            name: "a-0".to_owned(),
-            clock: time(status),
-            block_clock: time(block),
-            ..NodeView::default()
-        }
-    }
-
-    fn reading(offset_ms: i64) -> SettingsSeen {
-        [("a-0".to_owned(), report(offset_ms, false))].into()
-    }
-
-    fn report(offset_ms: i64, strayed: bool) -> SettingSeen {
-        SettingSeen::new(NodeReport { offset_ms, ..Default::default() }, strayed)
-    }
-
-    fn judge(read: &SettingsSeen, status: &NodeStatus, view: &NodeView) -> Result<String, String> {
-        let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
-        let effect =
-            Effect::Clock(ClockFault { nodes: vec!["a-0".to_owned()], offset: Offset::millis(2_000) });
-        let all = BTreeMap::from([("a-0".to_owned(), given())]);
-        let seen = Seen { read, nodes, views };
-        match seen.judge(&effect, &all).unwrap() {
-            (Proof::Proven, words) => Ok(words),
-            (Proof::Unproven(what) | Proof::Violated(what), _) => Err(what),
-        }
-    }
-
-    #[test]
-    fn a_clock_is_proven_by_its_report_and_by_the_times_of_status_and_blocks() {
-        let honest = view((AT + 100, 1_990), (AT + 400, 1_900));
-        assert!(judge(&reading(2_000), &status(), &honest).is_ok());
-        let early = view((AT + 100, 1_990), (AT + 100, 0));
-        assert!(judge(&reading(2_000), &status(), &early).is_ok(), "the block was in flight");
-        for (read, view, part) in [
-            (reading(0), honest.clone(), "was at +0s instead of +2s"),
-            (reading(2_000), view((AT - 1, 1_990), (AT + 400, 1_990)), "has not reported a time since"),
-            (
-                reading(2_000),
-                view((AT + 1, 3), (AT + 400, 1_990)),
-                "the status of a-0 has a time that is +3 ms off",
-            ),
-            (reading(2_000), view((AT + 1, 1_990), (AT + 400, -3)), "the newest block of a-0"),
-            (SettingsSeen::new(), honest, "the admin socket of a-0 does not answer"),
-        ] {
-            let said = judge(&read, &status(), &view).unwrap_err();
-            assert!(said.contains(part), "{part}: {said}");
-        }
-    }
-
-    /// A node that a fault holds reports nothing; a node that ended by itself proves nothing.
-    #[test]
-    fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
-        let view = view((AT - 1, 0), (AT - 1, 0));
-        let held = NodeStatus { held: Some(Hold::Killed), ..status() };
-        assert!(judge(&SettingsSeen::new(), &held, &view).is_ok());
-        let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
-        assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
-    }
-
-    /// Nodes that are held or down have time to report it.
-    #[test]
-    fn a_setting_that_strayed_or_is_not_reported_is_lost() {
-        let lease = Duration::from_secs(15);
-        let lost = |given: Given, read: &SettingsSeen, status: &NodeStatus| {
-            let seen = Seen { read, nodes: std::slice::from_ref(status), views: &[] };
-            let mut all = BTreeMap::from([("a-0".to_owned(), given)]);
-            let lost = seen.strays(&mut all, lease);
-            assert!(all["a-0"].read_at >= given.read_at);
-            lost.into_iter().map(|(_, what)| what).next().unwrap_or_default()
-        };
-        let strayed = |offset_ms| [("a-0".to_owned(), report(offset_ms, true))].into();
-        assert_eq!(lost(given(), &reading(2_000), &status()), "");
-        assert!(
-            lost(given(), &strayed(0), &status()).starts_with("the clock of a-0 was at +0s instead of +2s: ")
-        );
-        let healed = Given { setting: Setting::default(), ..given() };
-        assert_eq!(lost(healed, &reading(0), &status()), "");
-        assert!(lost(healed, &strayed(0), &status()).starts_with("a-0 lost its setting for a time: "));
-
-        let long_ago = Instant::now().checked_sub(lease).unwrap();
-        let unread = Given { read_at: long_ago, ..given() };
-        assert_eq!(lost(given(), &SettingsSeen::new(), &status()), "");
-        assert!(lost(unread, &SettingsSeen::new(), &status()).contains("its lease may have ended"));
-        let held = NodeStatus { held: Some(Hold::Paused), ..status() };
-        assert_eq!(lost(unread, &SettingsSeen::new(), &held), "");
-        assert_eq!(lost(unread, &reading(2_000), &status()), "");
-    }
-
-    #[test]
-    fn the_offsets_of_one_clock_add_up() {
-        let fault = |name: &str, nodes: &[&str], ms| {
-            let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-            let effect = Effect::Clock(ClockFault { nodes, offset: Offset::millis(ms) });
-            Fault::new("e", name, effect, None)
-        };
-        let faults = [fault("x", &["a", "b"], 2_000), fault("y", &["a"], 500), fault("z", &["b"], -2_000)];
-        assert_eq!(settings(&faults), Settings::from([("a".to_owned(), clock(2_500))]), "b is right");
-    }
-
-    #[test]
-    fn a_slow_disk_is_proven_by_a_delayed_write() {
-        let effect = Effect::Disk(DiskFault { nodes: vec!["a-0".to_owned()], delay_ms: 200 });
-        let setting = settings(&[Fault::new("e", "slow", effect.clone(), None)])["a-0"];
-        assert_eq!(setting, Setting { write_delay_ms: 200, ..Setting::default() });
-        let all = BTreeMap::from([("a-0".to_owned(), Given { setting, ..given() })]);
-        let judge = |setting, delayed_writes| {
-            let report = NodeReport { setting: Some(setting), delayed_writes, ..NodeReport::default() };
-            let read = [("a-0".to_owned(), SettingSeen::new(report, false))].into();
-            let seen = Seen { read: &read, nodes: &[status()], views: &[] };
-            seen.judge(&effect, &all).unwrap().0
-        };
-        assert_eq!(judge(setting, 1), Proof::Proven);
-        assert!(matches!(judge(setting, 0), Proof::Unproven(_)), "it has not written yet");
-        assert!(matches!(judge(Setting::default(), 0), Proof::Unproven(_)));
-    }
-
-    #[test]
-    fn a_full_disk_is_set_in_its_nodes() {
-        let effect = Effect::of(&FaultKind::FullDisk { disk: vec!["a-0".to_owned()], full: true }, None);
-        let setting = settings(&[Fault::new("e", "full", effect, None)])["a-0"];
-        assert_eq!(setting, Setting { disk_full: true, ..Setting::default() });
-    }
-}
+mod tests;

@@ -1,0 +1,178 @@
+use netsplit_backend::NodeReport;
+use netsplit_observe::ToldTime;
+use netsplit_plan::DiskFault;
+use netsplit_spec::FaultKind;
+
+use super::*;
+
+const AT: u64 = 100_000;
+
+fn clock(offset_ms: i64) -> Setting {
+    Setting { offset_ms, ..Setting::default() }
+}
+
+fn given() -> Given {
+    Given { at_ms: AT, ..Given::now(clock(2_000)) }
+}
+
+fn status() -> NodeStatus {
+    NodeStatus {
+        name: "a-0".to_owned(),
+        state: NodeState::Running,
+        pid: Some(7),
+        address: std::net::Ipv4Addr::LOCALHOST.into(),
+        restarts: 0,
+        paused: false,
+        held: None,
+        runs: netsplit_backend::Runs::default(),
+    }
+}
+
+fn view(status: (u64, i64), block: (u64, i64)) -> NodeView {
+    let time = |(at_ms, lead_ms)| Some(ToldTime { at_ms, lead_ms });
+    NodeView { name: "a-0".to_owned(), clock: time(status), block_clock: time(block), ..NodeView::default() }
+}
+
+fn reading(offset_ms: i64) -> SettingsSeen {
+    [("a-0".to_owned(), report(offset_ms, false))].into()
+}
+
+fn report(offset_ms: i64, strayed: bool) -> SettingSeen {
+    SettingSeen::new(NodeReport { offset_ms, ..Default::default() }, strayed)
+}
+
+fn judge(read: &SettingsSeen, status: &NodeStatus, view: &NodeView) -> Result<String, String> {
+    let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
+    let effect = Effect::Clock(ClockFault { nodes: vec!["a-0".to_owned()], offset: Offset::millis(2_000) });
+    let all = BTreeMap::from([("a-0".to_owned(), given())]);
+    let seen = Seen { read, nodes, views };
+    match seen.judge(&effect, &all).unwrap() {
+        (Proof::Proven, words) => Ok(words),
+        (Proof::Unproven(what) | Proof::Violated(what), _) => Err(what),
+    }
+}
+
+#[test]
+fn a_clock_is_proven_by_its_report_and_by_the_times_of_status_and_blocks() {
+    let honest = view((AT + 100, 1_990), (AT + 400, 1_900));
+    assert!(judge(&reading(2_000), &status(), &honest).is_ok());
+    let early = view((AT + 100, 1_990), (AT + 100, 0));
+    assert!(judge(&reading(2_000), &status(), &early).is_ok(), "the block was in flight");
+    for (read, view, part) in [
+        (reading(0), honest.clone(), "was at +0s instead of +2s"),
+        (reading(2_000), view((AT - 1, 1_990), (AT + 400, 1_990)), "has not reported a time since"),
+        (
+            reading(2_000),
+            view((AT + 1, 3), (AT + 400, 1_990)),
+            "the status of a-0 has a time that is +3 ms off",
+        ),
+        (reading(2_000), view((AT + 1, 1_990), (AT + 400, -3)), "the newest block of a-0"),
+        (SettingsSeen::new(), honest, "the admin socket of a-0 does not answer"),
+    ] {
+        let said = judge(&read, &status(), &view).unwrap_err();
+        assert!(said.contains(part), "{part}: {said}");
+    }
+}
+
+/// A node that a fault holds reports nothing; a node that ended by itself proves nothing.
+#[test]
+fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
+    let view = view((AT - 1, 0), (AT - 1, 0));
+    let held = NodeStatus { held: Some(Hold::Killed), ..status() };
+    assert!(judge(&SettingsSeen::new(), &held, &view).is_ok());
+    let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
+    assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
+}
+
+/// Nodes that are held or down have time to report it.
+#[test]
+fn a_setting_that_strayed_or_is_not_reported_is_lost() {
+    let lease = Duration::from_secs(15);
+    let lost = |given: Given, read: &SettingsSeen, status: &NodeStatus| {
+        let seen = Seen { read, nodes: std::slice::from_ref(status), views: &[] };
+        let mut all = BTreeMap::from([("a-0".to_owned(), given)]);
+        let lost = seen.strays(&mut all, lease, Instant::now());
+        assert!(all["a-0"].read_at >= given.read_at);
+        lost.into_iter().map(|(_, what)| what).next().unwrap_or_default()
+    };
+    let strayed = |offset_ms| [("a-0".to_owned(), report(offset_ms, true))].into();
+    assert_eq!(lost(given(), &reading(2_000), &status()), "");
+    assert!(
+        lost(given(), &strayed(0), &status()).starts_with("the clock of a-0 was at +0s instead of +2s: ")
+    );
+    let healed = Given { setting: Setting::default(), ..given() };
+    assert_eq!(lost(healed, &reading(0), &status()), "");
+    assert!(lost(healed, &strayed(0), &status()).starts_with("a-0 lost its setting for a time: "));
+
+    let long_ago = Instant::now().checked_sub(lease).unwrap();
+    let unread = Given { read_at: long_ago, ..given() };
+    assert_eq!(lost(given(), &SettingsSeen::new(), &status()), "");
+    assert!(lost(unread, &SettingsSeen::new(), &status()).contains("its lease may have ended"));
+    let held = NodeStatus { held: Some(Hold::Paused), ..status() };
+    assert_eq!(lost(unread, &SettingsSeen::new(), &held), "");
+    assert_eq!(lost(unread, &reading(2_000), &status()), "");
+}
+
+#[test]
+fn a_setting_is_lost_if_a_fault_holds_its_node_during_a_silence() {
+    // One letter for each observation, 100 ms apart: the node reports, is silent, is paused, is killed, or has exited.
+    let is_lost = |observations: &str| {
+        let mut all = BTreeMap::from([("a-0".to_owned(), given())]);
+        let mut now = Instant::now();
+        observations.chars().any(|letter| {
+            now += Duration::from_millis(100);
+            let read = if letter == 'r' { reading(2_000) } else { SettingsSeen::new() };
+            let held = match letter {
+                'p' => Some(Hold::Paused),
+                'k' => Some(Hold::Killed),
+                _ => None,
+            };
+            let exited = NodeState::Exited { code: Some(0), signal: None };
+            let state = if letter == 'e' { exited } else { NodeState::Running };
+            let seen = Seen { read: &read, nodes: &[NodeStatus { state, held, ..status() }], views: &[] };
+            !seen.strays(&mut all, Duration::from_secs(15), now).is_empty()
+        })
+    };
+    assert!(is_lost("rssssssk"));
+    assert!(is_lost("rssssssp"));
+    assert!(is_lost("rppssssssk"), "it did not answer after its pause");
+    assert!(!is_lost("rssssssrk"), "it has confirmed its setting since");
+    assert!(!is_lost("rppppppppssk"), "a pause explains a silence");
+    assert!(!is_lost("rsssssse"), "it was shutting down");
+    assert!(!is_lost("rkssssssssk"), "the new process was still starting");
+}
+
+#[test]
+fn the_offsets_of_one_clock_add_up() {
+    let fault = |name: &str, nodes: &[&str], ms| {
+        let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
+        let effect = Effect::Clock(ClockFault { nodes, offset: Offset::millis(ms) });
+        Fault::new("e", name, effect, None)
+    };
+    let faults = [fault("x", &["a", "b"], 2_000), fault("y", &["a"], 500), fault("z", &["b"], -2_000)];
+    assert_eq!(settings(&faults), Settings::from([("a".to_owned(), clock(2_500))]), "b is right");
+}
+
+#[test]
+fn a_slow_disk_is_proven_by_a_delayed_write() {
+    let effect = Effect::Disk(DiskFault { nodes: vec!["a-0".to_owned()], delay_ms: 200 });
+    let setting = settings(&[Fault::new("e", "slow", effect.clone(), None)])["a-0"];
+    assert_eq!(setting, Setting { write_delay_ms: 200, ..Setting::default() });
+    let all = BTreeMap::from([("a-0".to_owned(), Given { setting, ..given() })]);
+    let judge = |setting, delayed_writes| {
+        let report = NodeReport { setting: Some(setting), delayed_writes, ..NodeReport::default() };
+        let read = [("a-0".to_owned(), SettingSeen::new(report, false))].into();
+        let seen = Seen { read: &read, nodes: &[status()], views: &[] };
+        seen.judge(&effect, &all).unwrap().0
+    };
+    assert_eq!(judge(setting, 1), Proof::Proven);
+    assert!(matches!(judge(setting, 0), Proof::Unproven(_)), "it has not written yet");
+    assert!(matches!(judge(Setting::default(), 0), Proof::Unproven(_)));
+}
+
+#[test]
+fn a_full_disk_is_set_in_its_nodes() {
+    let effect = Effect::of(&FaultKind::FullDisk { disk: vec!["a-0".to_owned()], full: true }, None);
+    let setting = settings(&[Fault::new("e", "full", effect, None)])["a-0"];
+    assert_eq!(setting, Setting { disk_full: true, ..Setting::default() });
+}
