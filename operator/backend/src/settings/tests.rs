@@ -111,6 +111,16 @@ fn shows(node: &NodeSetting, offset_ms: i64) -> bool {
     node.seen() == Some(seen(offset_ms, false))
 }
 
+/// A node whose process has confirmed an offset of 2 s. The process runs until the last value is dropped.
+async fn two_seconds_ahead(lease: Duration) -> (NodeSetting, Process, (Life, Folder)) {
+    let folder = Folder::new();
+    let (process, life) = folder.start();
+    let node = NodeSetting::follow(folder.socket());
+    node.set(clock(2_000), lease);
+    node.shows(clock(2_000)).await;
+    (node, process, (life, folder))
+}
+
 #[tokio::test]
 async fn a_clock_is_not_changed_until_a_setting_is_desired() {
     let folder = Folder::new();
@@ -132,11 +142,7 @@ async fn a_clock_is_not_changed_until_a_setting_is_desired() {
 
 #[tokio::test]
 async fn a_lease_is_renewed_only_when_the_setting_is_renewed() {
-    let folder = Folder::new();
-    let (process, _life) = folder.start();
-    let node = NodeSetting::follow(folder.socket());
-    node.set(clock(2_000), LEASE);
-    node.shows(clock(2_000)).await;
+    let (node, process, _alive) = two_seconds_ahead(LEASE).await;
     sleep(3 * BUSY).await;
     assert_eq!(process.offsets(), [2_000]);
     node.set(clock(2_000), 2 * LEASE);
@@ -147,11 +153,7 @@ async fn a_lease_is_renewed_only_when_the_setting_is_renewed() {
 /// Setting it again in the same process would hide the gap in the fault.
 #[tokio::test]
 async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
-    let folder = Folder::new();
-    let (process, _life) = folder.start();
-    let node = NodeSetting::follow(folder.socket());
-    node.set(clock(2_000), LEASE);
-    node.shows(clock(2_000)).await;
+    let (node, process, _alive) = two_seconds_ahead(LEASE).await;
     process.set(0);
     let strayed = |offset_ms| Some(seen(offset_ms, true));
     until("it is seen", || node.seen() == strayed(0)).await;
@@ -172,11 +174,7 @@ async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
 
 #[tokio::test]
 async fn a_setting_that_is_lost_while_the_node_answers_late_is_reported() {
-    let folder = Folder::new();
-    let (process, _life) = folder.start();
-    let node = NodeSetting::follow(folder.socket());
-    node.set(clock(2_000), LEASE);
-    node.shows(clock(2_000)).await;
+    let (node, process, _alive) = two_seconds_ahead(LEASE).await;
     // The second round shows that a loss which was already seen is not forgotten either.
     for _ in 0..2 {
         let paused = process.pause.lock().await;
@@ -192,11 +190,7 @@ async fn a_setting_that_is_lost_while_the_node_answers_late_is_reported() {
 #[tokio::test]
 async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
     for next_ms in [0, 500] {
-        let folder = Folder::new();
-        let (process, _life) = folder.start();
-        let node = NodeSetting::follow(folder.socket());
-        node.set(clock(2_000), LEASE);
-        node.shows(clock(2_000)).await;
+        let (node, process, _alive) = two_seconds_ahead(LEASE).await;
         let paused = process.pause.lock().await;
         until("a call has timed out", || node.seen().is_none()).await;
         process.set(0);
@@ -210,11 +204,7 @@ async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
 #[tokio::test]
 async fn a_node_that_was_paused_beyond_its_lease_gets_its_setting_again() {
     const SHORT_LEASE: Duration = Duration::from_secs(2);
-    let folder = Folder::new();
-    let (process, _life) = folder.start();
-    let node = NodeSetting::follow(folder.socket());
-    node.set(clock(2_000), SHORT_LEASE);
-    node.shows(clock(2_000)).await;
+    let (node, process, _alive) = two_seconds_ahead(SHORT_LEASE).await;
     let paused = process.pause.lock().await;
     sleep(SHORT_LEASE).await;
     until("a call has timed out", || node.seen().is_none()).await;
