@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the summary of a JUnit report: the slowest tests, skipped and failed tests, and the counts.
 
-A scenario notes on standard error that it was skipped (e2e/src/summary.rs). The exit code is 1 if all were skipped.
+A scenario notes on standard error that it was skipped (testkit's `skipped`). The exit code is 1 if all were skipped.
 Usage: results.py JUNIT.xml
 """
 

@@ -13,10 +13,7 @@ use std::{
     sync::OnceLock,
 };
 
-use crate::{
-    programs::{QUIET_HOST, programs},
-    summary,
-};
+use crate::programs::{QUIET_HOST, programs};
 
 pub use namespace::Namespace;
 pub use volume::{Claim, Volume};
@@ -100,7 +97,7 @@ impl Cluster {
     pub fn is_ours_or(why: &str) -> bool {
         let is_ours = their_kubeconfig().is_none();
         if !is_ours {
-            summary::skipped(&format!("on your cluster, since {why}"));
+            netsplit_testkit::skipped(&format!("on your cluster, since {why}"));
         }
         is_ours
     }
@@ -125,7 +122,7 @@ impl Cluster {
     pub fn is_at_least_or(&self, minor: u32, why: &str) -> bool {
         let found = self.minor_version();
         if found < minor {
-            summary::skipped(&format!("on 1.{found}, since {why}"));
+            netsplit_testkit::skipped(&format!("on 1.{found}, since {why}"));
         }
         found >= minor
     }
@@ -146,7 +143,9 @@ impl Cluster {
     pub fn oldest(slot: u8) -> Option<Result<Self, String>> {
         let path = env::var_os("PATH").unwrap_or_default();
         if !env::split_paths(&path).any(|folder| folder.join("micromamba").exists()) {
-            summary::skipped("Kubernetes 1.29 comes from conda-forge, and micromamba is not installed");
+            netsplit_testkit::skipped(
+                "Kubernetes 1.29 comes from conda-forge, and micromamba is not installed",
+            );
             return None;
         }
         Some(Self::hold(slot, Command::new(tool("cluster.sh")).env_remove(IPV6).envs(OLDEST)))

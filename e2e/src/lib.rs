@@ -18,7 +18,6 @@ mod process;
 mod programs;
 mod shape;
 mod spec;
-mod summary;
 
 pub use netsplit_testkit::{until, until_some};
 

@@ -1,5 +1,5 @@
 //! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time; the
-//! check of generated documents; damaged inputs for decoders.
+//! check of generated documents; damaged inputs for decoders; the notice of a skipped test.
 
 pub mod decoders;
 mod generated;
@@ -13,6 +13,12 @@ pub use generated::assert_generated;
 const POLL: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 const POLL_ASYNC: Duration = Duration::from_millis(5);
+
+/// Says that the test returns without having proven anything. The summary of `make test` reads this line
+/// (scripts/results.py), since the test runner knows only whether a test has returned.
+pub fn skipped(why: &str) {
+    eprintln!("\nSKIPPED: {why}");
+}
 
 /// Waits until `condition` holds. Panics with `what` at the deadline.
 pub fn until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {

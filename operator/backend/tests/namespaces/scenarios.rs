@@ -288,7 +288,7 @@ async fn a_stopped_agent_lets_the_cut_end() {
 async fn rules_removed_by_others_are_noticed() {
     let lab = Lab::new(2).await;
     if lab.backend.is_rootless() {
-        eprintln!("\nSKIPPED: only root can enter the hub from outside");
+        netsplit_testkit::skipped("only root can enter the hub from outside");
         return;
     }
     lab.backend.set_cuts(vec![lab.cut("cleared", &[(&[0], &[1])], LONG)]).await.unwrap();
@@ -367,7 +367,7 @@ async fn commands_run_in_a_nodes_network() {
 
 async fn as_root_nodes_answer_this_machine_and_cannot_connect_to_it() {
     if !geteuid().is_root() {
-        eprintln!("\nSKIPPED: without root, this machine's network is out of the testnet's reach");
+        netsplit_testkit::skipped("without root, this machine's network is out of the testnet's reach");
         return;
     }
     let (one, other) = tokio::join!(Lab::new(2), Lab::new(1));
