@@ -1,5 +1,6 @@
 //! Comparisons as a `query` has them. MiniJinja orders values of different kinds by their kind, so the text `"1"`
 //! is above every number, and `null` is below: a check of such an answer would always pass. Here it is an error.
+//! Arithmetic that would round a whole number is guarded in the same way.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
 
@@ -9,10 +10,16 @@ use minijinja::{
     value::{Kwargs, Rest, ValueKind, ValueOrKwargs},
 };
 
-/// Functions that return their two arguments, if those can be compared. No expression can spell these names.
+use super::numbers;
+
+/// Functions that return their two arguments, if those suit the operator. No expression can spell these names.
 const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
 const GUARD_OF_SEARCH: &str = "can search";
+const GUARD_OF_ARITHMETIC: &str = "can calculate";
+const GUARD_OF_PRODUCT: &str = "can multiply";
+/// The function that replaces `/`.
+const DIVISION: &str = "exact division";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
 type Select = fn(
@@ -25,14 +32,20 @@ type Select = fn(
 
 static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = super::environment();
-    for (name, guard) in
-        [(GUARD_OF_ORDER, can_order as Guard), (GUARD_OF_EQUALITY, can_equate), (GUARD_OF_SEARCH, can_search)]
-    {
+    for (name, guard) in [
+        (GUARD_OF_ORDER, can_order as Guard),
+        (GUARD_OF_EQUALITY, can_equate),
+        (GUARD_OF_SEARCH, can_search),
+        (GUARD_OF_ARITHMETIC, numbers::can_calculate),
+        (GUARD_OF_PRODUCT, numbers::can_multiply),
+    ] {
         // `UnpackList` leaves the first item on top of the stack.
         environment.add_function(name, move |left: Value, right: Value| {
+            let (left, right) = numbers::align(left, right);
             guard(&left, &right).map(|()| Value::from(vec![right, left]))
         });
     }
+    environment.add_function(DIVISION, numbers::divide);
     environment.add_filter("float", |state: &State, value: &Value, default: Option<Value>, named: Kwargs| {
         can_convert(value, default.as_ref(), &named)?;
         filters::float(state, value, default, named)
@@ -41,7 +54,15 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
         "int",
         |state: &State, value: &Value, default: Option<Value>, base: Option<u32>, named: Kwargs| {
             can_convert(value, default.as_ref(), &named)?;
-            filters::int(state, value, default, base, named)
+            let radix = base.or(named.peek("base")?).unwrap_or(10);
+            numbers::exact_int(value, radix, filters::int(state, value, default, base, named)?)
+        },
+    );
+    environment.add_filter(
+        "sum",
+        |state: &State, items: Value, field: Option<&str>, start: Option<Value>, named: Kwargs| {
+            let terms = keys(&items, field.or(named.peek("attribute")?))?;
+            numbers::exact_sum(&terms, filters::sum(state, items, field, start, named)?)
         },
     );
     environment.add_filter("min", |state: &State, items: Value, named: Kwargs| {
@@ -62,8 +83,9 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     // As in `select('gt', 5)`.
     let mut add_test = |names: &[&'static str], guard: Guard, holds: fn(&Value, &Value) -> bool| {
         for name in names {
-            environment.add_test(*name, move |left: &Value, right: &Value| {
-                guard(left, right).map(|()| holds(left, right))
+            environment.add_test(*name, move |left: Value, right: Value| {
+                let (left, right) = numbers::align(left, right);
+                guard(&left, &right).map(|()| holds(&left, &right))
             });
         }
     };
@@ -93,7 +115,7 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment
 });
 
-/// Evaluates an expression with a guard before each comparison.
+/// Evaluates an expression with a guard before each comparison and calculation.
 pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
     let mut generator = CodeGenerator::new("query", text);
     generator.compile_expr(&machinery::parse_expr(text)?);
@@ -106,11 +128,12 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
     Ok(value.unwrap_or_default())
 }
 
-/// MiniJinja has no hook for its operators. Each comparison moves behind the end of the program, after its guard,
+/// MiniJinja has no hook for its operators. Each operator moves behind the end of the program, after its guard,
 /// so that the targets of all other jumps stay as they are.
 fn add_guards(program: &mut Instructions<'_>) {
     use Instruction::{
-        CallFunction, CompareAndPreserve, Eq, Gt, Gte, In, Jump, LoadConst, Lt, Lte, Ne, UnpackList,
+        Add, CallFunction, CompareAndPreserve, Div, Eq, Gt, Gte, In, IntDiv, Jump, LoadConst, Lt, Lte, Mul,
+        Ne, Pow, Rem, Sub, UnpackList,
     };
     let end = program.add(Jump(u32::MAX));
     let mut last = end;
@@ -124,10 +147,16 @@ fn add_guards(program: &mut Instructions<'_>) {
             // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
             Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
             In => GUARD_OF_SEARCH,
+            Add | Sub | IntDiv | Rem | Pow => GUARD_OF_ARITHMETIC,
+            Mul => GUARD_OF_PRODUCT,
+            Div => {
+                *instruction = CallFunction(DIVISION, Some(2));
+                continue;
+            }
             _ => continue,
         };
-        let comparison = std::mem::replace(instruction, Jump(last + 1));
-        for moved in [CallFunction(guard, Some(2)), UnpackList(2), comparison, Jump(place + 1)] {
+        let operator = std::mem::replace(instruction, Jump(last + 1));
+        for moved in [CallFunction(guard, Some(2)), UnpackList(2), operator, Jump(place + 1)] {
             last = program.add(moved);
         }
     }
@@ -170,13 +199,16 @@ fn can_search(wanted: &Value, list: &Value) -> Result<(), Error> {
 }
 
 fn can_order_all(items: &Value, named: &Kwargs) -> Result<(), Error> {
-    let field = named.peek::<Option<Value>>("attribute")?;
-    let key = |item| match &field {
-        Some(field) => field_of(item, &field.to_string()),
+    keys(items, named.peek("attribute")?)?.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
+}
+
+/// The items, or this field of each.
+fn keys(items: &Value, field: Option<&str>) -> Result<Vec<Value>, Error> {
+    let key = |item| match field {
+        Some(field) => field_of(item, field),
         None => Ok(item),
     };
-    let keys = items.try_iter()?.map(key).collect::<Result<Vec<Value>, Error>>()?;
-    keys.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
+    items.try_iter()?.map(key).collect()
 }
 
 /// `field` is a path such as `peers.0.id`.

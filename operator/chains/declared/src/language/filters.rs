@@ -5,6 +5,8 @@ use minijinja::{Environment, Error, ErrorKind, Value};
 use sha2::Sha256;
 use sha3::{Digest as _, Keccak256};
 
+use super::numbers::number;
+
 pub(super) fn add_to(environment: &mut Environment<'static>) {
     environment.add_filter("number", number);
     environment.add_filter("hex", to_hex);
@@ -57,22 +59,11 @@ fn join(items: &Value, between: Option<&str>) -> Result<String, Error> {
     Ok(items.try_iter()?.map(text).collect::<Result<Vec<_>, _>>()?.join(between.unwrap_or_default()))
 }
 
-/// A whole number as APIs write it: `26`, `26.0`, `"26"` or `"0x1a"`.
-fn number(value: &Value) -> Result<u64, Error> {
-    let read = match value.as_str().map(str::trim) {
-        Some(text) => text
-            .strip_prefix("0x")
-            .map_or_else(|| text.parse(), |digits| u64::from_str_radix(digits, 16))
-            .ok(),
-        None => u64::try_from(value.clone()).ok().filter(|_| value.is_number()),
-    };
-    read.ok_or_else(|| not_a("a whole number", value))
-}
-
 /// A number as `0x1a`; bytes and text as their digits.
 fn to_hex(value: &Value) -> Result<String, Error> {
     if value.is_number() {
-        number(value).map(|number| format!("{number:#x}"))
+        let number = u128::try_from(number(value)?).map_err(|_| not_a("a number of 0 or more", value))?;
+        Ok(format!("{number:#x}"))
     } else {
         bytes(value).map(hex::encode)
     }

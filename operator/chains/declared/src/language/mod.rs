@@ -4,6 +4,7 @@ mod calls;
 mod comparisons;
 mod filters;
 pub(crate) mod json;
+mod numbers;
 mod templates;
 
 use std::sync::LazyLock;
