@@ -1,8 +1,12 @@
 //! The Invalid runs that get a second try, alone: those that may hide a failure, and those that other testnets
-//! may have disturbed.
+//! may have disturbed. A check of the user that failed on a busy host gets one, too.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
+use netsplit_plan::experiment::Reason;
 use serde::{Deserialize, Serialize};
 
 use crate::{Job, Purpose, Style, Trial, storm_load::StormLoad};
@@ -35,6 +39,20 @@ impl Doubts {
     pub fn begin(&mut self, left: Duration) -> Option<Job> {
         self.running = self.due(left);
         self.running.map(|place| self.waiting[place].job.clone())
+    }
+
+    /// Whether the run under way is a second try, and therefore alone on the host.
+    pub fn is_second_try(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Queues an experiment whose failure counts only if it fails alone, too.
+    pub fn confirm_alone(&mut self, mut job: Job) {
+        // By then the finding may have moved on to another case, so this becomes an experiment of its own.
+        if matches!(job.purpose, Purpose::Finding(_)) {
+            job.purpose = Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() };
+        }
+        self.waiting.push(Doubt { job, hiding: Some(Reason::HostOverloaded.to_string()) });
     }
 
     /// Takes in the end of any run.

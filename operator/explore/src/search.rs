@@ -65,6 +65,8 @@ pub enum Event {
         finding: u32,
         into: u32,
     },
+    /// A check failed on a busy host. The run counts as Invalid, and its experiment is repeated alone.
+    Unconfirmed,
     /// From now on so many testnets run at a time.
     Jobs(usize),
 }
@@ -231,7 +233,14 @@ impl Search {
             Trial::Passed | Trial::Invalid(_) => &[],
         };
         let mut rate = Rate { failed: 1, runs: 1, invalid: 0 };
+        // `shrink` reproduces its experiment alone anyway.
+        let is_alone = self.doubts.is_second_try() || job.purpose == Purpose::Reproduce;
+        let is_on_busy_host = failures.first().is_some_and(|first| first.is_on_busy_host);
+        let is_unconfirmed = is_on_busy_host && !is_alone;
         match &job.purpose {
+            Purpose::Explore { kinds, .. } if is_unconfirmed => {
+                self.count(&Trial::Invalid(Reason::HostOverloaded), kinds);
+            }
             Purpose::Explore { kinds, .. } => self.count(trial, kinds),
             Purpose::Reproduce => {
                 self.count(trial, &BTreeSet::new());
@@ -262,9 +271,12 @@ impl Search {
         }
         if job.purpose != Purpose::Probe {
             self.doubts.record(&job, trial, &mut self.storm_load);
-            events.extend(self.live.pace.record(trial.is_overloaded()).map(Event::Jobs));
+            events.extend(self.live.pace.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs));
         }
-        if let Some(failure) = failures.first() {
+        if is_unconfirmed && !failures.is_empty() {
+            self.doubts.confirm_alone(job);
+            events.push(Event::Unconfirmed);
+        } else if let Some(failure) = failures.first() {
             events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
         }
         events

@@ -25,6 +25,9 @@ pub struct Failure {
     pub detail: String,
     /// The chain missed the time to recover, and met a longer one.
     pub is_slow_recovery: bool,
+    /// A check of the user failed while the host was overloaded, possibly by the other testnets of the search.
+    #[serde(skip)]
+    pub is_on_busy_host: bool,
 }
 
 impl Failure {
@@ -152,15 +155,17 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
         }
         let late = (reason == Reason::NotRecovered).then(|| late_recovery(verdict, result)).flatten();
         failures.push(Failure {
+            is_on_busy_host: reason.is_user_criterion()
+                && verdict.reason_codes.contains(&Reason::HostOverloaded),
             symptom: Symptom { reason, what: Wording::of(result).limit.to_owned() },
             detail: late.unwrap_or(result).detail.clone(),
             is_slow_recovery: late.is_some(),
         });
     }
-    // A slow recovery comes last: it must come again to count, and must not hide what need not.
+    // Failures that have to be repeated before they count come last, so that they hide no other.
     failures.sort_by_key(|failure| {
         let place = UNCONDITIONAL.iter().position(|reason| *reason == failure.symptom.reason);
-        (place.unwrap_or(UNCONDITIONAL.len()), failure.is_slow_recovery)
+        (place.unwrap_or(UNCONDITIONAL.len()), failure.is_on_busy_host, failure.is_slow_recovery)
     });
     failures
 }
@@ -173,6 +178,7 @@ fn unconditional(reason: &Reason, text: &str) -> Failure {
         symptom: Symptom { reason: reason.clone(), what: how.unwrap_or_default().to_owned() },
         detail: text.to_owned(),
         is_slow_recovery: false,
+        is_on_busy_host: false,
     }
 }
 
@@ -235,6 +241,25 @@ mod tests {
             lasted_ms: 0,
         };
         assert_eq!(Trial::of(&verdict), Trial::Invalid(Reason::NodeNotWatched));
+    }
+
+    #[test]
+    fn only_a_check_of_the_user_is_marked_as_failed_on_a_busy_host() {
+        let missed = recover("10s", "a", Outcome::Failed);
+        let logged = ExpectationResult { reason: Some(Reason::LineLogged), ..missed.clone() };
+        let marks = |reason_codes| {
+            let expectations = vec![logged.clone(), missed.clone()];
+            let verdict = Verdict {
+                phase: Phase::Failed,
+                expectations,
+                reasons: Vec::new(),
+                reason_codes,
+                lasted_ms: 0,
+            };
+            failures(&verdict).iter().map(|failure| failure.is_on_busy_host).collect::<Vec<_>>()
+        };
+        assert_eq!(marks(vec![Reason::LineLogged]), [false, false]);
+        assert_eq!(marks(vec![Reason::LineLogged, Reason::HostOverloaded]), [false, true]);
     }
 
     #[test]

@@ -44,6 +44,7 @@ fn failure(reason: Reason) -> Failure {
         symptom: Symptom { reason, what: String::new() },
         detail: String::new(),
         is_slow_recovery: false,
+        is_on_busy_host: false,
     }
 }
 
@@ -372,4 +373,27 @@ fn a_failure_of_every_third_run_is_shrunk_too_but_not_a_missed_stall() {
         run(given(WRITTEN), None, |_| hang.take().unwrap_or(Trial::Passed)).exit_code(),
         ExitCode::Invalid
     );
+}
+
+#[test]
+fn a_check_that_fails_on_a_busy_host_is_reported_only_if_it_fails_alone_too() {
+    let busy = Trial::Failed(vec![Failure { is_on_busy_host: true, ..failure(Reason::LineLogged) }]);
+    let (testnet, generator) = (testnet(BFT), generator(BFT, 0));
+    let limits = Limits { jobs: 3, ..HOUR };
+    for (second_try, findings) in [(Trial::Passed, 0), (busy.clone(), 1)] {
+        let mut search = Search::default();
+        let mut jobs = [(); 2].map(|()| search.next(Some(&generator), limits).unwrap());
+        jobs.sort_by_key(|job| job.purpose == Purpose::Probe);
+        let [first, other] = jobs;
+        let events = search.record(first.clone(), &busy, Duration::ZERO, &testnet);
+        assert!(events.contains(&Event::Unconfirmed), "{events:?}");
+        assert_eq!((search.found().count(), search.undecided().len()), (0, 1));
+        assert!(search.next(Some(&generator), limits).is_none(), "it waits for the other run");
+        search.record(other, &Trial::Passed, Duration::ZERO, &testnet);
+        let again = search.next(Some(&generator), limits).unwrap();
+        assert_eq!(again.case, first.case);
+        assert!(search.next(Some(&generator), limits).is_none(), "it runs alone");
+        search.record(again, &second_try, Duration::ZERO, &testnet);
+        assert_eq!((search.found().count(), search.undecided().len()), (findings, 0));
+    }
 }

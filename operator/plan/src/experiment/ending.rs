@@ -197,6 +197,15 @@ impl State {
         self.end(end);
     }
 
+    /// A criterion of the user fails on any host, but the reader should know if the host was busy.
+    fn busy_host_remark(&self, now_ms: u64) -> Option<Problem> {
+        let record = self.record(now_ms, true);
+        let mut failed = self.expect.iter().filter(|judge| judge.result().outcome == Outcome::Failed);
+        let overload = failed.find_map(|judge| judge.check()?.overload(&record))?;
+        let text = format!("the host was busy when a check failed, which does not excuse it ({overload})");
+        Some(Problem::new(Reason::HostOverloaded, text))
+    }
+
     /// The verdict, once every fault is healed or [`PROOF_MS`] have passed.
     pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64) -> Option<Verdict> {
         let ending = self.ending.as_mut()?;
@@ -220,6 +229,10 @@ impl State {
                 reasons.push(text);
                 reason_codes.push(reason);
             }
+        }
+        if let Some(Problem { reason, text }) = self.busy_host_remark(log.now_ms) {
+            reasons.push(text);
+            reason_codes.push(reason);
         }
         let zero_ms = self.zero_ms.unwrap_or(self.started_ms);
         let verdict = Verdict {

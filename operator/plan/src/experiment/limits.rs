@@ -73,5 +73,5 @@ pub const UNSAMPLED_MS: u64 = 5_000;
 /// The time for reading a log up to its end.
 pub const LOG_END_MS: u64 = 15_000;
 
-/// An overload so long before a forbidden line may have caused it.
+/// An overload or a manual fault so long before a forbidden line may have caused it.
 pub const LOG_CAUSE_MS: u64 = 2_000;

@@ -11,7 +11,7 @@
 //!   are Invalid.
 //! - A run that the machine spoils, such as by a full disk, is Invalid, at once.
 //! - An expectation missed while the host was overloaded ([`limits`]) or no operator watched is Invalid,
-//!   otherwise Failed.
+//!   otherwise Failed. An overload does not excuse a forbidden line, a script's exit code or a metric.
 //! - A node need not make progress while a fault holds it or cuts it off, and is judged afterwards.
 //! - An honest node that exits without a fault fails the run, unless exits are allowed. So does one that takes
 //!   final blocks back while it runs.

@@ -90,6 +90,13 @@ pub enum Reason {
     Other(String),
 }
 
+impl Reason {
+    /// Whether the user has defined this failure without a time limit, so that a busy host does not excuse it.
+    pub fn is_user_criterion(&self) -> bool {
+        matches!(self, Self::LineLogged | Self::ScriptFailed | Self::MetricOutOfBounds)
+    }
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)

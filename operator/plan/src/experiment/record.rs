@@ -120,15 +120,18 @@ impl Record<'_> {
 
     /// The same for a miss that CPUs explain only if they were short for `busy_ms`, and for [`BUSY_MS`].
     pub fn excuse_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
-        // Also when the blocks have their times: no fault began or ended at its time.
-        if let Some(gap) = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS) {
-            return Some(self.not_driven(gap));
-        }
-        self.other_fault(window).or_else(|| {
+        self.interference(window).or_else(|| {
             let overload =
                 self.pressure.excuse_lasting(window.from_ms, window.to_ms, busy_ms.max(BUSY_MS))?;
             Some(Problem::new(Reason::HostOverloaded, overload))
         })
+    }
+
+    /// Why the faults in this time were not the planned ones: no operator drove the run, or someone added a fault.
+    pub fn interference(&self, window: Span) -> Option<Problem> {
+        // Also when the blocks have their times: no fault began or ended at its time.
+        let gap = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS);
+        gap.map(|gap| self.not_driven(gap)).or_else(|| self.other_fault(window))
     }
 
     /// A fault from outside the run that may have caused what was seen in this time.

@@ -108,13 +108,29 @@ fn a_forbidden_line_fails_also_in_the_baseline_and_in_a_log_with_holes() {
         Reason::LineLogged,
         "validator-3 logged at 1.00s: the line",
     );
-    let busy = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
-    let world = World { host: Box::new(move |_| busy), ..World::default() };
-    is_invalid(
-        &run_in(world, "log: {never: panic}", 0, logs(None, &[6_000], |_| ())),
-        Reason::HostOverloaded,
-        "the line",
-    );
+}
+
+#[test]
+fn the_criteria_of_the_user_fail_on_a_busy_host_and_the_verdict_says_that_it_was_busy() {
+    let host = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
+    let busy = || World { host: Box::new(move |_| host), ..World::default() };
+    let (never, script) = ("log: {never: panic}", "script: {run: ./check}");
+    let line = || logs(None, &[6_000], |_| ());
+    let metric = "metric: {series: errors, atMost: 0}";
+    for (run, reason) in [
+        (run_in(busy(), never, 0, line()), Reason::LineLogged),
+        (run_in(busy(), script, 0, exits(1, 12_000)), Reason::ScriptFailed),
+        (run_in(busy(), metric, 0, samples(|_| Some(vec![1.0]))), Reason::MetricOutOfBounds),
+    ] {
+        fails(&run, reason.clone(), "");
+        assert_eq!(run.verdict.reason_codes, [reason, Reason::HostOverloaded]);
+        assert!(run.verdict.reasons[1].starts_with("the host was busy"), "{:?}", run.verdict.reasons);
+    }
+    assert_eq!(run(never, line()).verdict.reason_codes, [Reason::LineLogged]);
+    let late = |_| vec![Checked::Script(ScriptEnd::Late { last_line: String::new() })];
+    is_invalid(&run_in(busy(), script, 0, late), Reason::HostOverloaded, "was killed");
+    let manual_fault = World { other_fault_at: Some(5_500), ..World::default() };
+    is_invalid(&run_in(manual_fault, never, 0, line()), Reason::OtherFault, "the line");
 }
 
 #[test]

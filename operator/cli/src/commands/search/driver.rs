@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use netsplit_explore::{Event, Generator, Job, Limits, Purpose, Search, Style, Trial};
-use netsplit_plan::experiment::{ExitCode, Phase};
+use netsplit_plan::experiment::{ExitCode, Phase, Reason};
 use netsplit_report::search::{Folder, View};
 use netsplit_spec::{Experiment, Testnet};
 
@@ -166,6 +166,10 @@ impl Driver<'_> {
             Event::Merged { finding, into } => {
                 self.folder.remove_finding(finding)?;
                 format!("finding {finding} is the same as finding {into}")
+            }
+            Event::Unconfirmed => {
+                self.folder.keep_invalid(&Reason::HostOverloaded.to_string(), slot)?;
+                "the host was busy, so this experiment is repeated alone before it counts".to_owned()
             }
             Event::Jobs(count) => format!("testnets at a time, by the host's load: {count}"),
         })

@@ -195,12 +195,25 @@ impl Check {
             Finding::Met { detail, measured_ms } => {
                 Ruling::passed_with(record, &self.needs(), detail, measured_ms)
             }
+            Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
+                Ruling::unless(record.interference(window), problem.reason, problem.text)
+            }
             Finding::Missed { problem, window } => {
                 Ruling::missed(record, window, problem.reason, problem.text, None)
             }
             Finding::Broken(problem) => Ruling::broken(problem.reason, problem.text),
             Finding::Lacks(problem) => Ruling::lacks(problem),
         })
+    }
+
+    /// Describes the overload of the host at the time when a criterion of the user was violated.
+    pub fn overload(&self, record: &Record<'_>) -> Option<String> {
+        match self.finding.as_ref()? {
+            Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
+                record.pressure.excuse(window.from_ms, window.to_ms)
+            }
+            _ => None,
+        }
     }
 
     /// Beside what its own observations have to show.
