@@ -11,9 +11,15 @@ use nix::{sys::statvfs::statvfs, unistd::geteuid};
 
 /// Replaces a file atomically: a reader finds the old text or the new one.
 pub fn replace(file: &Path, text: &[u8]) -> io::Result<()> {
-    let next = file.with_extension("new");
-    std::fs::write(&next, text)?;
-    std::fs::rename(&next, file)
+    // The folder may be shared with a user's files, so the temporary file gets a name that none of them has.
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let next = file.with_file_name(format!(".{name}.netsplit-new"));
+    let replaced = std::fs::write(&next, text).and_then(|()| std::fs::rename(&next, file));
+    if replaced.is_err() {
+        // The first error is the one to report, and the temporary file may not even exist.
+        std::fs::remove_file(&next).ok();
+    }
+    replaced
 }
 
 /// Makes the folder if need be, and a file in it.

@@ -1,9 +1,6 @@
 //! The nodes' logs of a run that did not pass. They are copied because they are removed with the testnet.
 
-use std::path::Path;
-
 use netsplit_engine::outcome::NodeLog;
-use netsplit_host::disk;
 
 /// The folder beside the report.
 pub const FOLDER: &str = "node-logs";
@@ -45,24 +42,15 @@ pub fn summarize(logs: &[Log], kept: bool) -> Vec<NodeLog> {
         let mut lines = relevant(&String::from_utf8_lossy(&log.bytes), has_ended);
         lines.truncate(room);
         room -= lines.len();
-        let file = kept.then(|| format!("{FOLDER}/{}.log", log.node));
+        let file = kept.then(|| format!("{FOLDER}/{}", file_name(&log.node)));
         NodeLog { node: log.node.clone(), state: log.state.clone(), file, lines }
     };
     logs.iter().map(one).collect()
 }
 
-/// Into the folder of the report.
-pub fn write(report: &Path, logs: &[Log]) -> Result<(), String> {
-    let folder = report.join(FOLDER);
-    let cannot = |file: &Path, error| disk::cannot_write(file, &error);
-    if !logs.is_empty() {
-        std::fs::create_dir_all(&folder).map_err(|error| cannot(&folder, error))?;
-    }
-    for log in logs {
-        let file = folder.join(format!("{}.log", log.node));
-        std::fs::write(&file, &log.bytes).map_err(|error| cannot(&file, error))?;
-    }
-    Ok(())
+/// The name of a node's log in [`FOLDER`].
+pub(crate) fn file_name(node: &str) -> String {
+    format!("{node}.log")
 }
 
 /// Errors, and the last lines of a node that has exited, in their order.

@@ -1,28 +1,25 @@
 //! The report of `netsplit sweep`: the verdicts over the values of one field.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use maud::{Markup, html};
 use netsplit_explore::sweep::{Shape, Sweep};
-use netsplit_host::{Usage, disk};
+use netsplit_host::Usage;
 use netsplit_plan::experiment::{Outcome, Phase, Verdict};
 use serde_json::{Value, json};
 
 use crate::{
-    HTML, JUNIT, STYLES,
+    HTML, JUNIT, STYLES, folder,
     html::{FINE, OFF, SOFT, STYLE, UNSURE, page},
     junit::{self, Plain},
-    suite::{INDEX, clear_runs},
+    suite::INDEX,
 };
 
-/// The data. It also shows that the files beside it are netsplit's.
-const JSON: &str = "sweep.json";
+/// The data.
+pub(crate) const JSON: &str = "sweep.json";
 /// Holds the report of each run, by its number.
-const RUNS: &str = "values";
+pub(crate) const RUNS: &str = "values";
 
 /// The plot, in SVG units.
 const WIDTH: f64 = 760.0;
@@ -73,17 +70,11 @@ pub struct View<'a> {
     pub runs: &'a [Run],
 }
 
-/// Prepares the folder before the first run, and removes the report of an earlier sweep.
+/// Prepares the folder before the first run, and removes an earlier report.
 pub fn prepare(dir: &Path) -> Result<(), Usage> {
-    let refusal =
-        |error: anyhow::Error| Usage(format!("no report could be written to {}: {error:#}", dir.display()));
-    disk::writable(dir).map_err(refusal)?;
-    let earlier =
-        fs::read(dir.join(JSON)).ok().and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok());
-    if earlier.is_some_and(|json| json["version"].as_str().is_some_and(|it| it.starts_with("netsplit "))) {
-        return clear_runs(&dir.join(RUNS)).map_err(refusal);
-    }
-    crate::ensure_free(dir, &[JSON, INDEX, JUNIT, RUNS])
+    folder::open(dir)?;
+    folder::ensure_vacant(dir, &[JSON, INDEX, JUNIT, STYLES])?;
+    folder::remove_specs(dir)
 }
 
 /// The folder for the report of a run, counted from 1.
@@ -100,7 +91,7 @@ impl View<'_> {
             (STYLES, STYLE.to_owned()),
             (INDEX, self.page()),
         ];
-        crate::replace_all(dir, files).map(|()| dir.join(INDEX))
+        folder::replace_all(dir, &files).map(|()| dir.join(INDEX))
     }
 
     /// `sweep.json`, and what `--json` prints. Keys are stable: add, never rename.
@@ -218,6 +209,8 @@ impl View<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use netsplit_engine::outcome::sample;
 
     use super::*;
@@ -229,7 +222,7 @@ mod tests {
         fs::write(dir.path().join(JSON), r#"{"version": "netsplit 0.1.0"}"#).unwrap();
         let [first, second] = [1, 2].map(|run| folder_of(dir.path(), run));
         for run in [&first, &second] {
-            crate::prepare(run).unwrap();
+            crate::prepare(run, &[]).unwrap();
             crate::write_in_suite(run, &sample::passed(), &about(), &[]).unwrap();
         }
         fs::write(first.join("notes.txt"), "mine").unwrap();

@@ -62,7 +62,7 @@ async fn alone(target: &dyn Target, args: &RunArgs, request: &Request) -> Result
         Ok(Some(found)) => run.on_running(&found).await,
         Ok(None) => run.on_new(&request.find_testnet()?).await,
         Err(error) if error.is::<Interrupted>() => {
-            run.prepare()?;
+            run.prepare(&[])?;
             run.conclude(Ended::before_launch(error), &[]).await
         }
         Err(error) => Err(error),
@@ -163,9 +163,9 @@ impl<'a> Run<'a> {
         netsplit_spec::validate(&self.asked.experiment, testnet)
             .map_err(|problems| Usage(problems.to_string()))?;
         checks::ensure(&self.asked.experiment, testnet, self.target.kind())?;
-        self.prepare()?;
-        self.testnet = Some(testnet.clone());
         let nodes = netsplit_spec::node_names(testnet);
+        self.prepare(&nodes)?;
+        self.testnet = Some(testnet.clone());
         self.tell(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
         let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
             Ok(launched) => launched,
@@ -194,7 +194,8 @@ impl<'a> Run<'a> {
             checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
         }
         rebuilt::ensure_programs_unchanged(&self.asked.experiment, found).await?;
-        self.prepare()?;
+        let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
+        self.prepare(&nodes)?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
         // After an upgrade that is not what the testnet's file names.
         eprint!("{}", super::status::software(&found.state.nodes).trim_start());
@@ -205,7 +206,6 @@ impl<'a> Run<'a> {
             }
         }
         let ended = self.follow(&*found.handle).await;
-        let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
         self.conclude(ended, &nodes).await
     }
 
@@ -215,8 +215,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn prepare(&self) -> Result<(), Usage> {
-        self.options.report.map_or(Ok(()), report::prepare)
+    fn prepare(&self, nodes: &[String]) -> Result<(), Usage> {
+        self.options.report.map_or(Ok(()), |dir| report::prepare(dir, nodes))
     }
 
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {

@@ -94,7 +94,7 @@ fn reports_are_found_below_a_folder_and_a_copy_is_no_further_run() {
     let dir = tempfile::tempdir().unwrap();
     for (folder, started_ms) in [("1", 1), ("deeper/2", 2), ("copy", 2)] {
         let outcome = netsplit_engine::outcome::RunOutcome { started_ms, ..sample::passed() };
-        crate::prepare(&dir.path().join(folder)).unwrap();
+        crate::prepare(&dir.path().join(folder), &[]).unwrap();
         crate::write(&dir.path().join(folder), &outcome, &crate::about::tests::about(), &[]).unwrap();
     }
     fs::create_dir(dir.path().join("suite")).unwrap();

@@ -14,11 +14,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{View, page};
-use crate::{JUNIT, STYLES, about, html, remove_folder, suite::INDEX};
+use crate::{
+    JUNIT, STYLES, about,
+    folder::{self, Manifest, RunFolder},
+    html,
+    suite::INDEX,
+};
 
-const JSON: &str = "explore.json";
-/// What a search goes on from. It also shows that the files beside it are netsplit's.
-const STATE: &str = "state.json";
+pub(crate) const JSON: &str = "explore.json";
+/// What a search goes on from.
+pub(crate) const STATE: &str = "state.json";
 const FORMAT: u32 = 1;
 const FINDINGS: &str = "findings";
 const INVALID: &str = "invalid";
@@ -56,9 +61,7 @@ pub struct Folder {
 impl Folder {
     /// `subject` is all that the search's experiments follow from.
     pub fn open(dir: &Path, subject: Value) -> Result<Self, Usage> {
-        let refusal = |error: anyhow::Error| {
-            Usage(format!("no report could be written to {}: {error:#}", dir.display()))
-        };
+        let refusal = |error: anyhow::Error| folder::unusable(dir, &error);
         disk::writable(dir).map_err(refusal)?;
         let lock = File::open(dir).map_err(|error| refusal(error.into()))?;
         lock.try_lock().map_err(|error| match error {
@@ -68,9 +71,11 @@ impl Folder {
             )),
             TryLockError::Error(error) => refusal(error.into()),
         })?;
+        folder::withdraw(dir)?;
         if !dir.join(STATE).exists() {
-            crate::ensure_free(dir, &[JSON, INDEX, JUNIT, FINDINGS, INVALID, RUNNING])?;
+            folder::ensure_vacant(dir, &[JSON, INDEX, JUNIT, FINDINGS, INVALID, RUNNING])?;
         }
+        folder::ensure_replaceable(dir, &[JSON, INDEX, JUNIT, STYLES])?;
         Ok(Self { dir: dir.to_owned(), subject, _lock: lock })
     }
 
@@ -109,31 +114,39 @@ impl Folder {
 
     /// For when no run is under way.
     pub fn remove_running(&self) -> Result<()> {
-        remove_folder(&self.dir.join(RUNNING))
+        let running = self.dir.join(RUNNING);
+        folder::subfolders(&running)?.iter().try_for_each(|slot| RunFolder::read(slot)?.remove())?;
+        folder::remove_if_empty(&running)
     }
 
     /// Makes the report in `slot` that of a new finding.
     pub fn add_finding(&self, number: u32, slot: usize) -> Result<()> {
         self.remove_finding(number)?;
-        self.take(slot, &self.dir.join(of_finding(number)))
+        let own = self.dir.join(of_finding(number));
+        self.take(slot, &own, experiment_files(&own)?)
     }
 
     /// Makes the report in `slot` that of a finding's smallest case. The first one stays beside it.
     pub fn shrink_finding(&self, number: u32, slot: usize) -> Result<()> {
         let own = self.dir.join(of_finding(number));
-        if !own.join(ORIGINAL).exists() && own.join(REPORT).exists() {
-            replace_folder(&own.join(REPORT), &own.join(ORIGINAL))?;
+        let experiment = experiment_files(&own)?;
+        let report = RunFolder::read(&own.join(REPORT))?;
+        if report.has_report() && !RunFolder::read(&own.join(ORIGINAL))?.has_report() {
+            report.move_to(&own.join(ORIGINAL))?;
         }
-        self.take(slot, &own)
+        self.take(slot, &own, experiment)
     }
 
     pub fn remove_finding(&self, number: u32) -> Result<()> {
-        remove_folder(&self.dir.join(of_finding(number)))
+        let own = self.dir.join(of_finding(number));
+        experiment_files(&own)?.remove()?;
+        [REPORT, ORIGINAL].iter().try_for_each(|name| RunFolder::read(&own.join(name))?.remove())?;
+        folder::remove_if_empty(&own)
     }
 
     /// Keeps the report in `slot` in place of the last one with this reason code.
     pub fn keep_invalid(&self, reason: &str, slot: usize) -> Result<()> {
-        replace_folder(&self.running(slot), &self.dir.join(invalid_of(reason)))
+        RunFolder::read(&self.running(slot))?.move_to(&self.dir.join(invalid_of(reason)))
     }
 
     /// Writes the state, and then what is read by others.
@@ -146,28 +159,32 @@ impl Folder {
             (STYLES, html::STYLE.to_owned()),
             (INDEX, page::render(view)),
         ];
-        crate::replace_all(&self.dir, files)
+        folder::replace_all(&self.dir, &files)
     }
 
-    fn take(&self, slot: usize, finding: &Path) -> Result<()> {
-        replace_folder(&self.running(slot), &finding.join(REPORT))?;
+    fn take(&self, slot: usize, finding: &Path, experiment: Manifest) -> Result<()> {
+        RunFolder::read(&self.running(slot))?.move_to(&finding.join(REPORT))?;
         let repeat = finding.join(REPORT).join(about::FOLDER);
         let read = |name| {
             let file = repeat.join(name);
             fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))
         };
-        let mut files = vec![(EXPERIMENT, about::renamed(&read(about::SPEC)?, EXPERIMENT))];
-        if repeat.join(about::TABLE).exists() {
-            files.push((about::TABLE, read(about::TABLE)?));
-        }
-        crate::replace_all(finding, files)
+        let spec = about::renamed(&read(about::SPEC)?, EXPERIMENT);
+        let table = repeat.join(about::TABLE).exists().then(|| read(about::TABLE)).transpose()?;
+        let mut files = vec![(EXPERIMENT, spec.as_bytes())];
+        files.extend(table.as_ref().map(|table| (about::TABLE, table.as_bytes())));
+        experiment.replace(&files)
     }
 }
 
-fn replace_folder(from: &Path, to: &Path) -> Result<()> {
-    remove_folder(to)?;
-    let moved = to.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::rename(from, to));
-    moved.with_context(|| format!("cannot move {} to {}", from.display(), to.display()))
+/// Returns the files at the top of a finding's folder. They are copies of the spec in its report, which identifies
+/// them in a folder that has no manifest.
+fn experiment_files(finding: &Path) -> Result<Manifest> {
+    let repeat = finding.join(REPORT).join(about::FOLDER);
+    let copies = [(about::SPEC, EXPERIMENT), (about::TABLE, about::TABLE)];
+    let known: Vec<&str> =
+        copies.into_iter().filter(|(source, _)| repeat.join(source).exists()).map(|(_, copy)| copy).collect();
+    Manifest::read(finding, &known)
 }
 
 pub(super) fn of_finding(number: u32) -> String {

@@ -11,6 +11,7 @@ use netsplit_spec::format_duration;
 use serde_json::{Value, json};
 
 pub use self::folder::{Earlier, Folder};
+pub(crate) use self::folder::{JSON, STATE};
 use crate::junit::{self, Plain};
 
 /// A search as its reader sees it.

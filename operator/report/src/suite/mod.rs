@@ -14,8 +14,8 @@ use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::RunOutcome;
 use serde_json::{Value, json};
 
-pub use self::folder::{INDEX, JSON, prepare};
-pub(crate) use self::folder::{clear, clear_runs, is_ours};
+pub use self::folder::{INDEX, JSON, check, prepare};
+pub(crate) use self::folder::{MARKDOWN, RUNS, is_ours};
 pub use crate::tally::Tally;
 use crate::{
     About, about,
@@ -55,7 +55,7 @@ struct Entry {
     member: Member,
     /// Unique in the suite.
     name: String,
-    /// Within [`folder::RUNS`].
+    /// Within [`RUNS`].
     folder: String,
     runs: Vec<Run>,
 }
@@ -136,7 +136,7 @@ impl Suite {
 
     /// Where the report of a run belongs, relative to the folder of the suite.
     pub fn folder(&self, turn: Turn) -> PathBuf {
-        format!("{}/{}/{}", folder::RUNS, self.entries[turn.member].folder, turn.repeat + 1).into()
+        format!("{}/{}/{}", RUNS, self.entries[turn.member].folder, turn.repeat + 1).into()
     }
 
     /// Takes the verdict of a run. `has_report`: its report is in its [folder](Self::folder).

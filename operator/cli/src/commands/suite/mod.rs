@@ -42,15 +42,15 @@ pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Ex
 
 /// The jobs, if none has a problem.
 async fn checked(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Vec<Job>> {
-    // First, so that no pipeline publishes an earlier report for a suite that is refused.
-    let cleared = args.report.as_deref().filter(|dir| dir.exists()).map_or(Ok(()), suite::prepare);
+    // A suite that is refused creates no folder.
+    let folder = args.report.as_deref().filter(|dir| dir.exists()).map_or(Ok(()), suite::check);
     if !files.requests.is_empty() {
         let count = files.requests.len();
         eprintln!("checking {count} experiment{}", if count == 1 { "" } else { "s" });
     }
     let mut plan = Plan::of(Some(target), args, files).await;
     plan.check(target, args).await;
-    plan.problems.note(cleared);
+    plan.problems.note(folder);
     plan.problems.refuse()?;
     args.report.as_deref().map_or(Ok(()), suite::prepare)?;
     Ok(plan.jobs)
