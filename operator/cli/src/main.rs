@@ -18,6 +18,7 @@ mod overrides;
 mod pod_agent;
 mod preflight;
 mod problem;
+mod report_folder;
 mod shutdown;
 mod tail;
 mod targets;
@@ -59,6 +60,9 @@ fn print_answer(answer: &clap::Error) -> ExitCode {
     if answer.use_stderr() {
         // It quotes the command line.
         eprint!("{answer}");
+        if let Err(error) = report_folder::withdraw_unparsed() {
+            eprintln!("error: {error}");
+        }
         return ExitCode::from(netsplit_plan::experiment::ExitCode::Usage as u8);
     }
     output::note(answer.print());
@@ -99,6 +103,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
 }
 
 fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
+    report_folder::withdraw(&command)?;
     shutdown::listen_as_first_process()?;
     match command {
         // These need no target.

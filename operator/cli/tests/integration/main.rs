@@ -6,4 +6,5 @@ mod common;
 mod docs;
 mod limits;
 mod output;
+mod refusals;
 mod terminal;

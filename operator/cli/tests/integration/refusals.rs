@@ -1,0 +1,40 @@
+//! What a refused command leaves behind, and which source its error names.
+
+use std::fs;
+
+use crate::common::Folder;
+
+/// Runs a command that must exit with code 2, and returns its errors.
+fn refused(folder: &Folder, line: &str) -> String {
+    let ended = folder.netsplit(line.split(' ')).output().unwrap();
+    let errors = String::from_utf8(ended.stderr).unwrap();
+    assert_eq!(ended.status.code(), Some(2), "{line}: {errors}");
+    errors
+}
+
+#[test]
+fn no_earlier_verdict_stays_in_the_report_folder() {
+    let folder = Folder::new();
+    folder.ok(["init"]);
+    let out = folder.path().join("out");
+    fs::create_dir_all(out.join("repeat")).unwrap();
+    fs::write(out.join("repeat/spec.yaml"), "kind: [").unwrap();
+    let passed = r#"{"experiment": "e", "testnet": "t", "verdict": {"phase": "Passed"}, "about": {}}"#;
+    for line in [
+        "run missing.yaml",
+        "run out/repeat/spec.yaml",
+        "run split-brain.yaml --set spec.nodes[validator].count=0",
+        "run split-brain.yaml --set spec.unknown=1",
+        "run split-brain.yaml --repeat 0",
+        "run split-brain.yaml --namespace lab",
+        "run split-brain.yaml missing.yaml",
+        "sweep missing.yaml --vary spec.links.latency=10ms..2s",
+        "explore missing.yaml",
+        "shrink missing.yaml",
+    ] {
+        fs::write(out.join("report.json"), passed).unwrap();
+        refused(&folder, &format!("{line} --report out"));
+        assert!(!out.join("report.json").exists(), "{line}");
+        assert!(out.join("repeat/spec.yaml").exists(), "{line}");
+    }
+}
