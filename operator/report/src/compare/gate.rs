@@ -4,7 +4,10 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
-use super::statistic::{Interval, LEAST_RUNS};
+use super::{
+    failures::Unmatched,
+    statistic::{Interval, LEAST_RUNS},
+};
 use crate::{figures::Kind, tally::Tally};
 
 /// How much worse figures may get: `10%` for all, or `recovery=50%` for those of one kind.
@@ -55,7 +58,7 @@ impl Gate<'_> {
 /// Serialized by name. Names are stable: add, never rename.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum Finding {
-    /// Worse by more than the threshold; of verdicts, a failure where there was none.
+    /// Worse by more than the threshold; for verdicts, a reason to fail that OLD never had.
     Regression,
     /// Not worse by more than the threshold.
     WithinThreshold,
@@ -67,6 +70,8 @@ pub enum Finding {
     /// Also if only some of the new runs lack it.
     MissingInNew,
     OnlyInNew,
+    /// Both sides fail, and the reports do not show whether they do for the same reasons.
+    FailuresNotComparable,
 }
 
 impl Finding {
@@ -80,12 +85,13 @@ impl Finding {
             Self::TooFewRuns => "too few runs to tell",
             Self::MissingInNew => "missing in NEW",
             Self::OnlyInNew => "only in NEW",
+            Self::FailuresNotComparable => "failures not comparable",
         }
     }
 
     /// Whether a regression may hide behind it.
     pub fn is_open(self) -> bool {
-        matches!(self, Self::TooFewRuns | Self::MissingInNew)
+        matches!(self, Self::TooFewRuns | Self::MissingInNew | Self::FailuresNotComparable)
     }
 
     /// To be within a threshold has to be shown, too: noise never passes a gate.
@@ -104,11 +110,13 @@ impl Finding {
         }
     }
 
-    /// A failure is proven by one run, so one is enough where the old runs had none.
-    pub(super) fn of_verdicts(old: &Tally, new: &Tally) -> Self {
+    /// A failure is proven by one run, so one is enough where no old run failed for that reason.
+    pub(super) fn of_verdicts(old: &Tally, new: &Tally, unmatched: &Unmatched) -> Self {
         let fails_more_often = new.failed * old.judged() > old.failed * new.judged();
-        if new.failed > 0 && old.failed == 0 && old.passed > 0 {
+        if !unmatched.new.is_empty() && old.judged() > 0 {
             Self::Regression
+        } else if !unmatched.uncertain.is_empty() {
+            Self::FailuresNotComparable
         } else if old.judged().min(new.judged()) < LEAST_RUNS
             || fails_more_often
             || is_judged_less_often(old, new)

@@ -1,5 +1,6 @@
 //! Two sets of runs side by side, by experiment: their verdicts, and each figure with its spread.
 
+mod failures;
 mod gate;
 mod read;
 mod show;
@@ -12,11 +13,12 @@ use std::collections::BTreeSet;
 use netsplit_plan::experiment::ExitCode;
 use serde::Serialize;
 
-pub use self::{gate::Threshold, read::Runs};
 use self::{
+    failures::{Failures, Unmatched},
     gate::{Finding, Gate},
     statistic::{Change, LEAST_RUNS},
 };
+pub use self::{gate::Threshold, read::Runs};
 use crate::{
     figures::{Figure, Kind, Spread},
     tally::{self, Measured, Tally},
@@ -37,6 +39,12 @@ struct Experiment {
     new: Option<Tally>,
     /// About its verdicts.
     finding: Finding,
+    /// The reasons for which it fails in NEW and never did in OLD.
+    #[serde(rename = "newFailures", skip_serializing_if = "Vec::is_empty")]
+    new_failures: Vec<String>,
+    /// The reasons for which it fails in NEW, where the reports do not show whether it did in OLD.
+    #[serde(rename = "uncertainFailures", skip_serializing_if = "Vec::is_empty")]
+    uncertain_failures: Vec<String>,
     figures: Vec<Compared>,
 }
 
@@ -71,9 +79,12 @@ impl Comparison {
     pub fn of(old: &Runs, new: &Runs, thresholds: &[Threshold]) -> Self {
         let gate = Gate(thresholds);
         let names: BTreeSet<&String> = old.all.keys().chain(new.all.keys()).collect();
+        let none = Failures::default();
         let experiment = |name: &String| {
+            let [old_failures, new_failures] =
+                [old, new].map(|side| side.failures.get(name).unwrap_or(&none));
             let [old, new] = [old, new].map(|side| side.all.get(name).map_or(&[][..], Vec::as_slice));
-            Experiment::of(name, old, new, gate)
+            Experiment::of(name, old, new, new_failures.unmatched_in(old_failures), gate)
         };
         let experiments: Vec<Experiment> = names.into_iter().map(experiment).collect();
         let decision = gate.is_asked().then(|| Decision::of(&experiments, gate, old.share_a_run(new)));
@@ -91,13 +102,19 @@ impl Comparison {
 }
 
 impl Experiment {
-    fn of(name: &str, old_runs: &[Measured], new_runs: &[Measured], gate: Gate<'_>) -> Self {
+    fn of(
+        name: &str,
+        old_runs: &[Measured],
+        new_runs: &[Measured],
+        unmatched: Unmatched,
+        gate: Gate<'_>,
+    ) -> Self {
         let tally =
             |runs: &[Measured]| (!runs.is_empty()).then(|| runs.iter().map(|run| run.ending).collect());
         let old: Option<Tally> = tally(old_runs);
         let new: Option<Tally> = tally(new_runs);
         let finding = match (&old, &new) {
-            (Some(old), Some(new)) => Finding::of_verdicts(old, new),
+            (Some(old), Some(new)) => Finding::of_verdicts(old, new, &unmatched),
             (Some(_), None) => Finding::MissingInNew,
             (None, _) => Finding::OnlyInNew,
         };
@@ -114,6 +131,8 @@ impl Experiment {
             old,
             new,
             finding,
+            new_failures: unmatched.new,
+            uncertain_failures: unmatched.uncertain,
             figures: figures.into_iter().map(compared).collect(),
         }
     }

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use super::failures::Failures;
 use crate::{
     suite,
     tally::{Ending, Measured},
@@ -23,6 +24,8 @@ const MAX_DEPTH: usize = 4;
 pub struct Runs {
     /// By the experiment's name.
     pub(super) all: BTreeMap<String, Vec<Measured>>,
+    /// By the experiment's name; absent if none of its runs failed.
+    pub(super) failures: BTreeMap<String, Failures>,
     /// The name and the start of each run: a copy of a report is no further run.
     seen: BTreeSet<(String, u64)>,
 }
@@ -73,6 +76,9 @@ impl Runs {
         let started_ms = outcome["startedMs"].as_u64();
         if started_ms.is_none_or(|started_ms| self.seen.insert((name.to_owned(), started_ms))) {
             self.all.entry(name.to_owned()).or_default().push(Measured::of(ending, outcome));
+            if ending == Ending::Failed {
+                self.failures.entry(name.to_owned()).or_default().add(outcome);
+            }
         }
         Ok(())
     }

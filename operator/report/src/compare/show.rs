@@ -92,7 +92,15 @@ impl Experiment {
     pub(super) fn why(&self) -> String {
         let (Some(old), Some(new)) = (self.old, self.new) else { return self.finding.words().to_owned() };
         if self.finding == Finding::Regression {
-            format!("it fails in NEW ({new}), and never did in OLD")
+            format!(
+                "it fails in NEW ({new}) for a reason that OLD never had: {}",
+                self.new_failures.join("; ")
+            )
+        } else if self.finding == Finding::FailuresNotComparable {
+            format!(
+                "it fails in NEW with {}, and the reports do not show whether OLD failed for the same reason",
+                self.uncertain_failures.join("; ")
+            )
         } else if self.has_enough_runs() && super::gate::is_judged_less_often(&old, &new) {
             format!("more of its runs prove nothing in NEW ({new}) than in OLD ({old})")
         } else if self.has_enough_runs() {

@@ -69,6 +69,50 @@ fn an_experiment_that_fails_more_often_than_it_did_is_not_passed() {
     assert_eq!(gated(&flaky, &side(["Failed"; 3]), &["10%"]), ExitCode::Invalid);
 }
 
+/// A failed run with two `log` expectations. `missed` is the one that was not met, if any.
+fn failed(code: &str, reason: &str, missed: Option<&str>, line: &str) -> Value {
+    let texts = ["log never `a`", missed.unwrap_or("log never `b`"), "log never `b`"];
+    let expectations = texts.map(|text| {
+        let (outcome, reason) = if Some(text) == missed { ("Failed", Some(code)) } else { ("Passed", None) };
+        json!({"text": text, "outcome": outcome, "reason": reason, "detail": ""})
+    });
+    json!({
+        "experiment": "split",
+        "verdict": {
+            "phase": "Failed", "expectations": expectations, "reasons": [reason], "reasonCodes": [code], "lastedMs": 1,
+        },
+        "logs": [{"node": "v-1", "lines": [line]}, {"node": "v-2", "lines": [line]}],
+    })
+}
+
+#[test]
+fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
+    let fork = |height: u32| failed("Fork", &format!("fork: at height {height}"), None, "");
+    let logged = |text| failed("LineLogged", "a line", Some(text), "");
+    let exit = |how: &str, line: &str| failed("NodeExited", how, None, line);
+    let crash = |line| exit("v-1 crashed in its shutdown, at 3.0 s: exited (101)", line);
+    let known = || crash("panicked at src/store.rs:3:9:");
+    let moved = exit("v-2 crashed in its shutdown, at 4.5 s: exited (101)", "panicked at src/store.rs:17:5:");
+    let midway = exit("v-1 exited during the run without a fault, at 3.0 s: exited (101)", "");
+    let without_codes = || run("Failed", None, 100.0);
+    for (what, old, new, code) in [
+        ("a fork in place of a crash", known(), fork(7), ExitCode::Failed),
+        ("a fork at another height", fork(7), fork(9), ExitCode::Passed),
+        ("the same panic in another build", known(), moved, ExitCode::Passed),
+        ("another panic", known(), crash("panicked at src/votes.rs:3:9:"), ExitCode::Failed),
+        ("the same status during the run", crash(""), midway, ExitCode::Failed),
+        ("the same expectation", logged("log never `a`"), logged("log never `a`"), ExitCode::Passed),
+        ("another expectation", logged("log never `a`"), logged("log never `b`"), ExitCode::Failed),
+        ("a changed expectation", logged("log never `a`"), logged("log never `c`"), ExitCode::Invalid),
+        ("a report without codes", without_codes(), fork(7), ExitCode::Invalid),
+    ] {
+        let olds = vec![old.clone(); 3];
+        assert_eq!(gated(&olds, &[old.clone(), old, new], &["50%"]), code, "{what}");
+    }
+    let invalid = run("Invalid", None, 100.0);
+    assert_eq!(gated(&[invalid], &[fork(7)], &["50%"]), ExitCode::Invalid, "OLD proves nothing");
+}
+
 #[test]
 fn a_kind_of_figure_has_its_own_threshold() {
     let old = passed(&[100.0; 3]);

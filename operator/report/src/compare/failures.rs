@@ -1,0 +1,98 @@
+//! Finds the reasons for which the new runs fail and the old ones never did. Pure.
+
+use netsplit_explore::{Failure, Symptom, Trial};
+use netsplit_plan::experiment::{Reason, Verdict};
+use serde::Deserialize as _;
+use serde_json::Value;
+
+/// The words by which a verdict says that a node crashed while it was being stopped.
+const IN_SHUTDOWN: &str = "in its shutdown";
+/// A source location follows these words.
+const RUST_PANIC: &str = "panicked at ";
+
+/// The ways in which the runs of one experiment failed. Two failures are the same if they are for `explore`: they
+/// have the same reason code, and the same expectation or the same exit status and crash message.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    /// Each appears once.
+    symptoms: Vec<Symptom>,
+    /// The texts of the expectations of the runs that failed.
+    expectations: Vec<String>,
+}
+
+/// The failures of NEW that OLD does not have, each as a title such as `Fork`.
+#[derive(Debug, Default)]
+pub(super) struct Unmatched {
+    /// OLD never failed in this way.
+    pub new: Vec<String>,
+    /// OLD may have failed in this way: a report has no reason codes, or the expectation was changed.
+    pub uncertain: Vec<String>,
+}
+
+impl Failures {
+    /// Adds a run that failed. `outcome` is its JSON, which any release may have written.
+    pub fn add(&mut self, outcome: &Value) {
+        let Ok(verdict) = Verdict::deserialize(&outcome["verdict"]) else {
+            self.insert(Symptom { reason: Reason::Unspecified, what: String::new() });
+            return;
+        };
+        let logs = outcome["logs"].as_array().into_iter().flatten();
+        let logs: Vec<(&str, Vec<String>)> = logs
+            .filter_map(|log| Some((log["node"].as_str()?, Vec::deserialize(&log["lines"]).ok()?)))
+            .collect();
+        let lines_of = |node: &str| logs.iter().find(|(name, _)| *name == node).map(|(_, lines)| &lines[..]);
+        if let Trial::Failed(failures) = Trial::of(&verdict).with_crash_messages(lines_of) {
+            for failure in failures {
+                self.insert(symptom_across_builds(failure));
+            }
+        }
+        self.expectations.extend(verdict.expectations.into_iter().map(|result| result.text));
+    }
+
+    fn insert(&mut self, symptom: Symptom) {
+        if !self.symptoms.contains(&symptom) {
+            self.symptoms.push(symptom);
+        }
+    }
+
+    /// Returns those of these failures that `old` does not have.
+    pub fn unmatched_in(&self, old: &Self) -> Unmatched {
+        let mut unmatched = Unmatched::default();
+        for symptom in self.symptoms.iter().filter(|symptom| !old.symptoms.contains(symptom)) {
+            let Symptom { reason, what } = symptom;
+            let title = if what.is_empty() { reason.to_string() } else { format!("{reason} ({what})") };
+            if old.may_have(symptom) {
+                unmatched.uncertain.push(title);
+            } else {
+                unmatched.new.push(title);
+            }
+        }
+        unmatched
+    }
+
+    /// Returns whether one of these failures may be the given one, although it is described differently.
+    fn may_have(&self, other: &Symptom) -> bool {
+        let is_changed_expectation = other.reason != Reason::NodeExited
+            && !self.expectations.iter().any(|text| text.starts_with(&other.what));
+        self.symptoms.iter().any(|own| {
+            [&own.reason, &other.reason].contains(&&Reason::Unspecified)
+                || (own.reason == other.reason && is_changed_expectation)
+        })
+    }
+}
+
+/// Adapts the symptom of a crash to a comparison of two builds. The line of a panic moves between builds, so only
+/// its file counts. A known crash in the shutdown must not hide one with the same status during the run.
+fn symptom_across_builds(failure: Failure) -> Symptom {
+    let Failure { mut symptom, detail, .. } = failure;
+    if symptom.reason == Reason::NodeExited {
+        if symptom.what.contains(RUST_PANIC) {
+            let length = symptom.what.trim_end_matches(|c: char| c.is_ascii_digit() || c == ':').len();
+            symptom.what.truncate(length);
+        }
+        if detail.contains(IN_SHUTDOWN) {
+            symptom.what = format!("{}, {IN_SHUTDOWN}", symptom.what);
+        }
+    }
+    symptom
+}
