@@ -56,7 +56,7 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
         };
         Some(mistake.at(
             &experiment.origin,
-            format!("Experiment/{}", experiment.name),
+            &format!("Experiment/{}", experiment.name),
             &format!("spec.expect[{index}]"),
         ))
     };
@@ -74,7 +74,7 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
 /// That of a testnet's `loadScript`.
 pub fn of_load_script(testnet: &Testnet, place: Place) -> Option<Problem> {
     let mistake = of_script("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
-    Some(mistake.at(&testnet.origin, format!("Testnet/{}", testnet.name), "spec"))
+    Some(mistake.at(&testnet.origin, &format!("Testnet/{}", testnet.name), "spec"))
 }
 
 struct Mistake {
@@ -83,16 +83,8 @@ struct Mistake {
 }
 
 impl Mistake {
-    fn at(self, origin: &Origin, document: String, within: &str) -> Problem {
-        let path = format!("{within}.{}", self.field);
-        Problem {
-            file: origin.file().to_owned(),
-            line: origin.line(&path),
-            column: None,
-            document,
-            path,
-            message: self.message,
-        }
+    fn at(self, origin: &Origin, document: &str, within: &str) -> Problem {
+        origin.problem(document, &format!("{within}.{}", self.field), self.message)
     }
 }
 

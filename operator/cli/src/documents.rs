@@ -242,7 +242,8 @@ pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBu
                 }
             }
             Err(error) if text.contains("Testnet") && text.contains(name) => {
-                let changed = if set.is_empty() { "" } else { " with --set" };
+                let options = Vec::from_iter(set.options()).join(" and ");
+                let changed = if set.is_empty() { String::new() } else { format!(" with {options}") };
                 let error = error.context(format!("{}{changed} has mistakes", path.display()));
                 if path.file_stem().is_some_and(|stem| stem == name) {
                     return Err(error);

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::local::LocalConfig;
+use netsplit_chains::Program;
 use netsplit_host::{
     disk,
     paths::{self, TestnetDir},
@@ -40,7 +41,34 @@ fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
     netsplit_spec::fits(Place::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;
-    wanted.iter().try_for_each(|program| programs::find_and_try(program, &config).map(drop))
+    wanted.iter().try_for_each(|program| {
+        let found = programs::find_and_try(program, &config).map(drop);
+        found.map_err(|error| with_source(testnet, program, error))
+    })
+}
+
+/// Adds the file and line, or the option, that names the program. A program that a bundled chain names has no such
+/// source, and neither has one whose path comes from an environment variable.
+fn with_source(testnet: &Testnet, program: &Program, error: anyhow::Error) -> anyhow::Error {
+    let is_set = |variable: &String| std::env::var_os(variable).is_some_and(|path| !path.is_empty());
+    if program.variable.as_ref().is_some_and(is_set) {
+        return error;
+    }
+    let name = program.name.as_str();
+    for (index, group) in testnet.nodes.iter().enumerate() {
+        if group.software.programs().any(|own| own == name) {
+            let field = if group.software.program.as_deref() == Some(name) { "program" } else { "sidecars" };
+            let document = format!("Testnet/{}", testnet.name);
+            let path = format!("spec.nodes[{index}].{field}");
+            return anyhow::anyhow!("{}", testnet.origin.problem(&document, &path, format!("{error:#}")));
+        }
+    }
+    match &testnet.declaration {
+        Some(chain) if program.path.is_some() && chain.command.split_whitespace().next() == Some(name) => {
+            error.context(chain.place_of("command"))
+        }
+        _ => error,
+    }
 }
 
 /// Passes if the free space is unknown.

@@ -5,12 +5,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::allowance::EXCEEDED;
+use crate::overrides::{self, Applied};
 
 /// One problem of a file or a document.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Problem {
     /// The file given to [`crate::parse`], or one that a document names; empty for specs that were not read
-    /// from a file. `--set` for the value of an [override](crate::Override).
+    /// from a file. For the value of an [override](crate::Override) it is the option, such as `--set`.
     pub file: String,
     /// From 1; absent for specs that were not read from a file.
     pub line: Option<u32>,
@@ -127,8 +128,8 @@ impl Origin {
         Self { lines: Arc::new(lines), ..self.clone() }
     }
 
-    pub(crate) fn with_overrides(&self, overrides: &[Arc<str>]) -> Self {
-        Self { overrides: overrides.into(), ..self.clone() }
+    pub(crate) fn with_overrides(&self, overrides: &[Applied]) -> Self {
+        Self { overrides: overrides.iter().map(|one| Arc::clone(&one.text)).collect(), ..self.clone() }
     }
 
     pub(crate) fn overrides(&self) -> &[Arc<str>] {
@@ -149,9 +150,35 @@ impl Origin {
         &self.file
     }
 
-    /// The line of a path, or of the nearest enclosing one: a missing field has no line.
+    /// The line of a path, or of the nearest enclosing one: a missing field has no line. The line may stand for
+    /// an option, so messages use [`Self::problem`] instead.
     pub fn line(&self, path: &str) -> Option<u32> {
         line_of(&self.lines, path)
+    }
+
+    /// Describes a problem with the value at `path`, and names the source of that value: its file and line, or
+    /// the option that set it. `document` is `kind/name`.
+    pub fn problem(&self, document: &str, path: &str, message: impl Into<String>) -> Problem {
+        self.problem_at(self.line(path), document, self.path_in_file(path), message.into())
+    }
+
+    pub(crate) fn problem_at(
+        &self,
+        line: Option<u32>,
+        document: &str,
+        path: String,
+        message: String,
+    ) -> Problem {
+        let option = line.and_then(overrides::option_at);
+        Problem {
+            file: option.unwrap_or(self.file()).to_owned(),
+            // Documents that were not read from text have line 0.
+            line: line.filter(|line| *line > 0 && option.is_none()),
+            column: None,
+            document: document.to_owned(),
+            path,
+            message,
+        }
     }
 }
 

@@ -1,10 +1,9 @@
 //! Collects the problems of one document, with their lines.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crate::allowance::Allowance;
-use crate::overrides;
+use crate::overrides::Applied;
 use crate::problem::{Origin, Problem, line_of};
 use crate::tree::TextProblem;
 use crate::units::clip;
@@ -61,8 +60,11 @@ impl Report {
         self.lines.entry(path.to_owned()).or_insert(line);
     }
 
-    pub fn record_overrides(&mut self, texts: &[Arc<str>]) {
-        self.origin = self.origin.with_overrides(texts);
+    pub fn record_overrides(&mut self, overrides: &[Applied]) {
+        self.origin = self.origin.with_overrides(overrides);
+        for one in overrides {
+            self.lines.extend(one.removed.iter().map(|path| (path.clone(), one.line)));
+        }
     }
 
     pub fn not_read(&mut self, path: &str) {
@@ -127,15 +129,6 @@ impl Report {
     }
 
     pub fn at(&mut self, line: Option<u32>, path: &str, message: impl Into<String>) {
-        let is_overridden = line == Some(overrides::LINE);
-        self.problems.push(Problem {
-            file: if is_overridden { overrides::SOURCE } else { self.origin.file() }.to_owned(),
-            // Documents that were not read from text have line 0.
-            line: line.filter(|line| *line > 0 && !is_overridden),
-            column: None,
-            document: self.document.clone(),
-            path: path.to_owned(),
-            message: message.into(),
-        });
+        self.problems.push(self.origin.problem_at(line, &self.document, path.to_owned(), message.into()));
     }
 }

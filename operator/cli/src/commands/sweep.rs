@@ -65,7 +65,7 @@ impl Variant {
         let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
         let read = || {
             let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;
-            let request = request::one(&args.experiment, &args.common.set.and(varied))?;
+            let request = request::one(&args.experiment, &args.common.set.and(varied.varied()))?;
             let testnet = request.locate(&[])?.testnet;
             request.ensure_overrides_used(Some(&testnet))?;
             request.validate(&testnet)?;

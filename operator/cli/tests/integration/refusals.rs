@@ -38,3 +38,38 @@ fn no_earlier_verdict_stays_in_the_report_folder() {
         assert!(out.join("repeat/spec.yaml").exists(), "{line}");
     }
 }
+
+#[test]
+fn an_error_names_the_option_or_the_line_that_a_value_comes_from() {
+    let folder = Folder::new();
+    folder.ok(["init"]);
+    let file = folder.path().join("quickstart.yaml");
+    let testnet = fs::read_to_string(file).unwrap();
+    fs::write(folder.path().join("own.yaml"), testnet.replace("count: 4", "program: ./missing")).unwrap();
+    let line = testnet.lines().position(|line| line.contains("count: 4")).unwrap() + 1;
+    for (command, expected) in [
+        (
+            "validate quickstart.yaml --set spec.loadScript.run=./missing",
+            "--set: Testnet/quickstart: spec.loadScript.run: there is no program",
+        ),
+        (
+            "run split-brain.yaml --repeat 1 --set spec.nodes[validator].program=./missing",
+            "--set: Testnet/quickstart: spec.nodes[0].program: there is no program",
+        ),
+        (
+            "run split-brain.yaml --repeat 1 -f own.yaml",
+            &format!("own.yaml:{line}: Testnet/quickstart: spec.nodes[0].program: there is no program"),
+        ),
+        (
+            "sweep split-brain.yaml --vary spec.nodes[validator].count=4..1000000",
+            "--vary: Testnet/quickstart: spec.nodes[0].count",
+        ),
+        (
+            "sweep split-brain.yaml --vary spec.nodes[other].count=1..4",
+            "--vary spec.nodes[other].count=1 changes",
+        ),
+    ] {
+        let errors = refused(&folder, command);
+        assert!(errors.contains(expected), "{command}: {errors}");
+    }
+}

@@ -1,106 +1,130 @@
 //! Sets a value in a tree.
 
-use super::{
-    LINE,
-    path::{Items, Step},
-};
+use super::path::{Items, Step};
 use crate::{
     read::document::field,
     tree::{Entry, Node, Value},
 };
 
-/// Gives all parts of a value the line of overrides.
-pub(super) fn mark(node: &mut Node) {
-    node.line = LINE;
+/// Gives all parts of a value the line that stands for its option.
+pub(super) fn mark(node: &mut Node, line: u32) {
+    node.line = line;
     match &mut node.value {
         Value::Null | Value::Scalar { .. } => {}
-        Value::List(items) => items.iter_mut().for_each(mark),
+        Value::List(items) => items.iter_mut().for_each(|item| mark(item, line)),
         Value::Map(entries) => {
             for entry in entries {
-                entry.line = LINE;
-                mark(&mut entry.value);
+                entry.line = line;
+                mark(&mut entry.value, line);
             }
         }
     }
 }
 
-/// Returns whether the path leads anywhere; if not, nothing is changed.
-pub(super) fn set(node: &mut Node, steps: &[Step], value: &Node) -> bool {
-    match steps.split_first() {
-        None => {
-            node.clone_from(value);
-            true
-        }
-        Some((Step::Field(name), rest)) => set_field(node, name, rest, value),
-        Some((Step::Items(wanted), rest)) => set_items(node, wanted, rest, value),
-    }
+/// Returns the paths of the fields that were removed and of the lists that were emptied. Returns `None`, and
+/// changes nothing, if the path leads nowhere.
+pub(super) fn set(document: &mut Node, steps: &[Step], value: &Node) -> Option<Vec<String>> {
+    let mut setter = Setter { value, removed: Vec::new() };
+    setter.set(document, "", steps).then_some(setter.removed)
 }
 
-fn set_field(node: &mut Node, name: &str, rest: &[Step], value: &Node) -> bool {
-    if matches!(node.value, Value::List(_)) {
-        return false;
-    }
-    if let Value::Map(entries) = &mut node.value
-        && let Some(place) = entries.iter().position(|entry| entry.key == name)
-    {
-        match (rest, &value.value) {
-            ([], Value::Null) => drop(entries.remove(place)),
-            ([], _) => entries[place] = entry(name, value.clone()),
-            _ => return set(&mut entries[place].value, rest, value),
-        }
-        return true;
-    }
-    let mut added = Node { line: LINE, value: Value::Null };
-    if !set(&mut added, rest, value) {
-        return false;
-    }
-    match &mut node.value {
-        // What was to be removed is not there.
-        _ if matches!(value.value, Value::Null) => {}
-        Value::Map(entries) => entries.push(entry(name, added)),
-        // Nothing, or a word such as `topology: mesh`, which the longer form replaces.
-        _ => *node = Node { line: LINE, value: Value::Map(vec![entry(name, added)]) },
-    }
-    true
+/// Each method takes a node with its path, and returns whether the steps lead anywhere from there.
+struct Setter<'a> {
+    value: &'a Node,
+    removed: Vec<String>,
 }
 
-fn set_items(node: &mut Node, wanted: &Items, rest: &[Step], value: &Node) -> bool {
-    let Value::List(items) = &mut node.value else { return false };
-    let mut is_reached = false;
-    // From the end, so that a removal moves no item that is still to be looked at.
-    for place in (0..items.len()).rev() {
-        let is_meant = match wanted {
-            Items::At(meant) => place == *meant,
-            Items::Named(name) => name_of(&items[place]) == Some(name),
-            Items::All => true,
+impl Setter<'_> {
+    fn removes(&self) -> bool {
+        matches!(self.value.value, Value::Null)
+    }
+
+    fn set(&mut self, node: &mut Node, path: &str, steps: &[Step]) -> bool {
+        match steps.split_first() {
+            None => {
+                node.clone_from(self.value);
+                true
+            }
+            Some((Step::Field(name), rest)) => self.set_field(node, path, name, rest),
+            Some((Step::Items(wanted), rest)) => self.set_items(node, path, wanted, rest),
+        }
+    }
+
+    fn set_field(&mut self, node: &mut Node, path: &str, name: &str, rest: &[Step]) -> bool {
+        if matches!(node.value, Value::List(_)) {
+            return false;
+        }
+        let path = if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+        let line = self.value.line;
+        let entry = |value| Entry { key: name.to_owned(), line, value };
+        if let Value::Map(entries) = &mut node.value
+            && let Some(place) = entries.iter().position(|entry| entry.key == name)
+        {
+            match rest {
+                [] if self.removes() => {
+                    entries.remove(place);
+                    self.removed.push(path);
+                }
+                [] => entries[place] = entry(self.value.clone()),
+                _ => return self.set(&mut entries[place].value, &path, rest),
+            }
+            return true;
+        }
+        let mut added = Node { line, value: Value::Null };
+        if !self.set(&mut added, &path, rest) {
+            return false;
+        }
+        match &mut node.value {
+            // What was to be removed is not there.
+            _ if self.removes() => {}
+            Value::Map(entries) => entries.push(entry(added)),
+            // Nothing, or a word such as `topology: mesh`, which the longer form replaces.
+            _ => *node = Node { line, value: Value::Map(vec![entry(added)]) },
+        }
+        true
+    }
+
+    fn set_items(&mut self, node: &mut Node, path: &str, wanted: &Items, rest: &[Step]) -> bool {
+        let Value::List(items) = &mut node.value else { return false };
+        let mut is_reached = false;
+        // From the end, so that a removal moves no item that is still to be looked at.
+        for place in (0..items.len()).rev() {
+            let is_meant = match wanted {
+                Items::At(meant) => place == *meant,
+                Items::Named(name) => name_of(&items[place]) == Some(name),
+                Items::All => true,
+            };
+            if !is_meant {
+                continue;
+            }
+            if rest.is_empty() && self.removes() {
+                items.remove(place);
+                is_reached = true;
+            } else {
+                is_reached |= self.set_item(&mut items[place], &format!("{path}[{place}]"), rest);
+            }
+        }
+        if is_reached && items.is_empty() {
+            self.removed.push(path.to_owned());
+        }
+        is_reached
+    }
+
+    /// A word stands for a map, as `- agreement` does for `- agreement: {}`. A field is added beside it: in its
+    /// place, it would take an expectation away in silence.
+    fn set_item(&mut self, item: &mut Node, path: &str, rest: &[Step]) -> bool {
+        let (Value::Scalar { text, .. }, [Step::Field(_), ..]) = (&item.value, rest) else {
+            return self.set(item, path, rest);
         };
-        if !is_meant {
-            continue;
+        let line = item.line;
+        let word = Entry { key: text.clone(), line, value: Node { line, value: Value::Map(Vec::new()) } };
+        let mut longer = Node { line, value: Value::Map(vec![word]) };
+        let is_reached = self.set(&mut longer, path, rest);
+        if is_reached {
+            *item = longer;
         }
-        if rest.is_empty() && matches!(value.value, Value::Null) {
-            items.remove(place);
-            is_reached = true;
-        } else {
-            is_reached |= set_item(&mut items[place], rest, value);
-        }
+        is_reached
     }
-    is_reached
-}
-
-/// A word stands for a map, as `- agreement` does for `- agreement: {}`. A field is added beside it: in its place,
-/// it would take an expectation away in silence.
-fn set_item(item: &mut Node, rest: &[Step], value: &Node) -> bool {
-    let (Value::Scalar { text, .. }, [Step::Field(_), ..]) = (&item.value, rest) else {
-        return set(item, rest, value);
-    };
-    let line = item.line;
-    let word = Entry { key: text.clone(), line, value: Node { line, value: Value::Map(Vec::new()) } };
-    let mut longer = Node { line, value: Value::Map(vec![word]) };
-    let is_reached = set(&mut longer, rest, value);
-    if is_reached {
-        *item = longer;
-    }
-    is_reached
 }
 
 /// Its `name`; else its only field, as of an expectation; else the word that it is.
@@ -110,8 +134,4 @@ fn name_of(item: &Node) -> Option<&String> {
         Value::Map(entries) if entries.len() == 1 => Some(&entries[0].key),
         Value::Null | Value::List(_) | Value::Map(_) => None,
     }
-}
-
-fn entry(name: &str, value: Node) -> Entry {
-    Entry { key: name.to_owned(), line: LINE, value }
 }

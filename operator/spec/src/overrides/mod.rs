@@ -11,15 +11,26 @@ use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc};
 
 use self::path::Step;
 use crate::{
-    Declaration, Document, Files, Origin, Problems, files, parse,
+    Declaration, Document, Files, Origin, Problem, Problems, files, parse,
     read::document::Kind,
     tree::{self, Node, Value},
 };
 
-/// The line of all that an override has put into a tree. No file is that long.
+/// The line of all that `--set` has put into a tree. No file is that long.
 pub(crate) const LINE: u32 = u32::MAX;
 /// What a problem on that line names in place of a file.
 pub(crate) const SOURCE: &str = "--set";
+/// The line of the value that a sweep varies.
+const VARIED_LINE: u32 = LINE - 1;
+
+/// Returns the option that this line stands for, or `None` for a real line of a file.
+pub(crate) fn option_at(line: u32) -> Option<&'static str> {
+    match line {
+        LINE => Some(SOURCE),
+        VARIED_LINE => Some("--vary"),
+        _ => None,
+    }
+}
 
 /// One field and its value, parsed from `PATH=VALUE`. Some kind of document has the field.
 ///
@@ -61,6 +72,31 @@ impl fmt::Display for Override {
 }
 
 impl Override {
+    /// Marks the value as coming from `--vary`, so that problems name that option instead of `--set`.
+    #[must_use]
+    pub fn varied(mut self) -> Self {
+        apply::mark(&mut self.value, VARIED_LINE);
+        self
+    }
+
+    /// The command-line option that the value comes from.
+    pub fn option(&self) -> &'static str {
+        option_at(self.value.line).unwrap_or(SOURCE)
+    }
+
+    /// Returns whether it sets something within the value at this path of a problem. Only the names of fields are
+    /// compared, since an override may select items by name.
+    fn is_within(&self, path: &str) -> bool {
+        let mut own = self.steps.iter().filter_map(|step| match step {
+            Step::Field(name) => Some(name.as_str()),
+            Step::Items(_) => None,
+        });
+        let fields = path.split('.').map(|part| part.split_once('[').map_or(part, |(field, _)| field));
+        // In a list of documents the path begins with the item.
+        let mut fields = fields.skip_while(|field| *field == "items");
+        fields.all(|field| own.next() == Some(field)) && own.next().is_some()
+    }
+
     /// Whether an experiment has the field. If not, it is about a testnet or its chain.
     pub fn is_for_experiments(&self) -> bool {
         self.kinds.contains(&Kind::Experiment)
@@ -104,7 +140,7 @@ fn yaml(text: &str) -> Result<Node, String> {
     let Ok([mut node]) = <[Node; 1]>::try_from(documents) else {
         return Err("the value is several YAML documents: write one".to_owned());
     };
-    apply::mark(&mut node);
+    apply::mark(&mut node, LINE);
     Ok(node)
 }
 
@@ -121,13 +157,28 @@ impl FromIterator<Override> for Overrides {
 /// A document's tree after the overrides.
 pub(crate) struct Overridden {
     pub node: Node,
-    /// The texts of those that have reached it.
-    pub by: Vec<Arc<str>>,
+    /// The overrides that have reached it.
+    pub by: Vec<Applied>,
+}
+
+/// An override that has reached a document.
+pub(crate) struct Applied {
+    pub text: Arc<str>,
+    /// The line that stands for its option.
+    pub line: u32,
+    /// The paths of the fields that it removed and of the lists that it emptied. They have no node left that
+    /// could carry the line.
+    pub removed: Vec<String>,
 }
 
 impl Overrides {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The command-line options that the overrides come from.
+    pub fn options(&self) -> BTreeSet<&'static str> {
+        self.0.iter().map(Override::option).collect()
     }
 
     /// Like [`parse_with`](crate::parse_with), with each field set in each document whose kind has it. A document
@@ -139,7 +190,31 @@ impl Overrides {
         files: &Files,
         chains: &[Arc<Declaration>],
     ) -> Result<Vec<Document>, Problems> {
-        parse::parse(text, file, Some(parse::Beside { files, chains, overrides: self }))
+        let parse = |overrides| parse::parse(text, file, Some(parse::Beside { files, chains, overrides }));
+        let none = Self::default();
+        parse(self).map_err(|problems| {
+            if self.is_empty() || parse(&none).is_err() {
+                return problems;
+            }
+            Problems::of(problems.iter().map(|problem| self.blamed_for(problem.clone(), file)).collect())
+        })
+    }
+
+    /// Names the option in a problem of a file that is valid without the overrides. A problem of a list or a map that
+    /// an override has changed is the option's. Any other one keeps its line, since its value is in the file and
+    /// only conflicts with the option.
+    fn blamed_for(&self, mut problem: Problem, file: &str) -> Problem {
+        if problem.file != file || problem.line.is_none() {
+            return problem;
+        }
+        if let Some(cause) = self.0.iter().rfind(|one| one.is_within(&problem.path)) {
+            cause.option().clone_into(&mut problem.file);
+            problem.line = None;
+        } else {
+            let options = Vec::from_iter(self.options()).join(" and ");
+            problem.message = format!("{} (only with {options})", problem.message);
+        }
+        problem
     }
 
     /// The [`named_files`](crate::named_files) of the text with these overrides.
@@ -163,8 +238,8 @@ impl Overrides {
         for one in self.0.iter().filter(|one| one.kinds.contains(&kind)) {
             let changed =
                 changed.get_or_insert_with(|| Overridden { node: document.clone(), by: Vec::new() });
-            if apply::set(&mut changed.node, &one.steps, &one.value) {
-                changed.by.push(Arc::clone(&one.text));
+            if let Some(removed) = apply::set(&mut changed.node, &one.steps, &one.value) {
+                changed.by.push(Applied { text: Arc::clone(&one.text), line: one.value.line, removed });
             }
         }
         changed

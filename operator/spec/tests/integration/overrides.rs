@@ -76,6 +76,44 @@ fn a_wrong_value_is_blamed_on_the_override_and_not_on_a_line_of_the_file() {
 }
 
 #[test]
+fn a_removed_value_is_blamed_on_the_override() {
+    for text in ["spec.testnet=null", "spec.nodes[old].role=null", "spec.faults[first].kill[0]=null"] {
+        let problems = read(FILE, &[text]).unwrap_err().to_string();
+        assert!(problems.starts_with("--set: "), "{text}: {problems}");
+    }
+}
+
+#[test]
+fn a_problem_that_only_an_override_causes_names_the_option() {
+    let problems = |text: &str, set| read(text, &[set]).unwrap_err().to_string();
+    let no_nodes = problems(FILE, "spec.nodes[*].count=0");
+    assert!(no_nodes.starts_with("--set: Testnet/net: spec.nodes: "), "{no_nodes}");
+    let conflict = problems(FILE, "spec.nodes[old].count=1");
+    assert!(conflict.starts_with("f.yaml:16: ") && conflict.ends_with("(only with --set)"), "{conflict}");
+    let own = problems(&FILE.replace("role: validator", "role: full"), "spec.nodes[old].count=4");
+    assert!(own.starts_with("f.yaml:7: ") && !own.contains("--set"), "{own}");
+}
+
+#[test]
+fn a_varied_value_is_blamed_on_its_own_option() {
+    let varied = "spec.consensus.bft.blockTime=fast".parse::<Override>().unwrap().varied();
+    let all: Overrides = ["spec.baseline=soon".parse().unwrap(), varied].into_iter().collect();
+    let problems = all.parse(FILE, "f.yaml", &Files::new(), &[]).unwrap_err();
+    let sources: Vec<_> =
+        problems.iter().map(|one| (one.file.as_str(), one.line, one.path.as_str())).collect();
+    assert_eq!(sources, [("--set", None, "spec.baseline"), ("--vary", None, "spec.consensus.bft.blockTime")]);
+}
+
+#[test]
+fn a_problem_that_is_found_after_reading_names_the_source_of_its_value() {
+    let documents = read(FILE, &["spec.nodes[new].count=2"]).unwrap();
+    let Document::Testnet(testnet) = &documents[0] else { panic!() };
+    let problem = |path| testnet.origin.problem("Testnet/net", path, "wrong").to_string();
+    assert_eq!(problem("spec.nodes[0].count"), "f.yaml:7: Testnet/net: spec.nodes[0].count: wrong");
+    assert_eq!(problem("spec.nodes[1].count"), "--set: Testnet/net: spec.nodes[1].count: wrong");
+}
+
+#[test]
 fn no_expectation_is_replaced_in_silence() {
     let problems = read(FILE, &["spec.expect[0].progress.within=5s"]).unwrap_err().to_string();
     assert!(problems.contains("has several expectations"), "{problems}");
