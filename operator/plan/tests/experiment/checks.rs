@@ -210,9 +210,14 @@ fn zero_is_a_value_and_a_missing_series_is_none() {
 #[test]
 fn always_is_about_each_sample_and_excuses_only_a_held_node() {
     let always = "metric: {series: errors, atMost: 0, when: always}";
-    let spike = |now| Some(vec![f64::from(now == 9_000)]);
-    fails(&run(always, samples(spike)), Reason::MetricOutOfBounds, "at 9.00s");
-    passes(&run("metric: {series: errors, atMost: 0}", samples(spike)), "0 on");
+    let spike = |now| {
+        let values = Ok(vec![SeriesValue { series: "errors".to_owned(), value: f64::from(now == 9_000) }]);
+        let mut all = samples(|_| Some(vec![0.0]))(now);
+        all[0] = Checked::Sample(Sample { node: 0, at_ms: EPOCH + now, values });
+        all
+    };
+    fails(&run(always, spike), Reason::MetricOutOfBounds, "validator-0 at 9.00s");
+    passes(&run("metric: {series: errors, atMost: 0}", spike), "0 on");
     let restarts = |now| match now {
         5_000..8_200 => None,
         8_200..9_000 => Some(vec![]),
@@ -224,6 +229,16 @@ fn always_is_about_each_sample_and_excuses_only_a_held_node() {
     let other = |now| vec![Checked::Sample(Sample { node: 0, at_ms: EPOCH + now, values: Ok(Vec::new()) })];
     let once = move |now| if now == 9_000 { other(now) } else { samples(|_| Some(vec![0.0]))(now) };
     is_invalid(&run(always, once), Reason::SeriesMissing, "validator-0");
+}
+
+/// validator-3 is seen running again at 8.6 s.
+#[test]
+fn always_gives_a_restarted_node_five_seconds_to_return_to_its_bounds() {
+    let always = "metric: {series: errors, atMost: 0, when: always}";
+    let returns = |now| Some(vec![f64::from((8_200..13_400).contains(&now))]);
+    passes(&run(always, samples(returns)), "0 on 6 nodes");
+    let stays_outside = |now| Some(vec![f64::from(now >= 8_200)]);
+    fails(&run(always, samples(stays_outside)), Reason::MetricOutOfBounds, "validator-3 at 13.6s");
 }
 
 /// `own` gets the time, and is the answer of validator-3.

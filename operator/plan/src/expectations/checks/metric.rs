@@ -31,6 +31,9 @@ struct Sampled {
     good_ms: Option<u64>,
     /// The last step at which a fault held it.
     held_ms: Option<u64>,
+    /// When its last sample was taken that was out of bounds, but excused by a fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    excused_ms: Option<u64>,
     /// Why it has given no good sample since.
     trouble: Option<Problem>,
 }
@@ -50,7 +53,13 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
 
 impl Metric {
     pub fn new(wanted: &ValidMetric) -> Self {
-        let sampled = |node: &NodeIndex| Sampled { node: *node, good_ms: None, held_ms: None, trouble: None };
+        let sampled = |node: &NodeIndex| Sampled {
+            node: *node,
+            good_ms: None,
+            held_ms: None,
+            excused_ms: None,
+            trouble: None,
+        };
         Self {
             at_least: wanted.at_least,
             at_most: wanted.at_most,
@@ -82,8 +91,8 @@ impl Metric {
             if step.due_ms.is_some() && sampled.good_ms >= step.due_ms {
                 continue;
             }
-            let unsampled_ms =
-                record.now_ms.saturating_sub(sampled.good_ms.max(sampled.held_ms).unwrap_or(0).max(from_ms));
+            let last_ms = sampled.good_ms.max(sampled.held_ms).max(sampled.excused_ms);
+            let unsampled_ms = record.now_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
             if unsampled_ms <= UNSAMPLED_MS {
                 is_whole = false;
             } else if self.lack.is_none() {
@@ -103,7 +112,16 @@ impl Metric {
         let name = record.nodes.name(sample.node);
         let at = seconds(sample.at_ms.saturating_sub(record.started_ms));
         let values = sample.values.as_deref().unwrap_or_default();
-        if let Some(SeriesValue { series, value }) = values.iter().find(|one| self.is_outside(one.value)) {
+        let outside = values.iter().find(|one| self.is_outside(one.value));
+        let sampled = self.nodes.iter_mut().find(|sampled| sampled.node == sample.node)?;
+        // A node that has just been started or resumed may serve metrics before they are complete or normal.
+        let is_starting = sampled.held_ms.is_some_and(|held_ms| sample.at_ms <= held_ms + UNSAMPLED_MS);
+        if let Some(SeriesValue { series, value }) = outside {
+            if is_starting {
+                // This is no good sample, so a run cannot end on it.
+                sampled.excused_ms = Some(sample.at_ms);
+                return None;
+            }
             // A counter has the whole run in it.
             let detail = format!("{series} was {value} on {name} at {at}");
             return Some(Finding::missed(Reason::MetricOutOfBounds, detail, record.so_far()));
@@ -113,7 +131,6 @@ impl Metric {
             self.highest = Some(Bound(self.highest.map_or(value, |highest| highest.0.max(value))));
         }
         let missing = |text| Some(Problem::new(Reason::SeriesMissing, text));
-        let sampled = self.nodes.iter_mut().find(|sampled| sampled.node == sample.node)?;
         sampled.trouble = match (&sample.values, values.iter().find(|one| one.value.is_nan())) {
             (Err(why), _) => {
                 Some(Problem::new(Reason::NodeNotWatched, format!("{name} gave no metrics: {why}")))
@@ -122,8 +139,6 @@ impl Metric {
             (Ok(_), None) if values.is_empty() => missing(format!("{name} had no such series at {at}")),
             (Ok(_), None) => None,
         };
-        // A node that has just been started may serve metrics before it has all of them.
-        let is_starting = sampled.held_ms.is_some_and(|held_ms| sample.at_ms <= held_ms + UNSAMPLED_MS);
         match &sampled.trouble {
             None => sampled.good_ms = sampled.good_ms.max(Some(sample.at_ms)),
             Some(trouble) if trouble.reason == Reason::SeriesMissing && !is_starting => {
