@@ -63,6 +63,8 @@ pub enum Answer {
         shown: String,
         digest: String,
     },
+    /// `null`, an empty text, or a list or map of nothing else. The text is the error to show for it.
+    Empty(String),
     /// Why it has no value, though the node answered.
     Unusable(String),
     Unanswered(String),

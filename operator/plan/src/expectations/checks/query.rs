@@ -56,7 +56,9 @@ impl Query {
         }
         let lack = |(name, answer): &(&str, &Answer)| match answer {
             Answer::Unanswered(why) => Some(Finding::lacks(Reason::NodeNotWatched, why.as_str())),
-            Answer::Unusable(why) => Some(Finding::lacks(Reason::AnswerUnusable, why.as_str())),
+            Answer::Empty(why) | Answer::Unusable(why) => {
+                Some(Finding::lacks(Reason::AnswerUnusable, why.as_str()))
+            }
             Answer::Value { shown, .. } if !self.is_compared => Some(Finding::lacks(
                 Reason::AnswerUnusable,
                 format!("it gives {shown} on {name}, not true or false"),
@@ -78,7 +80,7 @@ fn shown(answer: &Answer) -> Option<String> {
     match answer {
         Answer::Truth(truth) => Some(truth.to_string()),
         Answer::Value { shown, .. } => Some(shown.clone()),
-        Answer::Unusable(_) | Answer::Unanswered(_) => None,
+        Answer::Empty(_) | Answer::Unusable(_) | Answer::Unanswered(_) => None,
     }
 }
 
@@ -92,6 +94,8 @@ fn difference(answers: &[(&str, &Answer)]) -> Option<String> {
     let mut values =
         answers.iter().filter(|(_, answer)| matches!(answer, Answer::Truth(_) | Answer::Value { .. }));
     let (first, one) = values.next()?;
-    let (second, other) = values.find(|(_, other)| other != one)?;
-    Some(format!("{first} gives {}, and {second} gives {}", shown(one)?, shown(other)?))
+    let empty = || answers.iter().find(|(_, answer)| matches!(answer, Answer::Empty(_)));
+    let (second, other) = values.find(|(_, other)| other != one).or_else(empty)?;
+    let other = shown(other).unwrap_or_else(|| "an empty value".to_owned());
+    Some(format!("{first} gives {}, and {second} gives {other}", shown(one)?))
 }
