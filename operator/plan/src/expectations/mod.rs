@@ -26,10 +26,10 @@ pub(crate) use self::{
 };
 use self::{
     anonymity::Anonymity, converge::Converge, download::Download, forks::Forks, honest_peer::HonestPeer,
-    progress::Progress, recover::Recover, stall::Stall,
+    progress::Progress, recover::Recover, ruling::Ruling, stall::Stall,
 };
 use crate::experiment::{
-    ExpectationResult, Observed, Outcome, Reason,
+    ExpectationResult, Observed, Outcome, Problem, Reason,
     agreement::Conflict,
     nodes::{Fresh, Nodes},
     record::Record,
@@ -42,6 +42,9 @@ pub(crate) struct Judge {
     text: String,
     rule: Rule,
     pub result: Option<ExpectationResult>,
+    /// The time of the miss, if the result is not Passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    missed_at_ms: Option<u64>,
 }
 
 /// Times are milliseconds; `fault` is an index into the list of faults.
@@ -98,7 +101,7 @@ impl Judge {
                 (throughput::text(at_least), Rule::Throughput { at_least })
             }
         };
-        Self { text, rule, result: None }
+        Self { text, rule, result: None, missed_at_ms: None }
     }
 
     /// `NotJudged` if the run ended first.
@@ -178,8 +181,34 @@ impl Judge {
             Rule::Latency(limits) => latency::judge(record, limits),
             Rule::Throughput { at_least } => throughput::judge(record, *at_least),
         };
-        self.result = ruling.map(|ruling| ruling.of(&self.text));
+        self.decide(ruling, record.now_ms);
         self.result.is_some()
+    }
+
+    fn decide(&mut self, ruling: Option<Ruling>, now_ms: u64) {
+        self.missed_at_ms = ruling.as_ref().and_then(|ruling| ruling.missed_at_ms(now_ms));
+        self.result = ruling.map(|ruling| ruling.of(&self.text));
+    }
+
+    /// For a run that ends early: fails an expectation that waits for the end, but was missed by this time.
+    pub fn fail_if_missed_by(&mut self, record: &Record<'_>, by_ms: u64) {
+        if let Rule::Progress(progress) = &self.rule {
+            let is_in_time = |ruling: &Ruling| ruling.missed_at_ms(record.now_ms) <= Some(by_ms);
+            self.decide(progress.failure_so_far(record).filter(is_in_time), record.now_ms);
+        }
+    }
+
+    /// Makes a failure Invalid if it happened after the time from which this problem may have existed.
+    pub fn invalidate_after(&mut self, since_ms: u64, problem: &Problem) {
+        let is_later = self.missed_at_ms.is_none_or(|at_ms| at_ms > since_ms);
+        if let Some(result) = &mut self.result
+            && result.outcome == Outcome::Failed
+            && is_later
+        {
+            result.outcome = Outcome::Invalid;
+            result.reason = Some(problem.reason.clone());
+            result.detail = format!("{}; {}", problem.text, result.detail);
+        }
     }
 
     /// A violation fails the run at once, in every phase.

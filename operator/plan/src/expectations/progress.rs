@@ -73,22 +73,34 @@ impl Progress {
         if !record.at_end {
             return None;
         }
-        let (longest_ms, ended_ms) = self.longest;
         let open = Self::open_pause(record);
+        self.worst_miss(record, Some(open)).or_else(|| {
+            let pause_ms = self.longest.0.max(open.most.lasts_ms());
+            let detail = format!("the longest pause was {}", seconds(pause_ms));
+            Some(Ruling::passed_with(record, &[Need::Streams], detail, Some(pause_ms)))
+        })
+    }
+
+    /// The miss that is already certain when a run ends early.
+    pub fn failure_so_far(&self, record: &Record<'_>) -> Option<Ruling> {
+        let is_overdue = |open: &Pause| open.least_ms > self.within_ms + REPORT_GRACE_MS;
+        let open = Some(Self::open_pause(record)).filter(is_overdue);
+        self.worst_miss(record, open).filter(Ruling::has_failed)
+    }
+
+    /// The longest pause above the limit that has no excuse, or else the longest that has one.
+    fn worst_miss(&self, record: &Record<'_>, open: Option<Pause>) -> Option<Ruling> {
+        let (longest_ms, ended_ms) = self.longest;
         let mut misses = self.misses.clone();
         if misses.is_empty() {
             // An earlier release has stored only the longest.
             misses.push(Pause { most: Span::new(ended_ms - longest_ms, ended_ms), least_ms: longest_ms });
         }
-        misses.push(open);
+        misses.extend(open);
         misses.retain(|pause| pause.most.lasts_ms() > self.within_ms);
         misses.sort_by_key(|miss| Reverse(miss.least_ms));
         let rulings = misses.into_iter().map(|pause| self.missed(record, pause));
-        rulings.min_by_key(|ruling| !ruling.has_failed()).or_else(|| {
-            let pause_ms = longest_ms.max(open.most.lasts_ms());
-            let detail = format!("the longest pause was {}", seconds(pause_ms));
-            Some(Ruling::passed_with(record, &[Need::Streams], detail, Some(pause_ms)))
-        })
+        rulings.min_by_key(|ruling| !ruling.has_failed())
     }
 
     fn missed(&self, record: &Record<'_>, Pause { most: pause, least_ms }: Pause) -> Ruling {
@@ -103,5 +115,6 @@ impl Progress {
         }
         let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
         Ruling::missed(record, pause, Reason::NoBlockFinalized, detail, Some(pause.lasts_ms()))
+            .missed_at(pause.to_ms.saturating_sub(least_ms - self.within_ms))
     }
 }

@@ -13,11 +13,19 @@ pub(super) struct Ruling {
     reason: Option<Reason>,
     detail: String,
     measured_ms: Option<u64>,
+    /// When the expectation was missed, if that was before this ruling.
+    missed_at_ms: Option<u64>,
 }
 
 impl Ruling {
     pub fn passed(_: Evidence, detail: impl Into<String>, measured_ms: Option<u64>) -> Self {
-        Self { outcome: Outcome::Passed, reason: None, detail: detail.into(), measured_ms }
+        Self {
+            outcome: Outcome::Passed,
+            reason: None,
+            detail: detail.into(),
+            measured_ms,
+            missed_at_ms: None,
+        }
     }
 
     /// Passed, or Invalid if the record lacks one of these.
@@ -33,7 +41,13 @@ impl Ruling {
     }
 
     pub fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
-        Self { outcome: Outcome::Invalid, reason: Some(reason), detail: detail.into(), measured_ms: None }
+        Self {
+            outcome: Outcome::Invalid,
+            reason: Some(reason),
+            detail: detail.into(),
+            measured_ms: None,
+            missed_at_ms: None,
+        }
     }
 
     pub fn lacks(Problem { reason, text }: Problem) -> Self {
@@ -42,7 +56,7 @@ impl Ruling {
 
     /// Failed on any host.
     pub fn broken(reason: Reason, detail: String) -> Self {
-        Self { outcome: Outcome::Failed, reason: Some(reason), detail, measured_ms: None }
+        Self { outcome: Outcome::Failed, reason: Some(reason), detail, measured_ms: None, missed_at_ms: None }
     }
 
     /// Failed, or Invalid if the record has an excuse for the window.
@@ -53,12 +67,12 @@ impl Ruling {
         detail: String,
         measured_ms: Option<u64>,
     ) -> Self {
-        Self::unless(record.excuse(window), reason, detail).measured(measured_ms)
+        Self::unless(record.excuse(window), reason, detail).measured(measured_ms).missed_at(window.to_ms)
     }
 
     /// As [`missed`](Self::missed), for something that had the whole window to happen.
     pub fn overdue(record: &Record<'_>, window: Span, reason: Reason, detail: String) -> Self {
-        Self::unless(record.excuse_of_delay(window), reason, detail)
+        Self::unless(record.excuse_of_delay(window), reason, detail).missed_at(window.to_ms)
     }
 
     /// Failed, or Invalid with this excuse.
@@ -73,13 +87,22 @@ impl Ruling {
         Self { measured_ms, ..self }
     }
 
+    pub fn missed_at(self, at_ms: u64) -> Self {
+        Self { missed_at_ms: Some(at_ms), ..self }
+    }
+
+    /// When the expectation was missed, or found to lack evidence. `None` if it is met.
+    pub fn missed_at_ms(&self, now_ms: u64) -> Option<u64> {
+        (self.outcome != Outcome::Passed).then(|| self.missed_at_ms.unwrap_or(now_ms))
+    }
+
     pub fn has_failed(&self) -> bool {
         self.outcome == Outcome::Failed
     }
 
     /// The result of the expectation with this text.
     pub fn of(self, text: &str) -> ExpectationResult {
-        let Self { outcome, reason, detail, measured_ms } = self;
+        let Self { outcome, reason, detail, measured_ms, .. } = self;
         ExpectationResult { text: text.to_owned(), outcome, reason, detail, measured_ms }
     }
 }

@@ -6,6 +6,7 @@ use super::evidence::{Evidence, Need};
 use super::limits::{CLOSING_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
 use super::nodes::{Exit, NodeState};
+use super::proven_misses::unnoticed_ms;
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
@@ -58,14 +59,21 @@ impl State {
 
     /// Ends the run at once if nodes differ, if one has exited, or if there is a problem.
     pub(super) fn end_early(&mut self, log: &mut Log, Troubles { spoiled, invalid, abort }: Troubles) {
+        // Only the machine excuses an exit. Anything else, such as a load script that fails, may be its effect.
+        let has_exit = self.exits().next().is_some();
+        let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
         if let Some(conflict) = self.conflict() {
             self.end_by_conflict(log, conflict);
         } else if self.ending.is_some() {
             // The first end counts.
         } else if let Some(abort) = abort {
-            self.end(End::Aborted(abort));
+            let failure = match abort.reason {
+                Reason::Interrupted => None,
+                _ => self.earlier_failure(log.now_ms, std::slice::from_ref(&abort)),
+            };
+            self.end(failure.unwrap_or(End::Aborted(abort)));
         } else if let Some(spoiled) = spoiled {
-            self.end(End::Invalid([spoiled].into_iter().chain(invalid).collect()));
+            self.end_invalid(log.now_ms, [spoiled].into_iter().chain(invalid).collect());
         } else if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
             // An exit also breaks the proofs of faults, which is then not what to report.
             if log.now_ms >= first_ms + EXIT_GRACE_MS {
@@ -76,7 +84,7 @@ impl State {
         } else if let Some(fall) = self.falls.problem(&self.record(log.now_ms, false)) {
             self.end(End::Failed(vec![fall]));
         } else if !invalid.is_empty() {
-            self.end(End::Invalid(invalid));
+            self.end_invalid(log.now_ms, invalid);
         }
     }
 
@@ -98,7 +106,13 @@ impl State {
         let is_mined_fork = depth > 0 && conflict.reason == Reason::Fork;
         if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
             let text = format!("{overload}; {}", conflict.text);
-            self.end(End::Invalid(vec![Problem::new(Reason::HostOverloaded, text)]));
+            if let Some(failed) = self.ending.as_mut().filter(|ending| ending.phase == Phase::Failed) {
+                failed.reason_codes.resize(failed.reasons.len(), Reason::Unspecified);
+                failed.reason_codes.push(Reason::HostOverloaded);
+                failed.reasons.push(text);
+            } else {
+                self.end_invalid(log.now_ms, vec![Problem::new(Reason::HostOverloaded, text)]);
+            }
             return;
         }
         self.with_judges(log.now_ms, false, |judge, record| {

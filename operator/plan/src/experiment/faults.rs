@@ -4,7 +4,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Action;
-use super::limits::{EARLY_MS, PROOF_MS, REPEAT_MS};
+use super::limits::{EARLY_MS, MEASUREMENT_AGE_MS, PROOF_MS, REPEAT_MS};
 use super::log::{Log, seconds};
 use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
@@ -21,6 +21,9 @@ pub struct FaultState {
     /// When its last rule was in place, once observed.
     pub applied_at_ms: Option<u64>,
     proven_at_ms: Option<u64>,
+    /// The last step before its heal at which it was proven.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    confirmed_at_ms: Option<u64>,
     /// How long the next change (applied, proven, healed, open) is overdue. Time without an observation is
     /// not counted, because another operator may have taken over the run.
     #[serde(default)]
@@ -65,6 +68,7 @@ impl FaultState {
             requested_at_ms: None,
             applied_at_ms: None,
             proven_at_ms: None,
+            confirmed_at_ms: None,
             waited_ms: 0,
             violated: false,
             heal_requested_at_ms: None,
@@ -86,6 +90,18 @@ impl FaultState {
     /// Whether it was ever proven.
     pub fn was_proven(&self) -> bool {
         self.proven_at_ms.is_some()
+    }
+
+    /// The time from which nothing shows that it was as planned. `None` if it is known to be so until now.
+    pub(crate) fn unconfirmed_since_ms(&self, now_ms: u64) -> Option<u64> {
+        let requested_ms = self.requested_at_ms?;
+        let Some(proven_ms) = self.proven_at_ms else { return Some(requested_ms) };
+        let confirmed_ms = self.confirmed_at_ms.unwrap_or(proven_ms);
+        let is_healing = self.heal_requested_at_ms.is_some();
+        if self.violated || (!is_healing && confirmed_ms < now_ms) {
+            return Some(confirmed_ms.saturating_sub(MEASUREMENT_AGE_MS).max(requested_ms));
+        }
+        self.heals_from_ms().filter(|_| is_healing && !self.is_over())
     }
 
     /// From its start until its heal, or until now.
@@ -245,6 +261,7 @@ impl FaultState {
         if seen.proven {
             // A proof that lapses has as much time to return as the first one had.
             self.waited_ms = 0;
+            self.confirmed_at_ms = Some(now_ms);
             if self.proven_at_ms.is_none() && self.unaffected.is_empty() && !self.is_covered {
                 self.proven_at_ms = Some(now_ms);
                 let after = seconds(now_ms.saturating_sub(applied_at_ms));

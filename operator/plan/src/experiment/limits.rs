@@ -46,6 +46,10 @@ pub const UNWATCHED_MS: u64 = 10_000;
 pub const GAP_MS: u64 = 2_000;
 /// A node's exit fails the run after this time, unless the machine has turned out to be its cause.
 pub const EXIT_GRACE_MS: u64 = 2_000;
+/// The measurement that proves a fault may be this old.
+pub const MEASUREMENT_AGE_MS: u64 = 2_000;
+/// A problem of the links or of a machine may exist for this long before it is noticed.
+pub const UNNOTICED_MS: u64 = 5_000;
 /// The end of a run waits for blocks this many times the usual time to finality, and at least [`CLOSING_MS`].
 pub const CLOSING_FINALITIES: u64 = 3;
 pub const CLOSING_MS: u64 = 10_000;

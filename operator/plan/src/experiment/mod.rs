@@ -16,7 +16,8 @@
 //! - An honest node that exits without a fault fails the run, unless exits are allowed. So does one that takes
 //!   final blocks back while it runs.
 //! - A node whose block stream is disconnected is not judged by its silence (Invalid).
-//! - One Failed expectation outweighs Invalid ones: it was missed under good conditions.
+//! - One Failed expectation outweighs Invalid ones: it was missed under good conditions. It also outweighs a
+//!   problem that ends the run later (`proven_misses`).
 //!
 //! Every requested fault is healed before the verdict, which names each heal that was not confirmed.
 //!
@@ -45,6 +46,7 @@ mod observed;
 mod others;
 mod phases;
 pub(crate) mod pressure;
+mod proven_misses;
 mod reach;
 mod reason;
 pub(crate) mod record;

@@ -43,7 +43,7 @@ impl State {
                 let text = format!(
                     "fault `{id}` was to begin at height {height}, but the chain was at {reached} by then"
                 );
-                self.end(End::Invalid(vec![Problem::new(Reason::FaultNotApplied, text)]));
+                self.end_invalid(now_ms, vec![Problem::new(Reason::FaultNotApplied, text)]);
                 return;
             }
             if self.is_due(n, now_ms, zero_ms) {

@@ -11,6 +11,7 @@ mod forks;
 mod links;
 mod node_faults;
 mod preview;
+mod proven_misses;
 mod reasons;
 mod restarts;
 mod stored;

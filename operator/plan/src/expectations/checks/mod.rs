@@ -197,6 +197,7 @@ impl Check {
             }
             Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
                 Ruling::unless(record.interference(window), problem.reason, problem.text)
+                    .missed_at(window.to_ms)
             }
             Finding::Missed { problem, window } => {
                 Ruling::missed(record, window, problem.reason, problem.text, None)

@@ -1,0 +1,71 @@
+//! Which misses still count when a run has to end early.
+//!
+//! A miss fails the run unless the faults, the links or the machine may have been unsound when it happened.
+
+use super::{
+    Outcome, Phase, State,
+    ending::End,
+    faults::FaultState,
+    limits::UNNOTICED_MS,
+    reason::{Problem, Reason},
+};
+
+/// A problem, and the earliest time at which it can have affected the chain.
+struct Unsound {
+    since_ms: u64,
+    problem: Problem,
+}
+
+/// How long such a problem of the machine or the link emulation may have gone unnoticed. `None` for any other.
+pub(super) fn unnoticed_ms(reason: &Reason) -> Option<u64> {
+    match reason {
+        // A machine counts as lost only after it has been silent for a while.
+        Reason::MachineLost => Some(2 * UNNOTICED_MS),
+        Reason::StateNotWritten
+        | Reason::HostOutOfMemory
+        | Reason::PodReplaced
+        | Reason::LinkEmulationFailed => Some(UNNOTICED_MS),
+        _ => None,
+    }
+}
+
+impl State {
+    /// Ends the run as Failed if a miss was proven before these problems, and otherwise as Invalid.
+    pub(super) fn end_invalid(&mut self, now_ms: u64, problems: Vec<Problem>) {
+        let end = self.earlier_failure(now_ms, &problems);
+        self.end(end.unwrap_or(End::Invalid(problems)));
+    }
+
+    /// The end of a run that has failed before these problems. A miss that they may have caused becomes Invalid.
+    pub(super) fn earlier_failure(&mut self, now_ms: u64, problems: &[Problem]) -> Option<End> {
+        let unsound = self.first_unsound(now_ms, problems);
+        let has_begun = matches!(self.phase, Phase::Running | Phase::Recovering);
+        if has_begun && !self.record(now_ms, false).catches_up() {
+            let sound_until_ms = unsound.as_ref().map_or(now_ms, |unsound| unsound.since_ms);
+            self.with_judges(now_ms, false, |judge, record| judge.fail_if_missed_by(record, sound_until_ms));
+        }
+        if let Some(Unsound { since_ms, problem }) = &unsound {
+            self.expect.iter_mut().for_each(|judge| judge.invalidate_after(*since_ms, problem));
+        }
+        let failed = self.problems_of(Outcome::Failed);
+        (!failed.is_empty()).then(|| End::Failed([failed.as_slice(), problems].concat()))
+    }
+
+    fn first_unsound(&self, now_ms: u64, problems: &[Problem]) -> Option<Unsound> {
+        let of_machine = problems.iter().filter_map(|problem| {
+            let since_ms = now_ms.saturating_sub(unnoticed_ms(&problem.reason)?);
+            Some(Unsound { since_ms, problem: problem.clone() })
+        });
+        let of_links = (self.links_off_ms > 0).then(|| Unsound {
+            since_ms: now_ms.saturating_sub(self.links_off_ms + UNNOTICED_MS),
+            problem: Problem::new(Reason::LinkNotAsConfigured, "a link differed from the testnet's `links`"),
+        });
+        let of_fault = |fault: &FaultState| {
+            let since_ms = fault.unconfirmed_since_ms(now_ms)?;
+            let text = format!("fault `{}` was not shown to be as planned at that time", fault.plan.id);
+            Some(Unsound { since_ms, problem: Problem::new(Reason::FaultNotProven, text) })
+        };
+        let all = of_machine.chain(of_links).chain(self.faults.iter().filter_map(of_fault));
+        all.min_by_key(|unsound| unsound.since_ms)
+    }
+}
