@@ -5,7 +5,7 @@ use std::sync::Arc;
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
+    BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -15,7 +15,7 @@ use crate::{
     cost::Meter,
     download::Trial,
     faults::Fault,
-    forks::{FINALS, Tree},
+    forks::{FINALS, Tree, branch},
     graph::Graph,
     honest_peer,
     memory::PeakMemory,
@@ -173,6 +173,14 @@ impl Collector for Tree {
         }
         let chain = look.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
         observed.branches = self.see(&look.honest(), &chain.blocks);
+        if look.valid.expect.iter().any(|expected| matches!(expected, ValidExpectation::Converge { .. })) {
+            for view in look.honest() {
+                let blocks = branch(view).map(|block| BranchBlock { height: block.height, id: block.id.0 });
+                if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
+                    seen.branch = blocks.collect();
+                }
+            }
+        }
     }
 
     fn report(&self, session: &Session, outcome: &mut RunOutcome) {

@@ -123,20 +123,21 @@ impl Past<'_> {
         final_ms.unwrap_or(&self.history.end_ms).saturating_sub(transfer.taken_ms)
     }
 
-    /// It had no new block, though no fault kept it from getting one for longer than the limit.
+    /// It had no new block, though the times in which no fault kept it from getting one add up to more than the limit.
     fn has_not_recovered(&self, fault: usize, node: usize, limit_ms: u64) -> bool {
         let Some(healed_ms) = self.history.healed_ms[fault] else { return false };
         let before =
             self.firsts.iter().filter(|(_, at_ms)| **at_ms < healed_ms).map(|(height, _)| *height).max();
         let back = self.history.finals[node].iter().find(|(height, _)| Some(*height) > before);
-        let mut free_since_ms = healed_ms;
+        let mut free_ms = 0;
         for at_ms in
             (healed_ms..=back.map_or(self.history.end_ms, |(_, at_ms)| at_ms + 1)).step_by(STEP_MS as usize)
         {
-            if !self.could_go_on(at_ms, None)[node] {
-                free_since_ms = at_ms + STEP_MS;
-            } else if at_ms > free_since_ms + limit_ms {
+            if free_ms > limit_ms {
                 return true;
+            }
+            if self.could_go_on(at_ms, None)[node] {
+                free_ms += STEP_MS;
             }
         }
         false
@@ -225,13 +226,9 @@ impl Past<'_> {
             // Nodes need a moment until they are seen running again.
             Expect::Stall(fault) => self.time_to_go_on_ms(fault) < 2 * BLOCK_MS + 4 * STEP_MS,
             Expect::Recover(fault) => self.history.healed_ms[fault].is_some_and(|healed_ms| {
-                let mut window = (healed_ms..=healed_ms + RECOVER_MS).step_by(STEP_MS as usize);
-                let at_heal = self.could_go_on(healed_ms, None);
-                let is_taken =
-                    |at_ms| (0..NODES).any(|node| at_heal[node] && !self.could_go_on(at_ms, None)[node]);
-                window.clone().any(is_taken)
-                    || window
-                        .all(|at_ms| !self.could_go_on(healed_ms.max(at_ms - STEP_MS), None).contains(&true))
+                // A fault that begins with the heal may be applied a moment after it.
+                let mut window = (healed_ms + STEP_MS..healed_ms + RECOVER_MS).step_by(STEP_MS as usize);
+                window.all(|at_ms| !self.could_go_on(at_ms, None).contains(&true))
             }),
             // A held node takes no transfers, which during a stall may have been the slow ones.
             Expect::Latency => {

@@ -1,12 +1,25 @@
 //! `converge`: `within` a fault's heal, the best branches of all nodes have one block above all before the heal.
+//!
+//! A node's limit is paused while other faults hold it or cut it off. Before its limit expires, the node has to agree
+//! with all nodes that have had as much time. The expectation is met once all honest nodes agree at the same moment.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use netsplit_spec::units::format_duration;
+use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
-use crate::experiment::{Branches, Reason, evidence::Need, log::seconds, record::Record, span::Span};
+use super::{pauses::Pauses, ruling::Ruling};
+use crate::experiment::{
+    Branches, NodeObserved, Observed, Reason,
+    evidence::Need,
+    is_default,
+    log::{listed, seconds},
+    record::Record,
+    span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Converge {
@@ -15,12 +28,14 @@ pub(super) struct Converge {
     /// The highest block before the heal.
     target: u64,
     seen: Branches,
-    /// When other faults last held an honest node or cut it off: the limit counts from then on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pauses: Pauses,
+    /// The nodes that have converged in time, and how long each took.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    took_ms: BTreeMap<NodeIndex, u64>,
+    /// Earlier releases stored this instead of `pauses`: until when other faults held any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
-    /// They have kept all honest nodes from progress since the heal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    are_all_excused: Option<bool>,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -34,55 +49,127 @@ impl Converge {
             fault,
             target: 0,
             seen: Branches::default(),
+            pauses: Pauses::default(),
+            took_ms: BTreeMap::new(),
             excused_ms: None,
-            are_all_excused: None,
         }
     }
 
-    pub fn see(&mut self, record: &Record<'_>, branches: Branches) {
-        self.seen = branches;
-        if record.faults[self.fault].healed_at_ms.is_none() {
-            self.target = self.target.max(branches.top);
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
+        self.seen = observed.branches;
+        let Some(healed_ms) = record.faults[self.fault].healed_at_ms else {
+            self.target = self.target.max(observed.branches.top);
             return;
+        };
+        let stored_pause = self.excused_ms.take().map(|to_ms| Span::new(healed_ms, to_ms));
+        let is_excused = record.excused(self.fault);
+        for (node, _) in record.honest() {
+            for pause in stored_pause.into_iter().chain(is_excused[node].then(|| record.step())) {
+                self.pauses.add(node, pause);
+            }
         }
-        let excused = record.excused(self.fault);
-        if record.honest().any(|(node, _)| excused[node]) {
-            self.excused_ms = Some(record.now_ms);
+        let free = self.free_nodes(record, healed_ms);
+        let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
+        let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
+        for time_ms in times.into_iter().filter(|time_ms| *time_ms <= self.within_ms) {
+            let group = having_had(&free, time_ms);
+            if self.do_agree(record, observed, &group) {
+                for (node, _) in free.iter().filter(|(_, used_ms)| **used_ms == time_ms) {
+                    self.took_ms.entry(*node).or_insert(time_ms);
+                }
+            }
         }
-        *self.are_all_excused.get_or_insert(true) &= record.honest().all(|(node, _)| excused[node]);
+    }
+
+    /// The honest nodes whose limit runs now, and how much of it each has used.
+    fn free_nodes(&self, record: &Record<'_>, healed_ms: u64) -> BTreeMap<NodeIndex, u64> {
+        let is_excused = record.excused(self.fault);
+        let since_heal = Span::new(healed_ms, record.now_ms);
+        let free = record.honest().map(|(node, _)| node).filter(|node| !is_excused[*node]);
+        free.map(|node| (node, self.pauses.counted_ms(node, since_heal))).collect()
+    }
+
+    /// Whether these nodes have a block above the target in common.
+    fn do_agree(&self, record: &Record<'_>, observed: &Observed, group: &[NodeIndex]) -> bool {
+        if !group.iter().all(|node| record.nodes.list[*node].is_watched()) {
+            return false;
+        }
+        let all_agree = self.seen.agreed > self.target;
+        if all_agree || group.len() == record.honest().count() {
+            return all_agree;
+        }
+        let find =
+            |node: &NodeIndex| observed.nodes.iter().find(|seen| seen.name == record.nodes.name(*node));
+        let group: Vec<&NodeObserved> = group.iter().filter_map(find).collect();
+        let mut new_blocks =
+            group.iter().take(1).flat_map(|first| &first.branch).filter(|block| block.height > self.target);
+        group.iter().all(|node| node.final_height > self.target)
+            || new_blocks.any(|block| group.iter().all(|node| node.branch.contains(block)))
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let healed_ms = record.faults[self.fault].healed_at_ms?;
-        if self.are_all_excused == Some(true) && record.now_ms > healed_ms + self.within_ms {
+        let since_heal = Span::new(healed_ms, record.now_ms);
+        if since_heal.lasts_ms() > self.within_ms
+            && record.honest().all(|(node, _)| self.pauses.counted_ms(node, since_heal) == 0)
+        {
             let detail = "other faults held every node, or left no quorum: none could converge";
             return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
         }
-        if self.excused_ms == Some(record.now_ms) {
+        let free = self.free_nodes(record, healed_ms);
+        let is_late = |(node, used_ms): &(&NodeIndex, &u64)| {
+            **used_ms > self.within_ms && !self.took_ms.contains_key(node)
+        };
+        if let Some((node, used_ms)) = free.iter().find(is_late) {
+            let window =
+                Span::new(self.pauses.window(*node, healed_ms, self.within_ms).from_ms, record.now_ms);
+            let after = format!("{} after {}", seconds(*used_ms), self.pauses.origin(*node, since_heal));
+            return Some(self.missed(record, &having_had(&free, *used_ms), window, &after));
+        }
+        if free.len() < record.honest().count() {
             return None;
         }
-        let window = Span::new(self.excused_ms.unwrap_or(healed_ms), record.now_ms);
-        let Branches { top, agreed, .. } = self.seen;
-        let absent = record.honest().map(|(_, node)| node).find(|node| !node.is_watched());
-        let since = if self.excused_ms.is_some() { "the other faults" } else { "the heal" };
-        let agree = format!(
-            "the nodes agree on block {agreed}, at depth {}, {} after {since}",
-            top.saturating_sub(agreed),
-            seconds(window.lasts_ms())
-        );
-        if window.lasts_ms() <= self.within_ms {
-            let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
-            let is_met = absent.is_none() && agreed > self.target;
-            return is_met.then(|| Ruling::passed(evidence, agree, Some(window.lasts_ms())));
+        // Nodes that converged at different times may still be on different branches.
+        let all: Vec<NodeIndex> = free.into_keys().collect();
+        let all_free = Span::new(self.pauses.last_end_ms().unwrap_or(0).max(healed_ms), record.now_ms);
+        if all_free.lasts_ms() > self.within_ms {
+            let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
+            let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
+            return Some(self.missed(record, &all, all_free, &after));
         }
-        let detail = match absent {
-            Some(node) if !node.is_known_down() => {
-                return Some(Ruling::lacks(record.not_watched(&[node], window)));
-            }
-            Some(node) => format!("{} does not run", node.name),
-            None if agreed > self.target => agree,
-            None => format!("{agree}, and on none above {}", self.target),
-        };
-        Some(Ruling::overdue(record, window, Reason::NotConverged, detail))
+        let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
+        let is_met = self.seen.agreed > self.target && record.honest().all(|(_, node)| node.is_watched());
+        let (slowest, took_ms) =
+            self.took_ms.iter().max_by_key(|(_, took_ms)| **took_ms).filter(|_| is_met)?;
+        let converged_ms = self.pauses.window(*slowest, healed_ms, *took_ms).to_ms;
+        let origin = self.pauses.origin(*slowest, Span::new(healed_ms, converged_ms));
+        let detail = self.agreement(&format!("{} after {origin}", seconds(*took_ms)));
+        Some(Ruling::passed(evidence, detail, Some(*took_ms)))
     }
+
+    /// The nodes of `group` have not agreed in time.
+    fn missed(&self, record: &Record<'_>, group: &[NodeIndex], window: Span, after: &str) -> Ruling {
+        let nodes = || group.iter().map(|node| &record.nodes.list[*node]);
+        let detail = match nodes().find(|node| !node.is_watched()) {
+            Some(node) if !node.is_known_down() => return Ruling::lacks(record.not_watched(&[node], window)),
+            Some(node) => format!("{} does not run", node.name),
+            None if self.seen.agreed > self.target => self.agreement(after),
+            None if group.len() < record.honest().count() => {
+                let names = listed(nodes().map(|node| node.name.clone()));
+                format!("{names} had no block above {} in common {after}", self.target)
+            }
+            None => format!("{}, and on none above {}", self.agreement(after), self.target),
+        };
+        Ruling::overdue(record, window, self.within_ms, Reason::NotConverged, detail)
+    }
+
+    fn agreement(&self, after: &str) -> String {
+        let Branches { top, agreed, .. } = self.seen;
+        format!("the nodes agree on block {agreed}, at depth {}, {after}", top.saturating_sub(agreed))
+    }
+}
+
+/// The nodes that have used at least so much of their limit.
+fn having_had(free: &BTreeMap<NodeIndex, u64>, time_ms: u64) -> Vec<NodeIndex> {
+    free.iter().filter(|(_, used_ms)| **used_ms >= time_ms).map(|(node, _)| *node).collect()
 }

@@ -1,18 +1,23 @@
 //! `honestPeer`: no node is without an honest outbound peer for longer than `within`.
 
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
-use crate::experiment::{Observed, Reason, evidence::Need, log::seconds, record::Record, span::Span};
+use super::{pauses::Pauses, ruling::Ruling};
+use crate::experiment::{
+    Observed, Reason, evidence::Need, is_default, log::seconds, record::Record, span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
     within_ms: u64,
-    /// Each node, and since when it has none. The time in which a fault holds it does not count.
+    /// Each node, and since when it has none.
     nodes: Vec<(NodeIndex, Option<u64>)>,
+    /// The times since then in which a fault held it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pauses: Pauses,
     /// `None` until the nodes are watched.
     longest_ms: Option<u64>,
 }
@@ -26,6 +31,7 @@ impl HonestPeer {
         Self {
             within_ms: within.as_millis() as u64,
             nodes: of.iter().map(|node| (*node, None)).collect(),
+            pauses: Pauses::default(),
             longest_ms: None,
         }
     }
@@ -37,16 +43,26 @@ impl HonestPeer {
                 .nodes
                 .iter()
                 .any(|seen| seen.name == nodes.name(*node) && seen.following && seen.has_honest_peer);
-            let lacks = !has_one && !record.is_held(*node);
-            *since_ms = since_ms.or(Some(now_ms)).filter(|_| lacks);
-            self.longest_ms = self.longest_ms.max(Some(now_ms - since_ms.unwrap_or(now_ms)));
+            if has_one {
+                *since_ms = None;
+                self.pauses.forget(*node);
+            } else if !record.is_held(*node) {
+                since_ms.get_or_insert(now_ms);
+            } else if since_ms.is_some() {
+                self.pauses.add(*node, record.step());
+            }
+            let lacked_ms = self.pauses.counted_ms(*node, Span::new(since_ms.unwrap_or(now_ms), now_ms));
+            self.longest_ms = self.longest_ms.max(Some(lacked_ms));
         }
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let longest_ms = self.longest_ms?;
-        let Some((since_ms, node)) =
-            self.nodes.iter().filter_map(|(node, since_ms)| Some(((*since_ms)?, *node))).min()
+        let lacking = self.nodes.iter().filter_map(|&(node, since_ms)| {
+            let window = Span::new(since_ms?, record.now_ms);
+            Some((node, window, self.pauses.counted_ms(node, window)))
+        });
+        let Some((node, window, lacked_ms)) = lacking.min_by_key(|(.., lacked_ms)| Reverse(*lacked_ms))
         else {
             // Only while a new operator caught up can that have gone unjudged.
             if longest_ms > self.within_ms {
@@ -58,11 +74,10 @@ impl HonestPeer {
             let detail = || format!("the longest time without one was {}", seconds(longest_ms));
             return record.at_end.then(|| Ruling::passed_with(record, &needs, detail(), Some(longest_ms)));
         };
-        let (node, lacked_ms) = (&record.nodes.list[node], record.now_ms - since_ms);
+        let node = &record.nodes.list[node];
         if lacked_ms <= self.within_ms {
             return None;
         }
-        let window = Span::new(since_ms, record.now_ms);
         if node.up && !node.following {
             return Some(Ruling::lacks(record.not_watched(&[node], window)));
         }

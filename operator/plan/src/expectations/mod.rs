@@ -9,6 +9,7 @@ mod download;
 mod forks;
 mod honest_peer;
 mod latency;
+mod pauses;
 mod progress;
 mod recover;
 mod ruling;
@@ -146,7 +147,7 @@ impl Judge {
             Rule::Recover(rule) => rule.see(record, fresh),
             Rule::HonestPeer(rule) => rule.see(record, observed),
             Rule::Anonymity(rule) => rule.see(observed.guesses),
-            Rule::Converge(rule) => rule.see(record, observed.branches),
+            Rule::Converge(rule) => rule.see(record, observed),
             Rule::Forks(rule) => rule.see(observed.branches),
             Rule::Check(check) => check.see(record, observed),
             Rule::Download(rule) => rule.seen = rule.seen.take().or_else(|| observed.downloaded.clone()),

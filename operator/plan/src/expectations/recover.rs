@@ -1,15 +1,16 @@
 //! `recover`: `within` a fault's heal, every node finalizes a block above all that were final before the
-//! heal. For a node that other faults hold or cut off at that time, the limit begins when they end.
+//! heal. A node's limit is paused while other faults hold it or cut it off.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
+use super::{pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Reason,
     evidence::Need,
+    is_default,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
@@ -25,13 +26,9 @@ pub(super) struct Recover {
     target: Option<u64>,
     /// By node: when it first finalized a block above the target.
     back_ms: Vec<Option<u64>>,
-    /// The nodes that other faults kept from progress at the heal; `None` before it.
-    #[serde(default)]
-    excused: Option<Vec<NodeIndex>>,
-    /// Another node that they held, or cut off, before it had recovered.
-    #[serde(default)]
-    taken: Option<NodeIndex>,
-    /// When each of `excused` last was.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pauses: Pauses,
+    /// Earlier releases stored this instead of `pauses`: until when other faults held each node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     released_ms: BTreeMap<NodeIndex, u64>,
     /// The height of each block of `back_ms`: a late report may still raise the target above it.
@@ -49,13 +46,11 @@ struct Comeback {
     /// The time that it has.
     window: Span,
     back_ms: Option<u64>,
+    /// From the heal until then, without pauses.
+    took_ms: Option<u64>,
 }
 
 impl Comeback {
-    fn took_ms(self) -> Option<u64> {
-        Some(self.back_ms?.saturating_sub(self.window.from_ms))
-    }
-
     fn is_in_time(self) -> bool {
         self.back_ms.is_some_and(|back_ms| back_ms <= self.window.to_ms)
     }
@@ -72,8 +67,7 @@ impl Recover {
             fault,
             target: None,
             back_ms: vec![None; nodes],
-            excused: None,
-            taken: None,
+            pauses: Pauses::default(),
             released_ms: BTreeMap::new(),
             back_heights: BTreeMap::new(),
             untimed: None,
@@ -95,14 +89,13 @@ impl Recover {
             heal_ms = started_ms;
         }
         self.see_blocks(fresh, heal_ms);
+        for (node, released_ms) in std::mem::take(&mut self.released_ms) {
+            self.pauses.add(node, Span::new(heal_ms, released_ms));
+        }
         let is_excused = record.excused(self.fault);
-        let now = || record.honest().map(|(node, _)| node).filter(|node| is_excused[*node]);
-        let excused = self.excused.get_or_insert_with(|| now().collect());
-        for node in now().filter(|node| self.back_ms[*node].is_none()) {
-            if excused.contains(&node) {
-                self.released_ms.insert(node, record.now_ms);
-            } else if record.now_ms <= heal_ms + self.within_ms {
-                self.taken.get_or_insert(node);
+        for (node, _) in record.honest() {
+            if is_excused[node] && self.back_ms[node].is_none() {
+                self.pauses.add(node, record.step());
             }
         }
     }
@@ -132,12 +125,12 @@ impl Recover {
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let healed_ms = record.faults[self.fault].healed_at_ms?;
         let comeback = |(node, _)| {
-            let from_ms =
-                self.released_ms.get(&node).map_or(healed_ms, |released_ms| healed_ms.max(*released_ms));
+            let back_ms: Option<u64> = self.back_ms[node];
             Comeback {
                 node,
-                window: Span::new(from_ms, from_ms + self.within_ms),
-                back_ms: self.back_ms[node],
+                window: self.pauses.window(node, healed_ms, self.within_ms),
+                back_ms,
+                took_ms: back_ms.map(|back_ms| self.pauses.counted_ms(node, Span::new(healed_ms, back_ms))),
             }
         };
         let all: Vec<Comeback> = record.honest().map(comeback).collect();
@@ -149,10 +142,6 @@ impl Recover {
         if left.is_empty() {
             return self.passed(record, &all, healed_ms);
         }
-        if let Some(node) = self.taken {
-            let detail = format!("another fault held {} before it had recovered", record.nodes.name(node));
-            return Some(Ruling::invalid(Reason::NodeHeldAgain, detail));
-        }
         let is_due =
             |one: &Comeback| one.back_ms.is_some() || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
         let due: Vec<Comeback> = left.into_iter().filter(is_due).collect();
@@ -161,10 +150,10 @@ impl Recover {
 
     fn passed(&self, record: &Record<'_>, all: &[Comeback], healed_ms: u64) -> Option<Ruling> {
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Heal(self.fault)]).ok()?;
-        let slowest_ms = all.iter().filter_map(|one| one.took_ms()).max().unwrap_or_default();
+        let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
         let mut detail = format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms));
-        if all.iter().any(|one| one.window.from_ms > healed_ms) {
+        if all.iter().any(|one| one.window.to_ms > healed_ms + self.within_ms) {
             detail.push_str(", or after the other faults that held it");
         }
         Some(Ruling::passed(evidence, detail, Some(slowest_ms)))
@@ -182,7 +171,7 @@ impl Recover {
         };
         let is_unsure = |one: &Comeback| had_gap(one) || (one.back_ms.is_none() && is_disconnected(one));
         let (unsure, sure): (Vec<Comeback>, Vec<Comeback>) = due.iter().copied().partition(is_unsure);
-        let Some(worst) = sure.iter().max_by_key(|one| one.took_ms().unwrap_or(u64::MAX)) else {
+        let Some(worst) = sure.iter().max_by_key(|one| one.took_ms.unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
             let nodes: Vec<_> = unsure.iter().map(node).collect();
             return is_given_up
@@ -191,8 +180,8 @@ impl Recover {
         if let Some(node) = self.untimed {
             return Some(Ruling::lacks(record.untimed(node)));
         }
-        let since = if worst.window.from_ms > healed_ms { "the other faults" } else { "the heal" };
-        let detail = if let Some(took_ms) = worst.took_ms() {
+        let since = self.pauses.origin(worst.node, Span::new(healed_ms, worst.window.to_ms));
+        let detail = if let Some(took_ms) = worst.took_ms {
             format!("{} finalized a new block only {} after {since}", node(worst).name, seconds(took_ms))
         } else {
             let name = |one: &Comeback| {
@@ -205,7 +194,10 @@ impl Recover {
             let names = listed(sure.iter().filter(|one| one.back_ms.is_none()).map(name));
             format!("no new final block within {} of {since} on {names}", seconds(self.within_ms))
         };
-        Some(Ruling::overdue(record, worst.window, Reason::NotRecovered, detail).measured(worst.took_ms()))
+        Some(
+            Ruling::overdue(record, worst.window, self.within_ms, Reason::NotRecovered, detail)
+                .measured(worst.took_ms),
+        )
     }
 }
 

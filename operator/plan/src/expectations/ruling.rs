@@ -3,6 +3,7 @@
 use crate::experiment::{
     ExpectationResult, Outcome, Problem, Reason,
     evidence::{Evidence, Need},
+    limits::BUSY_PARTS,
     record::Record,
     span::Span,
 };
@@ -70,9 +71,10 @@ impl Ruling {
         Self::unless(record.excuse(window), reason, detail).measured(measured_ms).missed_at(window.to_ms)
     }
 
-    /// As [`missed`](Self::missed), for something that had the whole window to happen.
-    pub fn overdue(record: &Record<'_>, window: Span, reason: Reason, detail: String) -> Self {
-        Self::unless(record.excuse_of_delay(window), reason, detail).missed_at(window.to_ms)
+    /// As [`missed`](Self::missed), for something that had `limit_ms` of the window to happen.
+    pub fn overdue(record: &Record<'_>, window: Span, limit_ms: u64, reason: Reason, detail: String) -> Self {
+        Self::unless(record.excuse_lasting(window, limit_ms / BUSY_PARTS), reason, detail)
+            .missed_at(window.to_ms)
     }
 
     /// Failed, or Invalid with this excuse.

@@ -62,8 +62,8 @@ pub use checked::{
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Audited, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock, Guesses, HostPressure,
-    LoadObserved, NodeObserved, Observed, OtherFault, Replaced, Speeds,
+    Audited, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock, Guesses,
+    HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};

@@ -89,6 +89,9 @@ pub struct NodeObserved {
     pub final_height: u64,
     /// Newly final blocks since the last step, ascending. A block may be reported again.
     pub new_blocks: Vec<FinalBlock>,
+    /// Its best branch above its final block. Only `converge` needs it.
+    #[serde(default)]
+    pub branch: Vec<BranchBlock>,
     /// Blocks that were final but could not be reported here (a bounded buffer overflowed), since the last
     /// step.
     pub lost_blocks: u64,
@@ -105,6 +108,13 @@ pub struct NodeObserved {
     /// Its votes, if it is among [`Observed::validators`].
     #[serde(default)]
     pub power: u64,
+}
+
+/// A block that is not final yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BranchBlock {
+    pub height: u64,
+    pub id: [u8; 32],
 }
 
 /// A node's final height has fallen.

@@ -214,6 +214,7 @@ impl State {
     pub(super) fn record(&self, now_ms: u64, at_end: bool) -> Record<'_> {
         Record {
             now_ms,
+            last_step_ms: self.last_step_ms,
             started_ms: self.started_ms,
             zero_ms: self.zero_ms.unwrap_or(now_ms),
             running_ms: self.zero_ms.unwrap_or(now_ms) + self.baseline_ms,

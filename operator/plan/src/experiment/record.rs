@@ -23,6 +23,7 @@ use crate::faults::Effect;
 
 pub(crate) struct Record<'a> {
     pub now_ms: u64,
+    pub last_step_ms: u64,
     /// The zero of the timeline.
     pub started_ms: u64,
     /// When the run's clock was zero.
@@ -48,6 +49,11 @@ impl Record<'_> {
     /// From the beginning of the baseline until now.
     pub fn so_far(&self) -> Span {
         Span::new(self.zero_ms, self.now_ms)
+    }
+
+    /// From the last step until now.
+    pub fn step(&self) -> Span {
+        Span::new(self.last_step_ms, self.now_ms)
     }
 
     /// As long back as a node is waited for that is not watched.

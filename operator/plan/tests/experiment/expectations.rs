@@ -1,7 +1,7 @@
 //! Each expectation at its limit, and beyond it.
 
 use netsplit_plan::experiment::{
-    Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed, Speeds,
+    BranchBlock, Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed, Speeds,
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 
@@ -144,10 +144,45 @@ fn converge_needs_every_honest_node() {
     let valid = ValidExperiment { allow_exits: true, ..expecting(CONVERGE) };
     let exited = World { up: Box::new(is_there), ..converges_at(11_000) };
     assert_eq!(said_with(exited, &valid, 0), "Failed NotConverged: full-0 does not run");
-    let faults = CUT.replace("}}]", "}}, {at: 6s, for: 9s, kill: [validator-3]}]");
-    let held = experiment(&format!("{faults}\n  expect: [{{converge: {{within: 2s, after: cut}}}}]"));
-    let later = "Passed met: the nodes agree on block 31, at depth 2, 1.00s after the other faults";
-    assert_eq!(said_with(converges_at(16_500), &held, 0), later);
+}
+
+/// The cut is healed at 10.2 s. `agrees_ms` gives the time from which a node is on the common branch.
+fn branching(agrees_ms: fn(usize) -> u64) -> World {
+    edited(move |now, observed| {
+        for (index, node) in observed.nodes.iter_mut().enumerate() {
+            let id = if now >= agrees_ms(index) { [9; 32] } else { [index as u8; 32] };
+            node.branch = vec![BranchBlock { height: 1_001, id }];
+        }
+        observed.branches.top = if now < 10_300 { 1_000 } else { 1_001 };
+        observed.branches.agreed = if (0..6).all(|node| now >= agrees_ms(node)) { 1_001 } else { 990 };
+    })
+}
+
+#[test]
+fn converge_pauses_the_limit_of_a_held_node_only() {
+    let beside_kill = |lasts: &str, agrees_ms| {
+        let faults = CUT.replace("}}]", &format!("}}}}, {{at: 6s, for: {lasts}, kill: [validator-3]}}]"));
+        let valid = experiment(&format!("{faults}\n  expect: [{{converge: {{within: 2s, after: cut}}}}]"));
+        said_with(branching(agrees_ms), &valid, 0)
+    };
+    let later = "Passed met: the nodes agree on block 1001, at depth 0, 1.00s after the other faults";
+    assert_eq!(beside_kill("9s", |node| if node == 3 { 16_500 } else { 11_000 }), later);
+    let others_late = "Failed NotConverged: validator-0, validator-1, validator-2, full-0 and full-1 had no block \
+                       above 1000 in common 2.10s after the heal";
+    assert_eq!(beside_kill("9s", |_| 16_500), others_late);
+    assert!(beside_kill("9s", |node| if node == 3 { 18_000 } else { 11_000 }).starts_with("Failed"));
+    let back_early = beside_kill("5s", |node| if node == 3 { 13_000 } else { 12_000 });
+    assert!(back_early.starts_with("Passed"), "the others do not wait for it: {back_early}");
+}
+
+#[test]
+fn a_fault_does_not_reset_the_limit_of_honest_peer() {
+    let paused =
+        experiment(&format!("faults: [{{at: 7s, for: 3s, pause: [full-0]}}]\n  expect: [{{{HONEST_PEER}}}]"));
+    // It is without a peer for 1.5 s before the fault, which is over at 10.5 s.
+    assert!(said_with(eclipsed(5_600, 10_900), &paused, 0).starts_with("Passed"));
+    let missed = "Failed NoHonestPeer: full-0 had no honest outbound peer for 2.10s";
+    assert_eq!(said_with(eclipsed(5_600, 12_000), &paused, 0), missed);
 }
 
 #[test]

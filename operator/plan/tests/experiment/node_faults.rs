@@ -147,15 +147,25 @@ fn a_node_that_another_fault_holds_is_judged_after_that_one() {
 }
 
 #[test]
-fn a_node_that_is_killed_again_before_it_recovered_proves_nothing() {
+fn a_node_that_is_killed_again_before_it_recovered_keeps_only_the_rest_of_its_time() {
     let faults = "faults: [{name: one, at: 5s, for: 5s, kill: [validator-1]}, {name: two, at: 12s, for: 5s, kill: [validator-1]}]";
     let expect = "expect: [{recover: {within: 5s, after: one}}]";
-    let run = run(&mut World { lost_node: Some(1), ..World::default() }, faults, expect);
-    assert_eq!(outcomes(&run), [Outcome::Invalid], "{:?}", run.verdict);
-    assert!(
-        run.verdict.expectations[0].detail.contains("held validator-1 before it had recovered"),
-        "{:?}",
-        run.verdict
+    let no_quorum =
+        faults.replace("12s, for: 5s, kill: [validator-1", "12s, for: 5s, kill: [validator-0, validator-1");
+    // Each node has used 1.9 s before the second fault, which is over at 17.5 s.
+    let chain_stops_until = |to_ms| {
+        let dead = Box::new(move |now| (10_000..to_ms).contains(&now));
+        run(&mut World { dead, ..World::default() }, &no_quorum, expect)
+    };
+    assert_eq!(outcomes(&chain_stops_until(20_000)), [Outcome::Passed]);
+    let late = chain_stops_until(21_000);
+    assert_eq!(outcomes(&late), [Outcome::Failed]);
+    let stuck = run(&mut World { lost_node: Some(1), ..World::default() }, faults, expect);
+    let said =
+        "no new final block within 5.00s of the heal (not counting the time of other faults) on validator-1";
+    assert_eq!(
+        (outcomes(&stuck), stuck.verdict.expectations[0].detail.as_str()),
+        (vec![Outcome::Failed], said)
     );
 }
 

@@ -13,6 +13,12 @@ fn a_state_of_an_earlier_release_is_read_and_written_as_it_was() {
     for node in expected["nodes"]["list"].as_array_mut().unwrap() {
         node.as_object_mut().unwrap().remove("away_since_ms");
     }
+    // Every release has a default for these.
+    for judge in expected["expect"].as_array_mut().unwrap() {
+        if let Some(recover) = judge.pointer_mut("/rule/Recover").and_then(Value::as_object_mut) {
+            recover.retain(|field, _| field != "excused" && field != "taken");
+        }
+    }
     assert_eq!(serde_json::to_value(&state).unwrap(), expected);
     assert_eq!(state.faults().count(), 3, "the fourth is not due yet");
 }

@@ -1,0 +1,68 @@
+//! Each node has its own time limit. A fault that affects the node pauses that limit, and never resets it.
+
+use std::collections::BTreeMap;
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use crate::experiment::span::Span;
+
+/// By node, the times that do not count, in order. A node has at most one for each fault.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Pauses(BTreeMap<NodeIndex, Vec<Span>>);
+
+impl Pauses {
+    /// `span` must not end before one that was added earlier.
+    pub fn add(&mut self, node: NodeIndex, span: Span) {
+        let spans = self.0.entry(node).or_default();
+        match spans.last_mut() {
+            Some(last) if last.overlaps(span) => last.to_ms = span.to_ms,
+            _ => spans.push(span),
+        }
+    }
+
+    pub fn forget(&mut self, node: NodeIndex) {
+        self.0.remove(&node);
+    }
+
+    /// The end of the last pause of any node.
+    pub fn last_end_ms(&self) -> Option<u64> {
+        self.0.values().filter_map(|spans| Some(spans.last()?.to_ms)).max()
+    }
+
+    /// How much of this time counts for the node.
+    pub fn counted_ms(&self, node: NodeIndex, span: Span) -> u64 {
+        span.lasts_ms() - self.within(node, span).map(Span::lasts_ms).sum::<u64>()
+    }
+
+    /// From the first moment that counts for the node until its limit expires. It grows while the limit is paused.
+    pub fn window(&self, node: NodeIndex, from_ms: u64, limit_ms: u64) -> Span {
+        let mut window = Span::new(from_ms, from_ms + limit_ms);
+        for pause in self.within(node, Span::new(from_ms, u64::MAX)) {
+            if pause.from_ms >= window.to_ms {
+                break;
+            }
+            if pause.from_ms == window.from_ms {
+                window.from_ms = pause.to_ms;
+            }
+            window.to_ms += pause.lasts_ms();
+        }
+        window
+    }
+
+    /// Names the start of the node's time, for a sentence about this time since a heal.
+    pub fn origin(&self, node: NodeIndex, since_heal: Span) -> &'static str {
+        match self.within(node, since_heal).last() {
+            None => "the heal",
+            Some(pause) if pause.from_ms == since_heal.from_ms => "the other faults",
+            Some(_) => "the heal (not counting the time of other faults)",
+        }
+    }
+
+    /// The parts of the node's pauses that lie in this time.
+    fn within(&self, node: NodeIndex, span: Span) -> impl Iterator<Item = Span> {
+        let clip =
+            move |pause: &Span| Span::new(pause.from_ms.max(span.from_ms), pause.to_ms.min(span.to_ms));
+        self.0.get(&node).into_iter().flatten().map(clip).filter(|pause| pause.lasts_ms() > 0)
+    }
+}
