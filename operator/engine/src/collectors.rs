@@ -89,6 +89,9 @@ impl Collector for Load {
             held_back: load.held_back(),
             waiting: load.waiting.clone(),
             due_in_hangs: load.due_in_hangs.clone(),
+            lost: load.lost.clone(),
+            send_errors: load.send_errors.clone(),
+            most_frequent_error: load.most_frequent_error.clone(),
         });
     }
 }

@@ -305,6 +305,7 @@ impl RunOutcome {
             let bars: Vec<(f64, u64)> =
                 bars.filter_map(|bar| Some((bar["upToMs"].as_f64()?, bar["count"].as_u64()?))).collect();
             out += &histogram::line(&bars);
+            out.extend(transactions(load));
             out.extend(self.cost_of_load().map(|cost| cost + "\n"));
             if !self.kinds().is_empty() {
                 out += &table::render(&Self::KIND_COLUMNS, &self.kinds());
@@ -324,6 +325,22 @@ impl RunOutcome {
         let seconds = self.verdict.lasted_ms as f64 / 1000.0;
         out + &format!("{phase}  {} in {seconds:.1} s\n", self.experiment)
     }
+}
+
+/// What has become of the load's transactions. Reports of earlier releases do not have these counts.
+fn transactions(load: &Value) -> Option<String> {
+    let counts = load.get("transactions")?;
+    let states = [
+        ("final", "final"),
+        ("failed", "failed"),
+        ("refused", "refused"),
+        ("lost", "lost"),
+        ("pending", "pending"),
+        ("notSent", "not sent"),
+    ];
+    let counts = states.map(|(key, state)| format!("{} {state}", counts[key].as_u64().unwrap_or(0)));
+    let error = load["mostFrequentError"].as_str().map(|error| format!("most frequent error: {error}\n"));
+    Some(format!("transactions: {}\n{}", counts.join(", "), error.unwrap_or_default()))
 }
 
 fn word(outcome: Outcome) -> &'static str {
@@ -462,6 +479,18 @@ mod tests {
             "{voted}"
         );
         assert!(summary(900).contains("together 900 hashes of work and 0.020 s of CPU"));
+    }
+
+    #[test]
+    fn the_summary_counts_every_transaction_and_names_the_most_frequent_error() {
+        let load = serde_json::json!({
+            "transactions": {"final": 6, "failed": 5, "refused": 4, "lost": 3, "pending": 2, "notSent": 1},
+            "mostFrequentError": "mempool is full",
+        });
+        let summary = RunOutcome { load: Some(load), ..sample::passed() }.summary();
+        let said = "transactions: 6 final, 5 failed, 4 refused, 3 lost, 2 pending, 1 not sent\n\
+                    most frequent error: mempool is full\n";
+        assert!(summary.contains(said), "{summary}");
     }
 
     #[test]

@@ -15,6 +15,7 @@
 
 mod account;
 mod conductor;
+mod errors;
 mod finals;
 mod follower;
 mod gate;
@@ -34,7 +35,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 pub use finals::{Final, Finals, Keeping, Kept};
-pub use report::{Bar, Latency, LoadReport};
+pub use report::{Bar, Latency, LoadReport, Transactions};
 pub use sender::Sender;
 pub use submit::{Refusal, RefusalKind, Submission, Submitter};
 pub use wallet::{SignedTransfer, Wallet, account_count};

@@ -26,27 +26,30 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         Err(lack) => return Some(Ruling::lacks(lack)),
     };
     let missed = |reason, detail| Some(Ruling::missed(record, window.span, reason, detail, None));
-    if window.measured() == 0 && window.offered == 0 {
-        return Some(Ruling::invalid(Reason::LoadNotSent, "netsplit could send no transfer"));
+    if window.measured() == 0 && window.offered <= window.refused_under_faults {
+        return Some(Ruling::invalid(
+            Reason::LoadNotSent,
+            window.with_unmeasured("netsplit could send no transfer".to_owned()),
+        ));
     }
     if window.measured() == window.waiting {
         return missed(
             Reason::NoTransferFinalized,
-            window.with_failed("no transfer was finalized".to_owned()),
+            window.with_unmeasured("no transfer was finalized".to_owned()),
         );
     }
     let mut seen = Vec::new();
     let mut is_missed = false;
     for (name, share, limit) in limits.given() {
-        let ms = window.latency_ms(share).unwrap_or(f64::INFINITY);
-        is_missed |= ms > limit.as_secs_f64() * 1_000.0;
-        seen.push(format!("{name} was {ms:.0} ms"));
+        let ms = window.latency_ms(share);
+        is_missed |= ms.is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0);
+        seen.push(ms.map_or_else(|| format!("{name} was infinite"), |ms| format!("{name} was {ms:.0} ms")));
     }
     let mut detail = format!("{} of {} transfers", seen.join(", "), window.measured());
     if window.waiting > 0 {
         detail = format!("{detail}, of which {} still wait and count with their age", window.waiting);
     }
-    let detail = window.with_failed(detail);
+    let detail = window.with_unmeasured(detail);
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }
@@ -69,6 +72,10 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
                 "{detail}; but {hung} fell due while their node hung for more than the {spare_ms} ms that this leaves of {}",
                 format_duration(limit)
             );
+            return Some(Ruling::invalid(Reason::LoadNotSent, why));
+        }
+        if is_missed_with(avoided + hung + window.unusable) {
+            let why = format!("{detail}; but `send` gave no id for {} more", window.unusable);
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }
     }

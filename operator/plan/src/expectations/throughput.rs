@@ -23,7 +23,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let offered = window.per_second(window.offered);
     let lasted = seconds(window.span.lasts_ms());
     let detail = format!("{rate:.1}/s: {} transfers finalized in {lasted}", window.committed);
-    let detail = window.with_failed(detail);
+    let detail = window.with_unmeasured(detail);
     Some(if rate >= at_least {
         Ruling::passed_with(record, &[Need::Streams], detail, None)
     } else if offered < at_least && rate >= KEEPS_UP * offered {

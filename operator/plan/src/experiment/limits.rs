@@ -71,6 +71,9 @@ pub const BUSY_MS: u64 = 500;
 /// still for that part would lose less time than [`STEAL`] allows.
 pub const BUSY_PARTS: u64 = 10;
 
+/// A node may refuse transactions for so long after a fault: it may still be starting, or have a full mempool.
+pub const REFUSAL_GRACE_MS: u64 = 5_000;
+
 /// A `metric` needs a sample of each node that no fault holds at least this often.
 pub const UNSAMPLED_MS: u64 = 5_000;
 

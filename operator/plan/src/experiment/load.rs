@@ -5,8 +5,10 @@ use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
 
+use super::nodes::Nodes;
 use super::observed::LoadObserved;
 use super::reason::{Problem, Reason};
+use super::send_errors::SendErrorsSeen;
 use super::span::Span;
 
 /// The figures of a load may be this old when they are observed.
@@ -72,9 +74,10 @@ impl Spread {
         Some(Self { counts })
     }
 
-    /// The quantile at `share`, 0 to 1, in microseconds; `None` without a latency.
-    fn quantile_us(&self, share: f64) -> Option<u64> {
-        let wanted = (self.total() as f64 * share).ceil().max(1.0) as u64;
+    /// The quantile at `share`, 0 to 1, in microseconds, if `slower` more latencies were above all of these.
+    /// `None` if it is one of those, or if there is no latency.
+    fn quantile_us(&self, share: f64, slower: u64) -> Option<u64> {
+        let wanted = ((self.total() + slower) as f64 * share).ceil().max(1.0) as u64;
         let mut passed = 0;
         let (bucket, _) = self.counts.iter().find(|(_, count)| {
             passed += **count;
@@ -99,6 +102,18 @@ pub(crate) struct LoadSeen {
     /// were sent before, and are left out.
     #[serde(default, skip_serializing_if = "super::is_default")]
     earlier: Spread,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    send_errors: SendErrorsSeen,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    lost: Lost,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Lost {
+    /// [`LoadObserved::lost`] at the last step.
+    seen: Spread,
+    /// How many of them were sent between the first observation and the closing.
+    count: u64,
 }
 
 /// The transfers that could not be sent, by how long the chain's pause was in which they were due.
@@ -144,6 +159,15 @@ pub(crate) struct Window {
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
     pub waiting: u64,
+    /// Transfers that a node accepted and the chain has lost.
+    lost: u64,
+    /// Transfers that a node refused while no fault affected it.
+    refused: u64,
+    /// Transfers that the other nodes refused.
+    pub refused_under_faults: u64,
+    /// Calls that gave neither an id nor an error, at nodes that no fault affected.
+    pub unusable: u64,
+    most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
     held_back: u64,
     /// See [`Unsent`].
@@ -154,6 +178,15 @@ pub(crate) struct Window {
 }
 
 impl LoadSeen {
+    /// To be called at each step until the closing, before [`Self::see_silence`]. `affected` is by node.
+    pub fn see_send_errors(&mut self, now_ms: u64, seen: &LoadObserved, nodes: &Nodes, affected: &[bool]) {
+        self.send_errors.see_faults(now_ms, affected);
+        if let Some((_, before)) = &self.last {
+            // These are no misses, but in a pause of the chain they might have been the slow ones.
+            self.unsent.in_open_pause += self.send_errors.see(now_ms, before, seen, nodes);
+        }
+    }
+
     /// To be called at each step, before [`Self::see`]. `silent_ms`: the age of the chain's last block.
     pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_closing: bool) {
         let (Some((_, before)), Some(seen)) = (&self.last, seen) else { return };
@@ -176,7 +209,13 @@ impl LoadSeen {
         self.is_broken |=
             before.is_some_and(|before| seen.committed < before.committed || seen.offered < before.offered);
         let longest_ms = self.longest_ms(now_ms);
-        let (Some(closing_ms), Some(before)) = (closing_ms, before) else {
+        let least_ms = closing_ms.map_or(0, |closing_ms| now_ms.saturating_sub(closing_ms + STALE_MS));
+        if before.is_some() {
+            let new = seen.lost.since(&self.lost.seen).unwrap_or_default();
+            self.lost.count += new.at_least_ms(least_ms).at_most_ms(longest_ms).total();
+        }
+        self.lost.seen.clone_from(&seen.lost);
+        let (Some(_), Some(before)) = (closing_ms, before) else {
             let new = before.and_then(|before| seen.latencies.since(&before.latencies)).unwrap_or_default();
             self.earlier.add(&new.above_ms(longest_ms));
             self.first.get_or_insert_with(|| (now_ms, seen.clone()));
@@ -186,7 +225,7 @@ impl LoadSeen {
         let stragglers = self
             .stragglers
             .get_or_insert_with(|| Stragglers { seen: before.latencies.clone(), ..Stragglers::default() });
-        stragglers.age_ms = now_ms.saturating_sub(closing_ms).saturating_sub(STALE_MS);
+        stragglers.age_ms = least_ms;
         match seen.latencies.since(&stragglers.seen) {
             Some(new) => stragglers.finalized.add(&new.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms)),
             None => self.is_broken = true,
@@ -229,6 +268,11 @@ impl LoadSeen {
             failed: last.failed.saturating_sub(first.failed),
             offered: offered(last).saturating_sub(offered(first)),
             waiting: waiting.total(),
+            lost: self.lost.count,
+            refused: self.send_errors.unexplained.refused,
+            refused_under_faults: self.send_errors.explained_refusals,
+            unusable: self.send_errors.unexplained.unusable,
+            most_frequent_error: last.most_frequent_error.clone(),
             held_back: last.held_back.saturating_sub(first.held_back),
             unsent: self.unsent.by_pause(),
             due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
@@ -243,12 +287,26 @@ impl Window {
     }
 
     /// A figure of the window, with what it leaves out.
-    pub fn with_failed(&self, detail: String) -> String {
-        if self.failed == 0 {
-            detail
-        } else {
-            format!("{detail}; {} more failed in their blocks", self.failed)
+    pub fn with_unmeasured(&self, detail: String) -> String {
+        let counts = [
+            (self.failed, "failed in their blocks"),
+            (self.lost, "were accepted and lost"),
+            (self.refused, "were refused"),
+            (self.refused_under_faults, "were refused by nodes that a fault affected"),
+        ];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        let mut parts = vec![detail];
+        parts.extend(counts.map(|(count, what)| format!("{count} more {what}")));
+        if self.refused + self.refused_under_faults + self.unusable > 0 {
+            parts
+                .extend(self.most_frequent_error.iter().map(|error| format!("most frequent error: {error}")));
         }
+        parts.join("; ")
+    }
+
+    /// The transfers that are slower than any limit.
+    pub fn never_final(&self) -> u64 {
+        self.lost + self.refused
     }
 
     /// The transfers whose latencies count.
@@ -268,13 +326,12 @@ impl Window {
 
     /// The quantile if so many more transfers had been slower than all others; `None` if it is one of those.
     pub fn worst_latency_ms(&self, share: f64, avoided: u64) -> Option<f64> {
-        let share = share * (self.measured() + avoided) as f64 / self.measured().max(1) as f64;
-        self.latency_ms(share)
+        self.spread.quantile_us(share, self.never_final() + avoided).map(|us| us as f64 / 1_000.0)
     }
 
-    /// The quantile at `share`, in milliseconds.
+    /// The quantile at `share`, in milliseconds; `None` if that transfer never became final.
     pub fn latency_ms(&self, share: f64) -> Option<f64> {
-        self.spread.quantile_us(share).map(|us| us as f64 / 1_000.0)
+        self.worst_latency_ms(share, 0)
     }
 }
 
@@ -289,10 +346,10 @@ mod tests {
             spread.record(ms * 1_000, 1);
         }
         for (share, ms) in [(0.5, 500.0), (0.9, 900.0), (0.99, 990.0), (1.0, 1_000.0)] {
-            let found = spread.quantile_us(share).unwrap() as f64 / 1_000.0;
+            let found = spread.quantile_us(share, 0).unwrap() as f64 / 1_000.0;
             assert!(found >= ms && found <= ms * WIDTH * WIDTH, "{share}: {found}");
         }
-        assert_eq!(Spread::default().quantile_us(0.5), None);
+        assert_eq!(Spread::default().quantile_us(0.5, 0), None);
     }
 
     #[test]

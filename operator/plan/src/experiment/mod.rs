@@ -50,6 +50,7 @@ mod proven_misses;
 mod reach;
 mod reason;
 pub(crate) mod record;
+mod send_errors;
 pub(crate) mod span;
 mod triggers;
 mod turns;
@@ -63,7 +64,7 @@ pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
     Audited, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock, Guesses,
-    HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, Speeds,
+    HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -368,6 +369,10 @@ impl State {
             let top = if self.finality.depth > 0 { observed.branches.top } else { 0 };
             self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
             let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(log.now_ms));
+            if let Some(load) = observed.load.as_ref().filter(|_| self.closing.began_ms.is_none()) {
+                let affected = self.record(log.now_ms, false).affected();
+                self.load.see_send_errors(log.now_ms, load, &self.nodes, &affected);
+            }
             self.load.see_silence(silent_ms, observed.load.as_ref(), self.closing.began_ms.is_some());
             self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));

@@ -244,6 +244,23 @@ pub struct LoadObserved {
     /// The transfers that fell due while their node hung, by how long it had hung. They were sent late or never.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due_in_hangs: Spread,
+    /// The transfers that a node accepted and the chain has lost, by their age when they were given up.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost: Spread,
+    /// By the name of the node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub send_errors: BTreeMap<String, SendErrors>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub most_frequent_error: Option<String>,
+}
+
+/// The transfers that one node answered, but did not accept.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SendErrors {
+    /// Without the refusals that the load has caused, such as duplicates.
+    pub refused: u64,
+    /// The call gave neither an id nor an error. The node or the expression `send` may be at fault.
+    pub unusable: u64,
 }
 
 /// The observed state of a fault.

@@ -108,10 +108,26 @@ impl Record<'_> {
         let others =
             self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.had_effect_at(at_ms));
         let others: Vec<&Effect> = others.map(|(_, fault)| &fault.plan.effect).collect();
-        if others.is_empty() {
+        self.blocked_by(&others)
+    }
+
+    /// By node, whether a fault keeps it from making progress now, or changes its links, its clock or its disk.
+    pub fn affected(&self) -> Vec<bool> {
+        let effects = self.faults.iter().filter(|fault| fault.has_effect()).map(|fault| &fault.plan.effect);
+        let effects: Vec<&Effect> = effects.collect();
+        let mut affected = self.blocked_by(&effects);
+        for kind in effects.iter().filter(|effect| effect.cut().is_none()).map(|effect| effect.kind()) {
+            let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
+            kind.nodes().iter().chain(ends).for_each(|node| affected[*node] = true);
+        }
+        affected
+    }
+
+    fn blocked_by(&self, effects: &[&Effect]) -> Vec<bool> {
+        if effects.is_empty() {
             return vec![false; self.nodes.list.len()];
         }
-        reach::go_on(&self.nodes.list, self.finality, &others).into_iter().map(|goes_on| !goes_on).collect()
+        reach::go_on(&self.nodes.list, self.finality, effects).into_iter().map(|goes_on| !goes_on).collect()
     }
 
     /// Why a miss in this time says nothing about the chain.

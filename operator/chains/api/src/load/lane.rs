@@ -352,20 +352,26 @@ impl Lane {
             match outcome {
                 Submission::Accepted(_) => accepted += 1,
                 Submission::Refused(refusal) => {
-                    if matches!(refusal.kind, RefusalKind::Duplicate | RefusalKind::StaleNonce) {
+                    let is_in_flight =
+                        matches!(refusal.kind, RefusalKind::Duplicate | RefusalKind::StaleNonce);
+                    if is_in_flight {
                         self.tracker.repeated(signed.transfer.id);
                     } else {
                         refused_ids.push(signed.transfer.id);
                     }
                     self.refused(signed, &refusal);
-                    refusals.push(refusal.kind);
+                    refusals.push((refusal, is_in_flight));
                 }
             }
         }
         self.tracker.count(|counters| {
             counters.accepted += accepted;
-            for kind in refusals {
-                counters.refuse(kind);
+            for (Refusal { kind, message }, is_in_flight) in refusals {
+                if is_in_flight {
+                    counters.refuse(kind);
+                } else {
+                    counters.turn_away(self.client.node(), kind, &message);
+                }
             }
         });
         if !refused_ids.is_empty() {

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use netsplit_plan::experiment::Spread;
+use netsplit_plan::experiment::{SendErrors, Spread};
 use serde::Serialize;
 
 use super::RefusalKind;
+use super::errors::Errors;
 
 /// Counts since the start of the load.
 ///
@@ -34,6 +35,11 @@ pub struct LoadReport {
     /// Why the last call for one of those has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
+    /// The most frequent error for which a transaction was refused or given up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub most_frequent_error: Option<String>,
+    /// What has become of those that were `offered`.
+    pub transactions: Transactions,
     /// Seen in a final block, where it has succeeded.
     pub committed: u64,
     /// Seen in a final block, where it has failed.
@@ -63,6 +69,33 @@ pub struct LoadReport {
     /// The transfers that fell due while their node hung, by how long it had hung.
     #[serde(skip)]
     pub due_in_hangs: Spread,
+    /// The lost transactions, by their age when they were given up.
+    #[serde(skip)]
+    pub lost: Spread,
+    /// By the name of the node.
+    #[serde(skip)]
+    pub send_errors: BTreeMap<String, SendErrors>,
+    /// The part of `given_up` that the chain has neither lost nor refused for a reason of its own.
+    #[serde(skip)]
+    pub failed_calls: u64,
+}
+
+/// Each transaction that the rate has required, counted once, by its last state.
+///
+/// Sending one again takes the place of a new one. So a refusal stays counted, and after any other repeat the new
+/// transaction counts as not sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Transactions {
+    #[serde(rename = "final")]
+    pub finalized: u64,
+    /// It is in a final block, where it has failed.
+    pub failed: u64,
+    pub refused: u64,
+    /// A node accepted it, and the chain has long gone on without it.
+    pub lost: u64,
+    pub pending: u64,
+    pub not_sent: u64,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -81,9 +114,9 @@ impl LoadReport {
         self.dropped.values().sum()
     }
 
-    /// What was never sent for a reason that is not the chain's backlog, or was given up.
+    /// What was never sent for a reason that is not the chain's backlog.
     pub fn not_sent(&self) -> u64 {
-        self.dropped_total() - self.held_back() + self.given_up
+        self.dropped_total() - self.held_back() + self.failed_calls
     }
 
     /// What was never sent because too many earlier transfers were not final.
@@ -186,7 +219,13 @@ pub(super) struct Counters {
     pub last_error: Option<String>,
     pub committed: u64,
     pub failed: u64,
+    pub failed_calls: u64,
+    pub errors: Errors,
     refused: BTreeMap<RefusalKind, u64>,
+    /// The refusals after which the transaction is no longer in flight.
+    turned_away: u64,
+    send_errors: BTreeMap<String, SendErrors>,
+    lost: Spread,
     dropped: BTreeMap<Dropped, u64>,
     due_in_hangs: Spread,
     /// Microseconds.
@@ -207,7 +246,12 @@ impl Counters {
             last_error: None,
             committed: 0,
             failed: 0,
+            failed_calls: 0,
+            errors: Errors::default(),
             refused: BTreeMap::new(),
+            turned_away: 0,
+            send_errors: BTreeMap::new(),
+            lost: Spread::default(),
             dropped: BTreeMap::new(),
             due_in_hangs: Spread::default(),
             latency: Histogram::new_with_bounds(1, limit, 3)
@@ -219,6 +263,39 @@ impl Counters {
 
     pub fn refuse(&mut self, kind: RefusalKind) {
         *self.refused.entry(kind).or_default() += 1;
+    }
+
+    /// Counts a refusal after which the transaction is no longer in flight.
+    pub fn turn_away(&mut self, node: &str, kind: RefusalKind, error: &str) {
+        self.refuse(kind);
+        self.turned_away += 1;
+        self.errors.add(error);
+        if !kind.is_caused_by_load() {
+            self.send_errors.entry(node.to_owned()).or_default().refused += 1;
+        }
+    }
+
+    /// Counts a call that gave no transaction id, although the node did not report an error.
+    pub fn count_unusable(&mut self, node: &str) {
+        self.refuse(RefusalKind::Other);
+        self.send_errors.entry(node.to_owned()).or_default().unusable += 1;
+    }
+
+    pub fn lose(&mut self, age: Duration) {
+        self.given_up += 1;
+        self.lost.record(age.as_micros() as u64, 1);
+    }
+
+    /// The calls that have not been answered yet.
+    pub fn open_calls(&self) -> u64 {
+        self.submitted.saturating_sub(self.accepted + self.unanswered + self.refused.values().sum::<u64>())
+    }
+
+    pub fn transactions(&self, offered: u64, pending: u64) -> Transactions {
+        let (finalized, failed, refused, lost) =
+            (self.committed, self.failed, self.turned_away, self.lost.total());
+        let not_sent = offered.saturating_sub(finalized + failed + refused + lost + pending);
+        Transactions { finalized, failed, refused, lost, pending, not_sent }
     }
 
     pub fn drop_credit(&mut self, why: Dropped, count: u64) {
@@ -268,6 +345,10 @@ impl Counters {
             signatures_checked,
             latencies,
             due_in_hangs: self.due_in_hangs.clone(),
+            most_frequent_error: self.errors.most_frequent(),
+            lost: self.lost.clone(),
+            send_errors: self.send_errors.clone(),
+            failed_calls: self.failed_calls,
             ..LoadReport::default()
         }
     }

@@ -11,7 +11,7 @@ use super::{
     RefusalKind,
     gate::Gate,
     hang::{FAILS_WITHIN, Hang},
-    report::Dropped,
+    report::{Counters, Dropped},
     tracker::Tracker,
 };
 use crate::client::{ClientError, Id};
@@ -88,7 +88,7 @@ impl SenderLane {
                     Err(error) => {
                         let is_unanswered = matches!(error, ClientError::Unreachable { .. });
                         hang.end(sent, !is_unanswered);
-                        self.give_up(&error, is_unanswered, sent.elapsed());
+                        tracker.count(|counters| give_up(counters, &error, sent.elapsed()));
                         retry_at = retry_at.or(is_unanswered.then(|| Instant::now() + BACKOFF));
                     }
                 },
@@ -96,19 +96,66 @@ impl SenderLane {
             }
         }
     }
+}
 
-    fn give_up(&self, error: &ClientError, is_unanswered: bool, waited: Duration) {
-        self.tracker.count(|counters| {
-            counters.given_up += 1;
-            if is_unanswered && waited >= FAILS_WITHIN {
+/// Counts a call that has failed after this time.
+fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
+    let text = error.with_causes();
+    counters.given_up += 1;
+    match error {
+        ClientError::Refused { node, message, .. } => {
+            let kind = RefusalKind::of_message(message);
+            counters.turn_away(node, kind, &text);
+            counters.failed_calls += u64::from(kind.is_caused_by_load());
+        }
+        ClientError::Unreachable { .. } => {
+            counters.unanswered += 1;
+            counters.failed_calls += 1;
+            counters.errors.add(&text);
+            if waited >= FAILS_WITHIN {
                 counters.fall_due_in_hang(waited, 1);
             }
-            counters.last_error = Some(error.with_causes());
-            if is_unanswered {
-                counters.unanswered += 1;
-            } else {
-                counters.refuse(RefusalKind::Other);
-            }
-        });
+        }
+        ClientError::Unusable { node, .. }
+        | ClientError::Malformed { node, .. }
+        | ClientError::Pruned { node, .. } => {
+            counters.count_unusable(node);
+            counters.failed_calls += 1;
+            counters.errors.add(&text);
+        }
+    }
+    counters.last_error = Some(text);
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_plan::experiment::SendErrors;
+
+    use super::*;
+
+    #[test]
+    fn only_a_refusal_that_the_load_did_not_cause_counts_against_its_node() {
+        let refused = |request: &str, answer: &str| ClientError::Refused {
+            node: "n-0".to_owned(),
+            call: "send",
+            message: format!("`{request}` was answered with the error {answer}"),
+        };
+        let mut counters = Counters::new();
+        for error in [
+            refused("send(nonce=1)", "mempool is full"),
+            refused("send(nonce=2)", "mempool is full"),
+            refused("send(nonce=3)", "Nonce too low"),
+            refused("send(nonce=4)", "already known"),
+            ClientError::Unusable { node: "n-0".to_owned(), call: "send", what: "no id".to_owned() },
+            ClientError::unreachable("n-0", "send", "no route"),
+        ] {
+            give_up(&mut counters, &error, Duration::ZERO);
+        }
+        let report = counters.report(6, Duration::ZERO, false);
+        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 1 });
+        assert_eq!(report.not_sent(), 4);
+        assert!(report.most_frequent_error.is_some_and(|error| error.ends_with("mempool is full")));
+        let counts = counters.transactions(6, 0);
+        assert_eq!((counts.refused, counts.not_sent), (4, 2));
     }
 }

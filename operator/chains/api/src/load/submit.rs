@@ -56,6 +56,28 @@ pub enum RefusalKind {
 }
 
 impl RefusalKind {
+    /// The kind of a refusal that is known only by the node's message.
+    pub(super) fn of_message(message: &str) -> Self {
+        // The message may begin with the request, whose fields must not be taken for the reason.
+        let answer = message.rsplit_once(" was answered with ").map_or(message, |(_, answer)| answer);
+        let answer = answer.to_lowercase();
+        let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
+        if has_any(&["duplicate", "already known", "already exists", "already in ", "already-"]) {
+            Self::Duplicate
+        } else if has_any(&["nonce", "sequence mismatch", "replacement transaction"]) {
+            Self::StaleNonce
+        } else if has_any(&["insufficient funds"]) {
+            Self::Funds
+        } else {
+            Self::Other
+        }
+    }
+
+    /// Whether the load itself has caused it, so that it says nothing about the chain.
+    pub(super) fn is_caused_by_load(self) -> bool {
+        matches!(self, Self::Duplicate | Self::StaleNonce | Self::FutureNonce | Self::Funds)
+    }
+
     /// A short name for tables and JSON.
     pub fn label(self) -> &'static str {
         match self {

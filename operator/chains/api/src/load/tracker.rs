@@ -144,7 +144,10 @@ impl Tracker {
         for flight in state.flights.values().filter(waits) {
             waiting.record(now.saturating_duration_since(flight.sent).as_micros() as u64, 1);
         }
+        // Where nodes make the transactions, one is not in flight before its call is answered.
+        let unanswered = if self.signer.is_none() { state.counters.open_calls() } else { 0 };
         LoadReport {
+            transactions: state.counters.transactions(offered, waiting.total() + unanswered),
             signing_ahead_seconds,
             signing_seconds,
             waiting,
@@ -270,7 +273,9 @@ impl Tracker {
             let is_late = now - flight.sent >= LATE;
             let is_lost = is_late
                 && matches!(flight.place, Place::After(height) if self.height() > height + LOST_AFTER_BLOCKS);
-            counters.given_up += u64::from(is_lost);
+            if is_lost {
+                counters.lose(now - flight.sent);
+            }
             !(is_lost || is_late && self.is_passed(flight))
         });
     }
@@ -279,6 +284,22 @@ impl Tracker {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transaction_that_no_block_has_for_a_long_time_is_lost_and_was_sent() {
+        let source =
+            LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
+        let tracker = Tracker::new(&source, Finals::default());
+        tracker.sent(Id([1; 32]), Instant::now());
+        tracker.height.store(LOST_AFTER_BLOCKS + 1, Ordering::Relaxed);
+        tokio::time::advance(LATE).await;
+        tracker.sent(Id([2; 32]), Instant::now());
+        tracker.forget_late();
+        let report = tracker.report(2, LATE);
+        let counts = report.transactions;
+        assert_eq!((counts.lost, counts.pending, counts.not_sent, report.not_sent()), (1, 1, 0, 0));
+        assert_eq!(report.lost.at_least_ms(60_000).total(), 1);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_transfer_whose_answer_was_lost_keeps_its_age_if_the_node_had_it_or_hung() {

@@ -1,0 +1,29 @@
+//! Counts the errors of a load, to name the most frequent one.
+
+use std::collections::BTreeMap;
+
+/// Further kinds of errors are not counted.
+const MAX_KINDS: usize = 64;
+
+/// Errors are of one kind if they differ only in words with digits, such as ids and names of nodes.
+#[derive(Default)]
+pub(super) struct Errors(BTreeMap<String, Kind>);
+
+struct Kind {
+    example: String,
+    count: u64,
+}
+
+impl Errors {
+    pub fn add(&mut self, error: &str) {
+        let words = error.split(|letter: char| !letter.is_alphanumeric());
+        let key: String = words.filter(|word| !word.contains(char::is_numeric)).collect();
+        if self.0.len() < MAX_KINDS || self.0.contains_key(&key) {
+            self.0.entry(key).or_insert_with(|| Kind { example: error.to_owned(), count: 0 }).count += 1;
+        }
+    }
+
+    pub fn most_frequent(&self) -> Option<String> {
+        self.0.values().max_by_key(|kind| kind.count).map(|kind| kind.example.clone())
+    }
+}

@@ -1,0 +1,51 @@
+//! The transfers that nodes did not accept, and whether a fault explains that.
+
+use std::collections::BTreeMap;
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    limits::REFUSAL_GRACE_MS,
+    nodes::Nodes,
+    observed::{LoadObserved, SendErrors},
+};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SendErrorsSeen {
+    /// The errors of nodes that no fault affected.
+    pub unexplained: SendErrors,
+    /// The refusals of the other nodes.
+    pub explained_refusals: u64,
+    /// The last step at which a fault affected each node.
+    affected_at_ms: BTreeMap<NodeIndex, u64>,
+}
+
+impl SendErrorsSeen {
+    /// `affected` is by node.
+    pub fn see_faults(&mut self, now_ms: u64, affected: &[bool]) {
+        let nodes = affected.iter().enumerate().filter(|(_, is_affected)| **is_affected);
+        self.affected_at_ms.extend(nodes.map(|(node, _)| (node, now_ms)));
+    }
+
+    /// Counts the errors between two observations. Returns the new refusals that a fault explains.
+    pub fn see(&mut self, now_ms: u64, before: &LoadObserved, seen: &LoadObserved, nodes: &Nodes) -> u64 {
+        let mut explained = 0;
+        for (index, node) in nodes.list.iter().enumerate() {
+            let Some(errors) = seen.send_errors.get(&node.name) else { continue };
+            let earlier = before.send_errors.get(&node.name).copied().unwrap_or_default();
+            let refused = errors.refused.saturating_sub(earlier.refused);
+            let is_recovering =
+                |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || node.last_final_at_ms < Some(*at_ms);
+            // Nothing is expected of an attacker.
+            if !node.is_honest() || self.affected_at_ms.get(&index).is_some_and(is_recovering) {
+                explained += refused;
+            } else {
+                self.unexplained.refused += refused;
+                self.unexplained.unusable += errors.unusable.saturating_sub(earlier.unusable);
+            }
+        }
+        self.explained_refusals += explained;
+        explained
+    }
+}
