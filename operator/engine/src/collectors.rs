@@ -5,7 +5,7 @@ use std::sync::Arc;
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
+    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -31,6 +31,7 @@ pub(crate) struct Look<'a> {
     pub views: Vec<NodeView>,
     /// That of the testnet's own load, if an expectation is about it.
     pub load: Option<LoadReport>,
+    pub accepted: Option<Accepted>,
 }
 
 impl<'a> Look<'a> {
@@ -40,7 +41,8 @@ impl<'a> Look<'a> {
         };
         // A report walks all waiting transfers, and its histograms are stored with the state.
         let load = if valid.expect.iter().any(is_about_load) { session.load.report().await } else { None };
-        Self { session, valid, load, views: session.views() }
+        let accepted = session.load.accepted().await;
+        Self { session, valid, load, accepted, views: session.views() }
     }
 
     /// The honest nodes whose blocks are observed.
@@ -80,6 +82,7 @@ struct Load;
 
 impl Collector for Load {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+        observed.accepted.clone_from(&look.accepted);
         observed.load = look.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             failed: load.failed,

@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_chains::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
+use netsplit_plan::experiment::Accepted;
 use tokio::sync::{Mutex, mpsc, watch};
 
 /// How often a load by hand reports its progress.
@@ -127,6 +128,13 @@ impl LoadSlot {
     pub async fn report(&self) -> Option<LoadReport> {
         let background = self.background.lock().await;
         background.as_ref().map(|(_, generator)| generator.live().borrow().clone())
+    }
+
+    /// The part of [`Self::report`] that every run needs, and that is cheap to copy at each step.
+    pub async fn accepted(&self) -> Option<Accepted> {
+        let live = self.background.lock().await.as_ref()?.1.live();
+        let report = live.borrow();
+        Some(Accepted { count: report.accepted, most_frequent_error: report.most_frequent_error.clone() })
     }
 
     /// The progress of the load that was started last, by the spec or by hand. Never waits.

@@ -201,7 +201,9 @@ impl State {
         let mut needs: Vec<Need> =
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
         // A fork fails every run with expectations, so each has to rule one out.
-        needs.extend((!self.is_plain()).then_some(Need::Blocks));
+        if !self.is_plain() {
+            needs.extend([Need::Blocks, Need::Load]);
+        }
         let end = match record.evidence(&needs) {
             _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),
             _ if !invalid.is_empty() => End::Invalid(invalid),

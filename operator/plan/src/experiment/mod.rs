@@ -28,6 +28,7 @@
 //! observed, so each must be idempotent. After a restart, [`resume`] makes the next step repeat what was in
 //! flight.
 
+mod acceptance;
 mod affected;
 pub(crate) mod agreement;
 mod checked;
@@ -63,8 +64,8 @@ pub use checked::{
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Audited, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock, Guesses,
-    HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
+    Accepted, Audited, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock,
+    Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -74,6 +75,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::expectations::Judge;
 use crate::faults::{Effect, PlannedFault};
+use acceptance::Acceptance;
 use agreement::Agreement;
 use closing::Closing;
 use ending::{Ending, Troubles};
@@ -123,6 +125,8 @@ pub struct State {
     notes: Vec<String>,
     #[serde(default)]
     load: LoadSeen,
+    #[serde(default, skip_serializing_if = "is_default")]
+    acceptance: Acceptance,
     #[serde(default)]
     abort: Option<Abort>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -197,6 +201,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         silent: false,
         notes: experiment.picks.iter().map(|pick| picked(pick, &experiment.nodes)).collect(),
         load: LoadSeen::default(),
+        acceptance: Acceptance::default(),
         abort: experiment.abort,
         validators: Vec::new(),
         allow_exits: experiment.allow_exits,
@@ -362,6 +367,7 @@ impl State {
         if !self.is_plain() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
+        self.acceptance.see(observed.accepted.as_ref());
         let height_before = self.nodes.height;
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);

@@ -27,6 +27,9 @@ pub struct Observed {
     /// The testnet's own load since it started, if there is one.
     #[serde(default)]
     pub load: Option<LoadObserved>,
+    /// Present whenever the testnet's own load runs, also if no expectation needs `load`.
+    #[serde(default)]
+    pub accepted: Option<Accepted>,
     #[serde(default)]
     pub guesses: Guesses,
     #[serde(default)]
@@ -216,6 +219,13 @@ pub struct FinalBlock {
     /// report it.
     #[serde(default)]
     pub state_root: Option<String>,
+}
+
+/// How many transactions of a load the nodes have accepted since its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Accepted {
+    pub count: u64,
+    pub most_frequent_error: Option<String>,
 }
 
 /// Counts of a load since its start.

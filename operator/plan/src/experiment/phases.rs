@@ -179,8 +179,8 @@ impl State {
         let record = self.record(now_ms, false);
         // More blocks could not change the verdict.
         let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
-        let has_blocks =
-            record.evidence(&[Need::Blocks]).is_ok() && self.closing.lost_blocks(&record).is_none();
+        let has_blocks = record.evidence(&[Need::Blocks, Need::Load]).is_ok()
+            && self.closing.lost_blocks(&record).is_none();
         let is_final =
             has_blocks || (has_failed && self.closing.is_audited()) || self.closing.gives_up(&record);
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
@@ -229,6 +229,7 @@ impl State {
             agreement: &self.agreement,
             validity: self.validity.as_ref(),
             load: &self.load,
+            acceptance: &self.acceptance,
             closing: &self.closing,
         }
     }

@@ -4,6 +4,7 @@
 use netsplit_spec::{Finality, NodeIndex};
 
 use super::{
+    acceptance::Acceptance,
     agreement::Agreement,
     closing::Closing,
     faults::FaultState,
@@ -42,6 +43,7 @@ pub(crate) struct Record<'a> {
     pub agreement: &'a Agreement,
     pub validity: Option<&'a Validity>,
     pub load: &'a LoadSeen,
+    pub acceptance: &'a Acceptance,
     pub closing: &'a Closing,
 }
 

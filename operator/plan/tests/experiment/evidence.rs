@@ -1,8 +1,8 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
 use netsplit_plan::experiment::{
-    Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome, Phase, Reason, Replaced,
-    Verdict,
+    Accepted, Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome, Phase, Reason,
+    Replaced, Verdict,
 };
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
@@ -300,4 +300,20 @@ fn a_node_that_exits_right_after_its_fault_has_exited_by_itself() {
     let exits = World { up: Box::new(|node, now| node != 4 || now < 10_700), ..World::default() };
     let verdict = verdict(exits, "faults: [{at: 5s, for: 5s, kill: [full-0]}]\n  expect: [agreement]");
     ends(&verdict, Phase::Failed, &Reason::NodeExited, "without a fault, at 10.7s");
+}
+
+/// The run would end at 7.2 s.
+#[test]
+fn a_run_whose_load_gets_nothing_accepted_does_not_pass() {
+    let with = |count: fn(u64) -> u64| {
+        let edit = move |now, observed: &mut Observed| {
+            let most_frequent_error = Some("unknown filter".to_owned());
+            observed.accepted = Some(Accepted { count: count(now), most_frequent_error });
+        };
+        verdict(World { edit: Box::new(edit), ..World::default() }, "expect: [agreement]")
+    };
+    ends(&with(|_| 0), Phase::Invalid, &Reason::LoadNotSent, "most frequent error: unknown filter");
+    ends(&with(|_| 50), Phase::Invalid, &Reason::LoadNotSent, "during the run");
+    assert_eq!(with(|now| now / 1_000).phase, Phase::Passed);
+    assert_eq!(with(|now| now / 12_000).phase, Phase::Passed, "the run waits for a load that starts late");
 }
