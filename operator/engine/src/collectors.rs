@@ -1,6 +1,6 @@
 //! What a run observes beside its nodes' blocks and its faults: one collector for each kind.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
@@ -150,16 +150,22 @@ impl Collector for OtherFaults {
 struct HonestPeers;
 
 impl Collector for HonestPeers {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        let mut wanted = BTreeSet::new();
         for expected in &look.valid.expect {
-            let ValidExpectation::HonestPeer { of, .. } = expected else { continue };
-            let mute = observed.nodes.iter().filter(|seen| seen.is_mute);
-            let mute: Vec<String> = mute.map(|seen| seen.name.clone()).collect();
-            let names = of.iter().map(|node| &look.valid.nodes[*node]);
-            for view in names.filter_map(|name| look.views.iter().find(|view| view.name == *name)) {
-                if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
-                    seen.has_honest_peer = honest_peer::has_one(look.session, view, &mute);
-                }
+            if let ValidExpectation::HonestPeer { of, .. } = expected {
+                wanted.extend(of.iter().map(|node| &look.valid.nodes[*node]));
+            }
+        }
+        // At the end of a run, a node that attackers have isolated need not catch up.
+        if state.wants_audit() && look.session.plan.nodes.iter().any(|node| !node.is_honest()) {
+            wanted.extend(&look.valid.nodes);
+        }
+        let mute = observed.nodes.iter().filter(|seen| seen.is_mute);
+        let mute: Vec<String> = mute.map(|seen| seen.name.clone()).collect();
+        for view in look.views.iter().filter(|view| wanted.contains(&view.name)) {
+            if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
+                seen.has_honest_peer = honest_peer::has_one(look.session, view, &mute);
             }
         }
     }

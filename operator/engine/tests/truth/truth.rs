@@ -13,6 +13,8 @@ use crate::{
 
 /// Within this of a limit, either verdict is right.
 const SLACK_MS: i64 = STEP_MS.cast_signed();
+/// A node that lacks a final block for so long no longer follows the chain.
+const STOPPED_MS: u64 = 10_000;
 
 #[derive(Debug)]
 pub struct Truth {
@@ -50,7 +52,16 @@ impl Truth {
             world.expect.iter().filter(move |expect| past.is_violated(**expect, slack_ms))
         };
         let mut must_not_pass: Vec<String> = violated(SLACK_MS).map(|expect| format!("{expect:?}")).collect();
+        let settled_ms = history.healed_ms.iter().flatten().max().unwrap_or(&past.from_ms) + SETTLE_MS;
+        let expects_following =
+            world.expect.iter().any(|expect| matches!(expect, Expect::Progress | Expect::Recover(_)));
+        let has_stopped_node =
+            past.has_stuck_node_without_block_from(history.end_ms.saturating_sub(STOPPED_MS));
         let facts = [
+            (
+                past.has_stuck_node_without_block_from(settled_ms - 2 * STEP_MS),
+                "a node never got a block that was final before the end",
+            ),
             (history.crashed_ms.is_some(), "a node has crashed"),
             (past.has_forked(), "the chain has forked"),
             (past.has_forked_under_faults(), "the chain has forked while faults were in force"),
@@ -61,6 +72,7 @@ impl Truth {
         let mut truth = Self {
             must_not_pass,
             may_fail: violated(-SLACK_MS).next().is_some()
+                || (expects_following && has_stopped_node)
                 || history.crashed_ms.is_some()
                 || past.has_forked(),
             may_be_invalid: past.lacks_evidence()
@@ -69,7 +81,6 @@ impl Truth {
                 || past.has_crashed_at_its_fault(),
         };
         if let Some(check) = &world.check {
-            let settled_ms = history.healed_ms.iter().flatten().max().unwrap_or(&past.from_ms) + SETTLE_MS;
             check.add_to(&mut truth, world, settled_ms, history.end_ms);
         }
         truth
@@ -141,6 +152,13 @@ impl Past<'_> {
             }
         }
         false
+    }
+
+    /// Whether a node got stuck without a block that another one had finalized by this time.
+    fn has_stuck_node_without_block_from(&self, by_ms: u64) -> bool {
+        let Some(Defect::Stuck { node, .. }) = self.world.defect else { return false };
+        let own = self.history.finals[node].last().map_or(0, |(height, _)| *height);
+        self.firsts.iter().any(|(height, at_ms)| *height > own && *at_ms <= by_ms)
     }
 
     fn could_go_on(&self, at_ms: u64, except: Option<usize>) -> [bool; NODES] {

@@ -191,6 +191,29 @@ impl Judge {
         self.result = ruling.map(|ruling| ruling.of(&self.text));
     }
 
+    /// Its limit, if it fails when a node stops following the chain.
+    pub fn limit_for_nodes_ms(&self) -> Option<u64> {
+        match &self.rule {
+            Rule::Recover(Recover { within_ms, .. }) | Rule::Progress(Progress { within_ms, .. }) => {
+                Some(*within_ms)
+            }
+            _ => None,
+        }
+    }
+
+    /// Replaces a pass if a node has stopped following the chain. Returns whether it did.
+    pub fn miss_for_stopped_nodes(&mut self, record: &Record<'_>) -> bool {
+        let limit_ms = self.limit_for_nodes_ms().filter(|_| self.result().outcome == Outcome::Passed);
+        let Some((detail, window)) = limit_ms.and_then(|limit_ms| record.laggards.stopped(record, limit_ms))
+        else {
+            return false;
+        };
+        let is_recover = matches!(self.rule, Rule::Recover(_));
+        let reason = if is_recover { Reason::NotRecovered } else { Reason::NoBlockFinalized };
+        self.decide(Some(Ruling::overdue(record, window, window.lasts_ms(), reason, detail)), record.now_ms);
+        true
+    }
+
     /// For a run that ends early: fails an expectation that waits for the end, but was missed by this time.
     pub fn fail_if_missed_by(&mut self, record: &Record<'_>, by_ms: u64) {
         if let Rule::Progress(progress) = &self.rule {

@@ -20,7 +20,7 @@ const MAX_MISSES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
-    within_ms: u64,
+    pub within_ms: u64,
     /// The longest pause that has ended, and when it did.
     longest: (u64, u64),
     /// The pauses above the limit, the longest first.

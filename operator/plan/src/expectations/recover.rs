@@ -20,7 +20,7 @@ use crate::experiment::{
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Recover {
-    within_ms: u64,
+    pub within_ms: u64,
     fault: usize,
     /// The highest final height when the heal began.
     target: Option<u64>,

@@ -22,7 +22,7 @@ pub(crate) struct Closing {
     /// When `settle` was over, and every expectation with a limit of its own was decided.
     pub began_ms: Option<u64>,
     /// The highest final block at that time.
-    final_height: u64,
+    pub final_height: u64,
     /// How long it has waited since, without the time in which no operator observed.
     waited_ms: u64,
     /// By node, its final height in the newest audit if it has answered; empty before the first audit.
@@ -99,14 +99,13 @@ impl Closing {
     /// Whether the blocks that are still missing will not come. A node that fetches blocks which are final on
     /// others has time for as long as it advances.
     pub fn gives_up(&self, record: &Record<'_>) -> bool {
-        let finality_ms = record.block_time_ms * (u64::from(record.finality.depth) + 1);
         let catches_up = record.nodes.height >= self.needed_height
             && record.honest().any(|(_, node)| {
                 let has_advanced = node.last_final_at_ms.is_some_and(|at| at + CLOSING_MS > record.now_ms);
                 node.height < self.needed_height && has_advanced
             });
         let reading_ms = if self.is_audited() { 0 } else { HISTORY_MS };
-        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * finality_ms) + reading_ms && !catches_up
+        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * record.finality_ms()) + reading_ms && !catches_up
     }
 
     /// Every honest node has come back lower than a block that was final.

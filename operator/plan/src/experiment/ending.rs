@@ -202,7 +202,7 @@ impl State {
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
         // A fork fails every run with expectations, so each has to rule one out.
         if !self.is_plain() {
-            needs.extend([Need::Blocks, Need::Load]);
+            needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
         let end = match record.evidence(&needs) {
             _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),

@@ -28,6 +28,8 @@ pub(crate) enum Need {
     /// Each honest node has reported the blocks from the time of the faults, and has confirmed its chain in
     /// the closing audit.
     Blocks,
+    /// No honest node has answered the audit with a lower height than was final when the closing began.
+    CaughtUp,
     /// If the testnet's load runs, a node has accepted one of its transactions during the run.
     Load,
 }
@@ -60,6 +62,7 @@ impl Record<'_> {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
                 Some(self.not_driven(gap))
             }
+            Need::CaughtUp => self.laggards.lack(self),
             Need::Load => self.acceptance.lack(),
             Need::Blocks => self.lack(Need::Streams).or_else(|| self.lack_of_blocks()),
         }

@@ -39,6 +39,7 @@ mod falls;
 pub(crate) mod faults;
 mod finality;
 mod gaps;
+mod laggards;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
@@ -81,6 +82,7 @@ use closing::Closing;
 use ending::{Ending, Troubles};
 use falls::Falls;
 use gaps::{Gap, Gaps};
+use laggards::Laggards;
 use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
 use log::{Log, Timeline, seconds};
@@ -144,6 +146,8 @@ pub struct State {
     is_resumed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     closing: Closing,
+    #[serde(default, skip_serializing_if = "is_default")]
+    laggards: Laggards,
     #[serde(default, skip_serializing_if = "is_default")]
     falls: Falls,
     ending: Option<Ending>,
@@ -210,6 +214,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         others: Others::default(),
         is_resumed: false,
         closing: Closing::default(),
+        laggards: Laggards::default(),
         falls: Falls::default(),
         ending: None,
         verdict: None,
@@ -364,6 +369,7 @@ impl State {
         let fresh = self.nodes.see(log, observed, &holds, books);
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
+        self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
         if !self.is_plain() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }

@@ -156,6 +156,7 @@ impl State {
             self.closing.begin(log.now_ms, &self.nodes);
             if self.can_conclude(log.now_ms) {
                 self.judge(log, true);
+                self.fail_for_stopped_nodes(log);
                 self.conclude(log);
             }
         }
@@ -179,23 +180,32 @@ impl State {
         let record = self.record(now_ms, false);
         // More blocks could not change the verdict.
         let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
-        let has_blocks = record.evidence(&[Need::Blocks, Need::Load]).is_ok()
+        let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
             && self.closing.lost_blocks(&record).is_none();
-        let is_final =
-            has_blocks || (has_failed && self.closing.is_audited()) || self.closing.gives_up(&record);
+        let limit_ms = self.expect.iter().filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0);
+        let gives_up = self.closing.gives_up(&record) && !self.laggards.may_catch_up(&record, limit_ms);
+        let is_final = has_blocks || (has_failed && self.closing.is_audited()) || gives_up;
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
     }
 
     pub(super) fn judge(&mut self, log: &mut Log, at_end: bool) {
         self.with_judges(log.now_ms, at_end, |judge, record| {
             if judge.judge(record) {
-                let result = judge.result();
-                log.note(
-                    TimelineKind::Expectation,
-                    format!("{}: {}, {}", result.text, result.outcome, result.detail),
-                );
+                note_result(log, judge);
             }
         });
+    }
+
+    /// Also takes back a `recover` that was met before the node stopped.
+    fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
+        let mut judges = std::mem::take(&mut self.expect);
+        let record = self.record(log.now_ms, true);
+        for judge in &mut judges {
+            if judge.miss_for_stopped_nodes(&record) {
+                note_result(log, judge);
+            }
+        }
+        self.expect = judges;
     }
 
     /// Hands the record to each expectation that is not decided.
@@ -230,7 +240,13 @@ impl State {
             validity: self.validity.as_ref(),
             load: &self.load,
             acceptance: &self.acceptance,
+            laggards: &self.laggards,
             closing: &self.closing,
         }
     }
+}
+
+fn note_result(log: &mut Log, judge: &Judge) {
+    let result = judge.result();
+    log.note(TimelineKind::Expectation, format!("{}: {}, {}", result.text, result.outcome, result.detail));
 }

@@ -9,6 +9,7 @@ use super::{
     closing::Closing,
     faults::FaultState,
     gaps::Gaps,
+    laggards::Laggards,
     limits::{BUSY_MS, BUSY_PARTS, STEP_GAP_MS, UNWATCHED_MS},
     load::LoadSeen,
     log::{listed, seconds},
@@ -44,6 +45,7 @@ pub(crate) struct Record<'a> {
     pub validity: Option<&'a Validity>,
     pub load: &'a LoadSeen,
     pub acceptance: &'a Acceptance,
+    pub laggards: &'a Laggards,
     pub closing: &'a Closing,
 }
 
@@ -51,6 +53,11 @@ impl Record<'_> {
     /// From the beginning of the baseline until now.
     pub fn so_far(&self) -> Span {
         Span::new(self.zero_ms, self.now_ms)
+    }
+
+    /// How long a block usually takes to become final.
+    pub fn finality_ms(&self) -> u64 {
+        self.block_time_ms * (u64::from(self.finality.depth) + 1)
     }
 
     /// From the last step until now.

@@ -8,6 +8,7 @@ mod endings;
 mod evidence;
 mod expectations;
 mod forks;
+mod laggards;
 mod links;
 mod node_faults;
 mod preview;

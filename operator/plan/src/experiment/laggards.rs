@@ -1,0 +1,108 @@
+//! At the end of a run, each honest node has to reach the height that was final when the closing began.
+
+use std::collections::BTreeMap;
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    limits::{CLOSING_FINALITIES, CLOSING_MS},
+    log::{listed, seconds},
+    observed::Observed,
+    reason::{Problem, Reason},
+    record::Record,
+    span::Span,
+};
+
+/// The nodes that answer the audit with a lower height.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Laggards(BTreeMap<NodeIndex, Laggard>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Laggard {
+    /// The highest that it has answered with.
+    height: u64,
+    /// The time since the first audit with that height ended, without the time in which no operator observed.
+    known_ms: u64,
+    /// How much of that time had passed when the latest audit ended.
+    audited_ms: u64,
+    /// For how long it is proven not to have exceeded that height. An audit waits for the slowest node, so an answer
+    /// may be as old as the end of the audit before.
+    still_ms: u64,
+}
+
+impl Laggards {
+    /// The nodes that are behind after this step, which `watched_ms` have preceded.
+    pub fn next(&self, record: &Record<'_>, observed: &Observed, watched_ms: u64) -> Self {
+        // A node that was allowed to exit may have been the only way to another one.
+        if record.honest().any(|(_, node)| node.is_known_down()) {
+            return Self::default();
+        }
+        // If every node is lower, there is no chain left to follow, which fails the run by itself.
+        if record.closing.lost_blocks(record).is_some() {
+            return Self::default();
+        }
+        let has_attackers = record.nodes.list.iter().any(|node| !node.is_honest());
+        let is_eclipsed = |name: &str| {
+            has_attackers && observed.nodes.iter().any(|seen| seen.name == name && !seen.has_honest_peer)
+        };
+        let behind = record.honest().filter_map(|(index, node)| {
+            let height = record.closing.audited_height(index)?;
+            if height >= record.closing.final_height || is_eclipsed(&node.name) {
+                return None;
+            }
+            let laggard = match self.0.get(&index) {
+                Some(before) if height <= before.height => {
+                    let known_ms = before.known_ms + watched_ms;
+                    if observed.audit.is_some() {
+                        Laggard { known_ms, audited_ms: known_ms, still_ms: before.audited_ms, ..*before }
+                    } else {
+                        Laggard { known_ms, ..*before }
+                    }
+                }
+                _ => Laggard { height, known_ms: 0, audited_ms: 0, still_ms: 0 },
+            };
+            Some((index, laggard))
+        });
+        Self(behind.collect())
+    }
+
+    /// Whether a node is behind, and has not stood still for long enough to count as stopped.
+    pub fn may_catch_up(&self, record: &Record<'_>, limit_ms: u64) -> bool {
+        self.0.values().any(|laggard| laggard.still_ms <= patience_ms(record, limit_ms))
+    }
+
+    /// Describes the nodes that have stopped, for an expectation with this limit, and the time in which they stood still.
+    pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<(String, Span)> {
+        let stopped =
+            || self.0.iter().filter(|(_, laggard)| laggard.still_ms > patience_ms(record, limit_ms));
+        let still_ms = stopped().map(|(_, laggard)| laggard.still_ms).min()?;
+        let names =
+            stopped().map(|(node, laggard)| format!("{} at {}", record.nodes.name(*node), laggard.height));
+        let text = format!(
+            "{} stopped following the chain: no new block for {}, although block {} is final",
+            listed(names),
+            seconds(still_ms),
+            record.closing.final_height
+        );
+        Some((text, Span::new(record.now_ms.saturating_sub(still_ms), record.now_ms)))
+    }
+
+    pub fn lack(&self, record: &Record<'_>) -> Option<Problem> {
+        let (node, Laggard { height, .. }) = self.0.first_key_value()?;
+        let behind = || {
+            format!(
+                "{} is at {height}, behind block {}",
+                record.nodes.name(*node),
+                record.closing.final_height
+            )
+        };
+        let text = self.stopped(record, 0).map_or_else(behind, |(text, _)| text);
+        Some(Problem::new(Reason::BlocksNotCompared, text))
+    }
+}
+
+/// A node has stopped if it gains no block for longer than this.
+fn patience_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
+    CLOSING_MS.max(limit_ms).max(CLOSING_FINALITIES * record.finality_ms())
+}

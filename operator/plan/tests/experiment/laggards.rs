@@ -1,0 +1,72 @@
+//! A node that falls behind after the last heal.
+
+use netsplit_plan::experiment::{ConductObserved, HostPressure, Observed, Phase, Reason, Verdict};
+
+use crate::world::{World, experiment};
+
+const RECOVER: &str = "recover: {within: 5s}";
+
+/// full-0 gets no block above `highest`, which gets the time. The chain has block 34 at 12 s, and the closing begins
+/// at 20 s, at block 50.
+fn verdict(world: World, expect: &str, highest: fn(u64) -> u64) -> Verdict {
+    let edit = move |now, observed: &mut Observed| {
+        for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.name == "full-0") {
+            answer.final_height = answer.final_height.min(highest(now));
+        }
+        observed.nodes[4].new_blocks.retain(|block| block.height <= highest(u64::MAX));
+    };
+    let fields =
+        format!("settle: 10s\n  faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{expect}}}]");
+    World { edit: Box::new(edit), ..world }.run(&experiment(&fields), &|_| false).verdict
+}
+
+#[test]
+fn a_node_that_stops_after_it_has_recovered_is_named() {
+    for (expect, phase, reason) in [
+        (RECOVER, Phase::Failed, Reason::NotRecovered),
+        ("progress: {within: 3s}", Phase::Failed, Reason::NoBlockFinalized),
+        ("agreement: {}", Phase::Invalid, Reason::BlocksNotCompared),
+    ] {
+        let verdict = verdict(World::default(), expect, |_| 34);
+        assert_eq!((verdict.phase, verdict.reason_codes), (phase, vec![reason]));
+        assert!(verdict.reasons[0].contains("full-0 at 34 stopped following"), "{:?}", verdict.reasons);
+    }
+}
+
+#[test]
+fn the_run_waits_for_a_node_that_advances_or_is_within_the_limit() {
+    let slowly = |now: u64| 34 + now / 5_000;
+    assert_eq!(verdict(World::default(), RECOVER, slowly).phase, Phase::Passed);
+    let pauses = |now| if now < 40_000 { 34 } else { u64::MAX };
+    assert_eq!(verdict(World::default(), "recover: {within: 30s}", pauses).phase, Phase::Passed);
+    assert_eq!(verdict(World::default(), RECOVER, pauses).phase, Phase::Failed);
+}
+
+#[test]
+fn a_slow_audit_does_not_make_a_node_look_stopped() {
+    let edit = |now, observed: &mut Observed| {
+        if (22_000..45_000).contains(&now) {
+            observed.audit = None;
+        }
+        // The answers of the slow audit are from its beginning.
+        for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.name == "full-0") {
+            answer.final_height = if now <= 45_000 { 49 } else { answer.final_height };
+        }
+    };
+    let fields =
+        format!("settle: 10s\n  faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{RECOVER}}}]");
+    let verdict =
+        World { edit: Box::new(edit), ..World::default() }.run(&experiment(&fields), &|_| false).verdict;
+    assert!(verdict.phase == Phase::Passed && verdict.lasted_ms >= 45_000, "{verdict:?}");
+}
+
+#[test]
+fn a_node_is_not_blamed_if_the_host_or_an_attack_may_have_stopped_it() {
+    let host = Box::new(|_| HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() });
+    assert_eq!(
+        verdict(World { host, ..World::default() }, RECOVER, |_| 34).reason_codes,
+        [Reason::HostOverloaded]
+    );
+    let without_honest_peers = World { conduct: ConductObserved::Byzantine(1), ..World::default() };
+    assert_eq!(verdict(without_honest_peers, RECOVER, |_| 34).phase, Phase::Passed);
+}
