@@ -19,6 +19,9 @@ use crate::Session;
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Between two audits, while the run waits for blocks.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The attempts of one audit to read a node's older blocks. The run allows `HISTORY_MS` for the first audit only, so
+/// one failed call among thousands must not end that audit.
+const READ_ATTEMPTS: u32 = 3;
 
 /// Audits again and again, until it is dropped.
 pub(crate) struct Auditor(mpsc::Receiver<Vec<Audited>>);
@@ -62,9 +65,21 @@ async fn audit(session: &Session, histories: &mut [History]) -> Vec<Audited> {
     join_all(honest.map(|(node, history)| ask(session, node, history))).await.into_iter().flatten().collect()
 }
 
+async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, E> {
+    for _ in 1..READ_ATTEMPTS {
+        if let Ok(value) = attempt().await {
+            return Ok(value);
+        }
+        sleep(PAUSE).await;
+    }
+    attempt().await
+}
+
 async fn read_history(session: &Session, node: &PlannedNode) -> Option<History> {
     let streamed_height = session.observer()?.node(node.index)?.final_height;
-    let search = session.clients[node.index].replaced_block(streamed_height);
+    let search = with_retries(|| session.clients[node.index].replaced_block(streamed_height));
     let found = timeout(Duration::from_millis(HISTORY_MS), search).await.ok()?;
     let found = found
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "cannot read its blocks again"))
@@ -91,4 +106,23 @@ async fn ask(session: &Session, node: &PlannedNode, history: &mut History) -> Op
         streamed_id: rival.map(|id| id.to_string()),
         replaced: replaced.clone(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_is_repeated_after_an_error_but_not_for_ever() {
+        for (failures, expected) in [(0, Ok(1)), (2, Ok(3)), (3, Err(3))] {
+            let mut attempts = 0;
+            let read = with_retries(|| {
+                attempts += 1;
+                ready(if attempts > failures { Ok(attempts) } else { Err(attempts) })
+            });
+            assert_eq!(read.await, expected);
+        }
+    }
 }
