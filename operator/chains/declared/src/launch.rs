@@ -20,10 +20,7 @@ impl Launch for Declared {
     /// Renders all templates, so it also finds their mistakes.
     fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
         let chain = &self.0.declaration;
-        let anywhere = |node: &PlannedNode| {
-            NodeHost::local(Ipv4Addr::from(0x0a00_0001 + node.index as u32).into(), PathBuf::from("/"))
-        };
-        let hosts: Vec<NodeHost> = plan.nodes.iter().map(anywhere).collect();
+        let hosts = sample_hosts(plan);
         let mut nodes = self.build(plan, &hosts)?;
         let steps = self.ceremony(plan, &hosts)?.into_iter().flat_map(|ceremony| ceremony.steps);
         let mut of_steps: Vec<Vec<String>> = steps.map(|step| step.command).collect();
@@ -79,23 +76,49 @@ impl Launch for Declared {
     }
 
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
+        self.render_nodes(plan, hosts, &Templates::new(&self.0.declaration))
+    }
+
+    fn ceremony(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
+        self.render_ceremony(plan, hosts, &Templates::new(&self.0.declaration))
+    }
+
+    fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
+        self.0.expected.get(node.index)?.clone()
+    }
+}
+
+impl Declared {
+    /// Renders all templates for sample addresses, and refuses more than a start does.
+    pub(crate) fn validate_templates(&self) -> Result<(), ArtifactsError> {
+        let (chain, plan) = (&self.0.declaration, &self.0.plan);
+        let hosts = sample_hosts(plan);
+        self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
+        self.render_ceremony(plan, &hosts, &Templates::validating(chain)).map(drop)
+    }
+
+    fn render_nodes(
+        &self,
+        plan: &TestnetPlan,
+        hosts: &[NodeHost],
+        templates: &Templates<'_>,
+    ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         hosts_fit(plan, hosts)?;
         let chain = &self.0.declaration;
         let variables = Variables::of(chain, plan, Some(hosts));
-        let templates = Templates::new(chain);
         // Such as the genesis: rendered once, and one buffer for all nodes.
         let mut common = BTreeMap::new();
         for (path, file) in
             chain.files.iter().filter(|(_, file)| file.template.as_deref().is_none_or(Templates::is_common))
         {
-            common.insert(path, render_file(&templates, path, file, &variables.scope(None, &[]))?);
+            common.insert(path, render_file(templates, path, file, &variables.scope(None, &[]))?);
         }
         let of = |node: &PlannedNode| {
             let scope = variables.scope(Some(node.index), &[]);
             let file = |(path, file): (&String, &ChainFile)| {
                 common
                     .get(path)
-                    .map_or_else(|| render_file(&templates, path, file, &scope), |file| Ok(file.clone()))
+                    .map_or_else(|| render_file(templates, path, file, &scope), |file| Ok(file.clone()))
             };
             let init =
                 |(n, command): (usize, &String)| templates.command(&format!("init[{n}]"), command, &scope);
@@ -106,23 +129,27 @@ impl Launch for Declared {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
                 },
                 command: templates.command("command", &chain.command, &scope)?,
-                environment: environment(&chain.env, &templates, &scope)?,
+                environment: environment(&chain.env, templates, &scope)?,
                 admin_socket: None,
-                sidecars: sidecars(&chain.sidecars, &templates, &scope)?,
+                sidecars: sidecars(&chain.sidecars, templates, &scope)?,
             };
             let added =
-                templates.of_group(&plan.name, &node.group, || additions(&node.software, &templates, &scope));
+                templates.of_group(&plan.name, &node.group, || additions(&node.software, templates, &scope));
             Ok(usual.with(added?))
         };
         plan.nodes.iter().map(of).collect()
     }
 
-    fn ceremony(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
+    fn render_ceremony(
+        &self,
+        plan: &TestnetPlan,
+        hosts: &[NodeHost],
+        templates: &Templates<'_>,
+    ) -> Result<Option<Ceremony>, ArtifactsError> {
         let chain = &self.0.declaration;
         let Some(setup) = &chain.setup else { return Ok(None) };
         hosts_fit(plan, hosts)?;
         let variables = Variables::of(chain, plan, Some(hosts));
-        let templates = Templates::new(chain);
         let mut folders = Vec::new();
         for node in &plan.nodes {
             let template = setup.folder.as_deref().unwrap_or("{{ node.name }}");
@@ -153,7 +180,7 @@ impl Launch for Declared {
                         steps.push(CeremonyStep {
                             folder: folder.clone(),
                             command,
-                            environment: environment(&chain.env, &templates, &scope)?,
+                            environment: environment(&chain.env, templates, &scope)?,
                         });
                     }
                 }
@@ -161,10 +188,14 @@ impl Launch for Declared {
         }
         Ok(Some(Ceremony { folders, steps }))
     }
+}
 
-    fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
-        self.0.expected.get(node.index)?.clone()
-    }
+/// Addresses for rendering before the real ones are known.
+fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
+    let host = |node: &PlannedNode| {
+        NodeHost::local(Ipv4Addr::from(0x0a00_0001 + node.index as u32).into(), PathBuf::from("/"))
+    };
+    plan.nodes.iter().map(host).collect()
 }
 
 fn additions(own: &Software, templates: &Templates<'_>, scope: &Value) -> Result<Additions, ArtifactsError> {

@@ -82,6 +82,15 @@ impl Declared {
         })))
     }
 
+    /// Fails for an unknown filter, test, function or argument anywhere in the Chain or in the templates of the
+    /// testnet's groups, and for a missing field in what can be evaluated without a node.
+    ///
+    /// Call this for a new testnet only: a stored one must start even if an earlier release accepted more.
+    pub fn validate(&self) -> Result<(), ArtifactsError> {
+        self.0.expressions.validate(&self.0.variables, self.0.plan.nodes.len())?;
+        self.validate_templates()
+    }
+
     /// As [`Chain::inspector`]; with `rpc`, that answers the calls of `rpc(...)`.
     pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
         let node = |index| Node::new(Arc::clone(&self.0), index, network).with_rpc(rpc.cloned());

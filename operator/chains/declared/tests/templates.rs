@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 
 use netsplit_chains::{Launch as _, NodeArtifacts, NodeHost};
 use netsplit_declared::Declared;
-use netsplit_plan::plan_testnet;
+use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};
 use serde_json::Value;
 
 /// Two validators and a full node of the last chain in `chain`.
-fn build(chain: &str, name: &str) -> Result<Vec<NodeArtifacts>, String> {
+fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
          chain: {{name: {name}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
@@ -19,7 +19,17 @@ fn build(chain: &str, name: &str) -> Result<Vec<NodeArtifacts>, String> {
     );
     let mut documents = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;
     let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!() };
-    let plan = plan_testnet(&testnet);
+    Ok(plan_testnet(&testnet))
+}
+
+fn validate(chain: &str, name: &str) -> Result<(), String> {
+    Declared::new(&plan(chain, name)?, None)
+        .and_then(|chain| chain.validate())
+        .map_err(|error| error.to_string())
+}
+
+fn build(chain: &str, name: &str) -> Result<Vec<NodeArtifacts>, String> {
+    let plan = plan(chain, name)?;
     let hosts: Vec<_> =
         (1..=3).map(|n| NodeHost::local(Ipv4Addr::new(10, 77, 0, n).into(), "/n".into())).collect();
     Declared::new(&plan, None).and_then(|chain| chain.build(&plan, &hosts)).map_err(|error| error.to_string())
@@ -39,6 +49,7 @@ fn each_bundled_chain_renders() {
     for chain in &bundled::ALL {
         assert_eq!(chain.declaration().name, chain.name);
         assert_eq!(build(chain.text, chain.name).unwrap().len(), 3, "{}", chain.name);
+        assert_eq!(validate(chain.text, chain.name), Ok(()));
     }
 }
 
@@ -99,4 +110,52 @@ fn an_id_that_asks_no_node_is_refused() {
     let etcd = bundled::find("etcd").unwrap().text;
     let mistake = build(&etcd.replace("id: it.value", "id: height"), "etcd").unwrap_err();
     assert!(mistake.contains("spec.block.id: uses neither `it` nor a call"), "{mistake}");
+}
+
+#[test]
+fn validation_refuses_what_a_stored_testnet_still_starts_with() {
+    for (field, words) in [
+        ("send: get('/' ~ unique | bech33)", "c.yaml:8: Chain/mine: spec.send: unknown filter `bech33`"),
+        ("peers: get('/') | map(atribute='id')", "spec.peers: unknown argument `atribute`"),
+        (
+            "expectedIdentity: node.nmae is none",
+            "spec.expectedIdentity: undefined value: the field `nmae` is missing",
+        ),
+        (
+            "init: ['a {{ seed | uper if false }}']",
+            "spec.init[0]: unknown filter `uper`, did you mean `upper`?",
+        ),
+        ("init: ['a {{ rnage(1) if false }}']", "unknown function `rnage`, did you mean `range`?"),
+        ("env: {A: \"{{ nodes | sum(attribute='idx') }}\"}", "spec.env.A: undefined value: the field `idx`"),
+        ("files: {a: \"a\\nb\\n{{ node.regoin is none }}\"}", "`is defined`, in its line 3"),
+        ("setup: {commands: ['a {{ ports.apu is none }}']}", "spec.setup.commands[0]: undefined value"),
+    ] {
+        let chain = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: mine}}\nspec:\n  \
+             block: {{id: get('/id'), transactions: get('/txs')}}\n  command: node\n  height: get('/')\n  {field}"
+        );
+        let mistake = validate(&chain, "mine").unwrap_err();
+        assert!(mistake.contains(words), "{field}: {mistake}");
+        let plan = plan(&chain, "mine").unwrap();
+        assert!(Declared::new(&plan, None).unwrap().programs(&plan).is_ok(), "{field}");
+    }
+}
+
+/// Validates the first Chain in a YAML or Markdown text.
+fn validate_first(text: &str) -> Result<(), String> {
+    let mut documents = text.split("\n---\n").flat_map(|part| part.split("\n```"));
+    let chain = documents.find(|document| document.contains("\nkind: Chain\n")).unwrap();
+    let (_, name) = chain.split_once("metadata: {name: ").unwrap();
+    validate(&chain[chain.find("apiVersion").unwrap()..], name.split_once('}').unwrap().0)
+}
+
+#[test]
+fn the_chains_in_the_docs_and_scenarios_are_valid() {
+    for text in [
+        include_str!("../../../../docs/bring-your-own-node.md"),
+        include_str!("../../../../docs/findings/etcd-diverges.yaml"),
+        include_str!("../../../../e2e/chains/flawed.yaml"),
+    ] {
+        assert_eq!(validate_first(text), Ok(()));
+    }
 }

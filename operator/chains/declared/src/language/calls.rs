@@ -18,6 +18,8 @@ const ANSWERS: &str = "the answers";
 /// The functions that ask the node.
 pub(super) const CALLS: [&str; 5] = ["rpc", "get", "post", "put", "metric"];
 
+pub(super) const MIXED_PARAMETERS: &str = "JSON-RPC takes parameters by position or by name, not both";
+
 /// What an expression asks its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
@@ -122,9 +124,7 @@ fn params(arguments: Vec<Value>) -> Result<Json, Error> {
             let field = |name: &str| Ok((name.to_owned(), json(&named.peek::<Value>(name)?)?));
             named.args().map(field).collect::<Result<Map<_, _>, Error>>().map(Json::Object)
         }
-        all if all.iter().any(Value::is_kwargs) => {
-            Err(refused("JSON-RPC takes parameters by position or by name, not both"))
-        }
+        all if all.iter().any(Value::is_kwargs) => Err(refused(MIXED_PARAMETERS)),
         _ => json(&arguments.into()),
     }
 }

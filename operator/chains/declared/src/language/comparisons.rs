@@ -2,15 +2,15 @@
 //! is above every number, and `null` is below: a check of such an answer would always pass. Here it is an error.
 //! Arithmetic that would round a whole number is guarded in the same way.
 
-use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use minijinja::{
     AutoEscape, Environment, Error, ErrorKind, State, Value, filters,
     machinery::{self, CodeGenerator, Instruction, Instructions},
-    value::{Kwargs, Rest, ValueKind, ValueOrKwargs},
+    value::{Kwargs, ValueKind},
 };
 
-use super::numbers;
+use super::{fields, numbers};
 
 /// Functions that return their two arguments, if those suit the operator. No expression can spell these names.
 const GUARD_OF_ORDER: &str = "can order";
@@ -22,16 +22,9 @@ const GUARD_OF_PRODUCT: &str = "can multiply";
 const DIVISION: &str = "exact division";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
-type Select = fn(
-    &mut State,
-    Value,
-    Cow<'_, str>,
-    Option<Cow<'_, str>>,
-    Rest<ValueOrKwargs>,
-) -> Result<Vec<Value>, Error>;
 
 static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut environment = super::environment();
+    let mut environment = super::strict_environment();
     for (name, guard) in [
         (GUARD_OF_ORDER, can_order as Guard),
         (GUARD_OF_EQUALITY, can_equate),
@@ -61,7 +54,7 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment.add_filter(
         "sum",
         |state: &State, items: Value, field: Option<&str>, start: Option<Value>, named: Kwargs| {
-            let terms = keys(&items, field.or(named.peek("attribute")?))?;
+            let terms = fields::values(&items, field.or(named.peek("attribute")?))?;
             numbers::exact_sum(&terms, filters::sum(state, items, field, start, named)?)
         },
     );
@@ -76,9 +69,6 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment.add_test("in", |state: &State, wanted: &Value, list: &Value| {
         can_search(wanted, list)?;
         minijinja::tests::is_in(state, wanted, list)
-    });
-    environment.add_test("none", |value: &Value| {
-        if value.is_undefined() { Err(mismatch(value, value)) } else { Ok(value.is_none()) }
     });
     // As in `select('gt', 5)`.
     let mut add_test = |names: &[&'static str], guard: Guard, holds: fn(&Value, &Value) -> bool| {
@@ -96,22 +86,6 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     add_test(&["<=", "le"], can_order, Value::le);
     add_test(&[">", "gt", "greaterthan"], can_order, Value::gt);
     add_test(&[">=", "ge"], can_order, Value::ge);
-    for (name, filter) in [("selectattr", filters::selectattr as Select), ("rejectattr", filters::rejectattr)]
-    {
-        environment.add_filter(
-            name,
-            move |state: &mut State,
-                  items: Value,
-                  field: String,
-                  test: Option<String>,
-                  rest: Rest<ValueOrKwargs>| {
-                if !matches!(test.as_deref(), Some("defined" | "undefined")) {
-                    can_select(&items, &field)?;
-                }
-                filter(state, items, field.into(), test.map(Cow::from), rest)
-            },
-        );
-    }
     environment
 });
 
@@ -199,37 +173,8 @@ fn can_search(wanted: &Value, list: &Value) -> Result<(), Error> {
 }
 
 fn can_order_all(items: &Value, named: &Kwargs) -> Result<(), Error> {
-    keys(items, named.peek("attribute")?)?.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
-}
-
-/// The items, or this field of each.
-fn keys(items: &Value, field: Option<&str>) -> Result<Vec<Value>, Error> {
-    let key = |item| match field {
-        Some(field) => field_of(item, field),
-        None => Ok(item),
-    };
-    items.try_iter()?.map(key).collect()
-}
-
-/// `field` is a path such as `peers.0.id`.
-fn field_of(item: Value, field: &str) -> Result<Value, Error> {
-    let part = |value: Value, name: &str| match name.parse() {
-        Ok(index) => value.get_item_by_index(index),
-        Err(_) => value.get_attr(name),
-    };
-    field.split('.').try_fold(item, part)
-}
-
-/// A field that no item has is most likely misspelled.
-fn can_select(items: &Value, field: &str) -> Result<(), Error> {
-    let has_field = |item| field_of(item, field).is_ok_and(|value| !value.is_undefined());
-    let mut items = items.try_iter()?.peekable();
-    if items.peek().is_none() || items.any(has_field) {
-        return Ok(());
-    }
-    let text =
-        format!("no item has `{field}`; if that may be, begin with `selectattr('{field}', 'defined')`");
-    Err(Error::new(ErrorKind::UndefinedError, text))
+    let keys = fields::values(items, named.peek("attribute")?)?;
+    keys.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
 }
 
 /// An API may answer `false` in place of a value, so to ask for that is fine. A `null` here is an answer, and no
@@ -249,9 +194,6 @@ fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
 }
 
 fn mismatch(left: &Value, right: &Value) -> Error {
-    if left.is_undefined() || right.is_undefined() {
-        return Error::new(ErrorKind::UndefinedError, "a field that it compares is missing");
-    }
     let [left, right] = [left, right].map(|value| format!("{value:?}").chars().take(60).collect::<String>());
     let hint = "`| number` and `| float` read a text, and `| length` counts a list";
     Error::new(ErrorKind::InvalidOperation, format!("{left} cannot be compared with {right}; {hint}"))
@@ -260,10 +202,13 @@ fn mismatch(left: &Value, right: &Value) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::language::{json, rewrite};
 
     fn of(text: &str) -> Option<bool> {
         let answer = br#"{"one": 1, "nine": "9", "ten": "10", "null": null, "list": ["1"], "map": {}}"#;
-        evaluate(text, super::super::json::parse(answer).unwrap()).ok().map(|value| value.is_true())
+        evaluate(&rewrite::expression(text).unwrap().source, json::parse(answer).unwrap())
+            .ok()
+            .map(|value| value.is_true())
     }
 
     #[test]
@@ -293,6 +238,7 @@ mod tests {
             "one != null",
             "null < 1 < 2",
             "[{'a': 1}] | selectattr('typo') | list | length == 0",
+            "[{'a': {'b': 1}}, {'a': {}}] | selectattr('a.b') | list | length == 1",
             "list > 50",
             "nine > 100 > one",
             "map.typo != 0",
@@ -320,7 +266,7 @@ mod tests {
             ("nine | float == 9 and null | int(7) == 7 and [one, 3] | max == 3", true),
             ("null in [0, none] and one not in [] and '1' in ten and null is none and [one] < [2]", true),
             ("[one, null] | select('ne', none) | list | length == 1", true),
-            ("[{'a': {'b': 1}}, {'a': {}}] | selectattr('a.b') | list | length == 1", true),
+            ("[{'a': {'b': 1}}, {'a': {'b': 0}}] | selectattr('a.b') | list | length == 1", true),
             ("[map] | selectattr('a', 'defined') | rejectattr('a') | list | length == 0", true),
         ] {
             assert_eq!(of(text), Some(holds), "{text}");

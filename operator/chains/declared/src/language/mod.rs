@@ -2,9 +2,13 @@
 
 mod calls;
 mod comparisons;
+mod fields;
 mod filters;
 pub(crate) mod json;
 mod numbers;
+mod rewrite;
+mod signatures;
+mod suggest;
 mod templates;
 
 use std::sync::LazyLock;
@@ -28,7 +32,19 @@ const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
 /// The [`Expression::field`] of an experiment's `query`.
 const QUERY: &str = "the query";
 
-static EXPRESSIONS: LazyLock<Environment<'static>> = LazyLock::new(environment);
+/// Renders what a node needs to start. It tolerates a missing field where MiniJinja does, so that a stored testnet
+/// starts even if validation refuses its Chain.
+static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(environment);
+/// Evaluates the source that [`rewrite`] gives.
+static EXPRESSIONS: LazyLock<Environment<'static>> = LazyLock::new(strict_environment);
+
+fn strict_environment() -> Environment<'static> {
+    let mut environment = environment();
+    // The guards use fuel too, in proportion to the size of the values that pass through them.
+    environment.set_fuel(Some(2 * FUEL));
+    fields::add_to(&mut environment);
+    environment
+}
 
 fn environment() -> Environment<'static> {
     let mut environment = Environment::new();
@@ -60,6 +76,8 @@ pub(crate) struct Expression {
     pub text: String,
     /// How a problem with it begins.
     place: String,
+    strict: rewrite::Rewritten,
+    /// The compiled form of `strict`.
     compiled: minijinja::Expression<'static, 'static>,
 }
 
@@ -92,8 +110,9 @@ impl Expression {
         if text.trim_start().starts_with("{{") {
             return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
         }
+        let strict = rewrite::expression(text).map_err(|error| explain(&error))?;
         let compiled =
-            EXPRESSIONS.compile_expression_owned(text.to_owned()).map_err(|error| explain(&error))?;
+            EXPRESSIONS.compile_expression_owned(strict.source.clone()).map_err(|error| explain(&error))?;
         let known: Vec<&str> = own.iter().copied().chain(["node"]).chain(GLOBALS).collect();
         let is_known = |name: &String| {
             known.contains(&name.as_str()) || EXPRESSIONS.globals().any(|(one, _)| one == name)
@@ -101,33 +120,46 @@ impl Expression {
         if let Some(unknown) =
             compiled.undeclared_variables(false).into_iter().filter(|name| !is_known(name)).min()
         {
-            let known = known.join(", ");
-            let calls = calls::CALLS.join(", ");
-            return Err(format!("`{unknown}` is not known here: there are {known}, and the calls {calls}"));
+            let hint = suggest::did_you_mean(&unknown, known.iter().copied().chain(calls::CALLS));
+            let hint = hint.unwrap_or_else(|| {
+                format!(": there are {}, and the calls {}", known.join(", "), calls::CALLS.join(", "))
+            });
+            return Err(format!("`{unknown}` is not known here{hint}"));
         }
         let asks = |name: &String| name == "it" || calls::CALLS.contains(&name.as_str());
         if COMPARED.contains(&field) && !compiled.undeclared_variables(false).iter().any(asks) {
             return Err("uses neither `it` nor a call, so all nodes would seem to agree".to_owned());
         }
-        Ok(Self { field, text: text.trim().to_owned(), place: String::new(), compiled })
+        Ok(Self { field, text: text.trim().to_owned(), place: String::new(), strict, compiled })
+    }
+
+    /// Fails, with a sentence, for an unknown filter, test, function or argument.
+    pub fn validate(&self) -> Result<(), String> {
+        self.strict.wrong_call.as_ref().map_or(Ok(()), |(problem, _)| Err(problem.clone()))
     }
 
     /// The error is a sentence.
     pub fn evaluate(&self, scope: Value) -> Result<Value, String> {
         let value = if self.field == QUERY {
-            comparisons::evaluate(&self.text, scope)
+            comparisons::evaluate(&self.strict.source, scope)
         } else {
             self.compiled.eval(scope)
         };
         value.map_err(|error| explain(&error))
     }
 
-    /// For one that is needed before any node runs.
+    /// Evaluates an expression that is needed before any node runs, as tolerantly as a template.
     pub fn without_calls(&self, variables: &Variables, node: usize) -> Result<Value, ArtifactsError> {
-        let value = self.evaluate(variables.scope(Some(node), &[]));
-        let value = value
-            .and_then(|value| if value.is_undefined() { Err("gives nothing".to_owned()) } else { Ok(value) });
-        value.map_err(|problem| ArtifactsError::Declared { place: self.place.clone(), problem })
+        let compiled = TEMPLATES.compile_expression(&self.text);
+        match compiled.and_then(|compiled| compiled.eval(variables.scope(Some(node), &[]))) {
+            Ok(value) if value.is_undefined() => Err(self.error("gives nothing".to_owned())),
+            Ok(value) => Ok(value),
+            Err(error) => Err(self.error(explain(&error))),
+        }
+    }
+
+    fn error(&self, problem: String) -> ArtifactsError {
+        ArtifactsError::Declared { place: self.place.clone(), problem }
     }
 
     /// `chain.yaml:12: Chain/mine: spec.height`.
@@ -191,5 +223,62 @@ impl Expressions {
             send: optional("send", &chain.send, &["unique", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
         })
+    }
+
+    /// Checks the names that each expression calls, and evaluates those without calls for each of `nodes` nodes.
+    pub fn validate(&self, variables: &Variables, nodes: usize) -> Result<(), ArtifactsError> {
+        // Destructured, so that a new field cannot be forgotten.
+        let Self {
+            height,
+            final_height,
+            get,
+            id,
+            parent,
+            transactions,
+            count,
+            state,
+            after_start,
+            prepare,
+            connect,
+            produce,
+            identity,
+            expected_identity,
+            peers,
+            version,
+            mempool,
+            send,
+            senders,
+        } = self;
+        let optional = [
+            final_height,
+            get,
+            parent,
+            transactions,
+            count,
+            state,
+            after_start,
+            prepare,
+            connect,
+            produce,
+            identity,
+            expected_identity,
+            peers,
+            version,
+            mempool,
+            send,
+            senders,
+        ];
+        for expression in [height, id].into_iter().chain(optional.into_iter().flatten()) {
+            expression.validate().map_err(|problem| expression.error(problem))?;
+        }
+        for expression in expected_identity.iter().chain(senders.iter().filter(|_| send.is_some())) {
+            for node in 0..nodes {
+                expression
+                    .evaluate(variables.scope(Some(node), &[]))
+                    .map_err(|problem| expression.error(problem))?;
+                expression.without_calls(variables, node)?;
+            }
+        }
+        Ok(())
     }
 }

@@ -8,11 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use minijinja::{Environment, Value};
+use minijinja::{Environment, ErrorKind, Value};
 use netsplit_chains::ArtifactsError;
 use netsplit_spec::{Declaration, SHELL_OPERATORS};
 
-use super::{EXPRESSIONS, environment, explain};
+use super::{EXPRESSIONS, TEMPLATES, environment, explain, rewrite};
 
 /// Of all that is rendered for one testnet.
 const MAX_BYTES: usize = 64 << 20;
@@ -58,11 +58,23 @@ pub(crate) struct Templates<'a> {
     bytes_left: Cell<usize>,
     /// How the place of a mistake begins, while templates of a group are rendered.
     group: RefCell<Option<String>>,
+    is_validating: bool,
 }
 
 impl<'a> Templates<'a> {
     pub fn new(chain: &'a Declaration) -> Self {
-        Self { chain, began: Instant::now(), bytes_left: Cell::new(MAX_BYTES), group: RefCell::default() }
+        Self {
+            chain,
+            began: Instant::now(),
+            bytes_left: Cell::new(MAX_BYTES),
+            group: RefCell::default(),
+            is_validating: false,
+        }
+    }
+
+    /// Also refuses unknown names, even in a branch that is not taken, and missing fields.
+    pub fn validating(chain: &'a Declaration) -> Self {
+        Self { is_validating: true, ..Self::new(chain) }
     }
 
     /// The mistakes that `render` finds are in this group of a testnet, not in the chain.
@@ -75,14 +87,12 @@ impl<'a> Templates<'a> {
 
     /// Whether a template gives the same for every node.
     pub fn is_common(template: &str) -> bool {
-        EXPRESSIONS
-            .template_from_str(template)
-            .is_ok_and(|it| !it.undeclared_variables(false).contains("node"))
+        TEMPLATES.template_from_str(template).is_ok_and(|it| !it.undeclared_variables(false).contains("node"))
     }
 
     /// `field` is where the template stands, below `spec`.
     pub fn text(&self, field: &str, template: &str, scope: &Value) -> Result<String, ArtifactsError> {
-        self.render(&EXPRESSIONS, field, template, scope)
+        self.render(&TEMPLATES, field, template, scope)
     }
 
     /// A program and its arguments.
@@ -116,9 +126,36 @@ impl<'a> Templates<'a> {
         template: &str,
         scope: &Value,
     ) -> Result<String, ArtifactsError> {
-        if self.began.elapsed() > MAX_TIME {
+        if !self.is_validating {
+            return self.render_bounded(language, field, template, scope);
+        }
+        let strict = rewrite::template(template).map_err(|error| self.failure(field, template, &error))?;
+        if let Some((problem, line)) = strict.wrong_call {
+            return Err(self.mistake_in_line(field, template, &problem, Some(line)));
+        }
+        let text = self.render_bounded(language, field, template, scope)?;
+        let checked = EXPRESSIONS
+            .template_from_str(&strict.source)
+            .and_then(|it| it.render_captured_to(scope.clone(), io::sink()).map(drop));
+        match checked {
+            // The template itself has stayed within the limit.
+            Err(error) if error.kind() != ErrorKind::OutOfFuel => Err(self.failure(field, template, &error)),
+            _ => Ok(text),
+        }
+    }
+
+    fn render_bounded(
+        &self,
+        language: &Environment<'static>,
+        field: &str,
+        template: &str,
+        scope: &Value,
+    ) -> Result<String, ArtifactsError> {
+        // Validation renders each template twice, once with guards, and must not refuse what would start in time.
+        let max_time = if self.is_validating { 3 * MAX_TIME } else { MAX_TIME };
+        if self.began.elapsed() > max_time {
             return Err(
-                self.mistake(field, format!("the templates of all nodes take more than {MAX_TIME:?}"))
+                self.mistake(field, format!("the templates of all nodes take more than {max_time:?}"))
             );
         }
         let mut out = Bounded { bytes: Vec::new(), left: self.bytes_left.get() };
@@ -132,11 +169,27 @@ impl<'a> Templates<'a> {
                 field,
                 format!("the templates of all nodes give more than {} MiB", MAX_BYTES >> 20),
             )),
-            Err(error) => {
-                let line = error.line().filter(|_| template.trim_end().contains('\n'));
-                let line = line.map(|line| format!(", in its line {line}")).unwrap_or_default();
-                Err(self.mistake(field, format!("{}{line}", explain(&error))))
+            Err(error) => Err(self.failure(field, template, &error)),
+        }
+    }
+
+    fn failure(&self, field: &str, template: &str, error: &minijinja::Error) -> ArtifactsError {
+        self.mistake_in_line(field, template, &explain(error), error.line())
+    }
+
+    fn mistake_in_line(
+        &self,
+        field: &str,
+        template: &str,
+        problem: &str,
+        line: Option<usize>,
+    ) -> ArtifactsError {
+        match line.filter(|_| template.trim_end().contains('\n')) {
+            Some(line) if problem.ends_with('?') => {
+                self.mistake(field, format!("in its line {line}: {problem}"))
             }
+            Some(line) => self.mistake(field, format!("{problem}, in its line {line}")),
+            None => self.mistake(field, problem),
         }
     }
 }

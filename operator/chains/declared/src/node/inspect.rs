@@ -58,6 +58,7 @@ impl Node {
 impl Inspector for Nodes {
     fn check(&self, expression: &str) -> Result<(), String> {
         let expression = Expression::of_query(expression)?;
+        expression.validate()?;
         let Some(node) = self.0.first() else { return Ok(()) };
         // Without answers it gets as far as its first call.
         let answers = Arc::new(Answers::default());

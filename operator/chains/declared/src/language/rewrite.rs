@@ -1,0 +1,464 @@
+//! Rewrites an expression or a template into its strict form, and checks each name that it calls on the way.
+//!
+//! MiniJinja has no hook for reading a field. So the syntax tree is printed as source again, with a guard of
+//! [`super::fields`] after everything that can give a missing value: `a.b is true` becomes
+//! `a.b|__required("the field `b`") is true`. Only the input of `default` and `defined` gets no guard, so a missing
+//! value reaches no other filter, test, operator or list.
+
+use minijinja::{
+    Error, Value,
+    machinery::{
+        self, Span,
+        ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, Stmt, UnaryOpKind},
+    },
+};
+
+use super::{
+    TEMPLATES,
+    fields::{DEFAULT_FILTERS, DEFINED_TESTS, ITEMS_GUARD, VALUE_GUARD},
+    signatures::{self, Arguments, Kind},
+};
+
+/// The result of a rewrite.
+#[derive(Default)]
+pub(super) struct Rewritten {
+    pub source: String,
+    /// The first unknown name or argument, as a sentence, and its line.
+    pub wrong_call: Option<(String, usize)>,
+    /// The number of line breaks in `source`.
+    lines: usize,
+}
+
+/// What may be missing in a value, because its consumer handles that.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Optional {
+    Nothing,
+    Value,
+    Items,
+}
+
+/// How tightly printed source binds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Binding {
+    Operator,
+    Filter,
+    Postfix,
+}
+
+/// The value of the whole expression may be missing: its caller reports what it wanted instead.
+pub(super) fn expression(text: &str) -> Result<Rewritten, Error> {
+    let mut rewritten = Rewritten::default();
+    rewritten.source = rewritten.print(&machinery::parse_expr(text)?, Optional::Value, Binding::Operator);
+    Ok(rewritten)
+}
+
+/// Each statement stays in its line, so that errors name the line of the original.
+pub(super) fn template(text: &str) -> Result<Rewritten, Error> {
+    let mut rewritten = Rewritten::default();
+    rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
+    Ok(rewritten)
+}
+
+impl Rewritten {
+    /// Prints an expression with its guard, in parentheses unless it binds as tightly as `wanted`.
+    fn print(&mut self, expr: &Expr<'_>, optional: Optional, wanted: Binding) -> String {
+        let (mut text, mut binding) = self.unguarded(expr, optional);
+        if let Some((guard, what)) = guard_of(expr, optional) {
+            (text, binding) = (format!("{text}|{guard}({})", quoted(&what)), Binding::Filter);
+        }
+        if binding < wanted { format!("({text})") } else { text }
+    }
+
+    fn operand(&mut self, expr: &Expr<'_>) -> String {
+        self.print(expr, Optional::Nothing, Binding::Filter)
+    }
+
+    /// For `a` in `a.b`. MiniJinja itself refuses to look into a missing value, and names it.
+    fn base(&mut self, expr: &Expr<'_>) -> String {
+        self.print(expr, Optional::Value, Binding::Postfix)
+    }
+
+    fn unguarded(&mut self, expr: &Expr<'_>, optional: Optional) -> (String, Binding) {
+        let binding = match expr {
+            Expr::UnaryOp(_) | Expr::BinOp(_) | Expr::Compare(_) | Expr::IfExpr(_) => Binding::Operator,
+            Expr::Const(_) | Expr::Filter(_) | Expr::Test(_) => Binding::Filter,
+            _ => Binding::Postfix,
+        };
+        let text = match expr {
+            Expr::Var(variable) => variable.id.to_owned(),
+            Expr::Const(constant) => literal(&constant.value),
+            Expr::GetAttr(get) => format!("{}.{}", self.base(&get.expr), get.name),
+            Expr::GetItem(get) => format!("{}[{}]", self.base(&get.expr), self.operand(&get.subscript_expr)),
+            Expr::Slice(slice) => {
+                let base = self.base(&slice.expr);
+                let bounds = [&slice.start, &slice.stop, &slice.step].map(|bound| {
+                    bound.as_ref().map_or_else(|| "none".to_owned(), |bound| self.operand(bound))
+                });
+                format!("{base}[{}]", bounds.join(":"))
+            }
+            Expr::UnaryOp(unary) => {
+                let sign = if matches!(unary.op, UnaryOpKind::Not) { "not " } else { "-" };
+                format!("{sign}{}", self.print(&unary.expr, Optional::Nothing, Binding::Postfix))
+            }
+            Expr::BinOp(binary) => self.binary(binary, optional),
+            Expr::Compare(chain) => {
+                let mut parts = vec![self.operand(&chain.expr)];
+                for step in &chain.ops {
+                    parts.extend([comparison(step.op).to_owned(), self.operand(&step.expr)]);
+                }
+                parts.join(" ")
+            }
+            Expr::IfExpr(choice) => {
+                let then = self.print(&choice.true_expr, optional, Binding::Filter);
+                let text = format!("{then} if {}", self.operand(&choice.test_expr));
+                match &choice.false_expr {
+                    Some(other) => format!("{text} else {}", self.print(other, optional, Binding::Operator)),
+                    None => text,
+                }
+            }
+            Expr::Filter(filter) => self.filter(filter, optional),
+            Expr::Test(test) => {
+                let input =
+                    if DEFINED_TESTS.contains(&test.name) { Optional::Value } else { Optional::Nothing };
+                let input = self.print(&test.expr, input, Binding::Filter);
+                self.check(Kind::Test, test.name, &test.args, test.span());
+                format!("{input} is {}({})", test.name, self.arguments(&test.args, Optional::Nothing))
+            }
+            Expr::Call(call) => self.call(call),
+            Expr::List(list) => format!("[{}]", self.items(&list.items, optional)),
+            Expr::Tuple(tuple) => format!("({})", self.items(&tuple.items, optional)),
+            Expr::Map(map) => {
+                let pair = |(key, value)| format!("{}: {}", self.operand(key), self.operand(value));
+                format!("{{ {} }}", map.keys.iter().zip(&map.values).map(pair).collect::<Vec<_>>().join(", "))
+            }
+        };
+        (text, binding)
+    }
+
+    fn binary(&mut self, binary: &ast::BinOp<'_>, optional: Optional) -> String {
+        let sign = operator(binary.op);
+        // Parentheses around each step of a long `a ~ b ~ c` would exceed the parser's limit on nesting.
+        let continues = matches!(sign, "~" | "+" | "-" | "*" | "and" | "or")
+            && matches!(&binary.left, Expr::BinOp(left) if operator(left.op) == sign);
+        let left = self.print(
+            &binary.left,
+            Optional::Nothing,
+            if continues { Binding::Operator } else { Binding::Filter },
+        );
+        let is_result = matches!(binary.op, BinOpKind::ScAnd | BinOpKind::ScOr);
+        let right =
+            self.print(&binary.right, if is_result { optional } else { Optional::Nothing }, Binding::Filter);
+        format!("{left} {sign} {right}")
+    }
+
+    fn filter(&mut self, filter: &ast::Spanned<ast::Filter<'_>>, optional: Optional) -> String {
+        let is_default = DEFAULT_FILTERS.contains(&filter.name);
+        let input = match (filter.name, filter.args.first().and_then(positional_text)) {
+            _ if is_default => Optional::Value,
+            ("select" | "reject", Some(test)) if DEFINED_TESTS.contains(&test) => Optional::Items,
+            ("map", Some(name)) if DEFAULT_FILTERS.contains(&name) => Optional::Items,
+            ("list", _) if optional == Optional::Items => Optional::Items,
+            _ => Optional::Nothing,
+        };
+        // The first filter of a `{% filter %}` block has no input.
+        let input = filter.expr.as_ref().map(|expr| self.print(expr, input, Binding::Filter) + "|");
+        self.check(Kind::Filter, filter.name, &filter.args, filter.span());
+        // In `a | default(b)`, `b` matters only if it becomes the result, which has a guard of its own.
+        let arguments =
+            self.arguments(&filter.args, if is_default { Optional::Value } else { Optional::Nothing });
+        format!("{}{}({arguments})", input.unwrap_or_default(), filter.name)
+    }
+
+    fn call(&mut self, call: &ast::Spanned<ast::Call<'_>>) -> String {
+        let callee = self.base(&call.expr);
+        match &call.expr {
+            Expr::Var(function) => self.check(Kind::Function, function.id, &call.args, call.span()),
+            Expr::GetAttr(method) if !matches!(callee.as_str(), "loop.cycle" | "loop.changed") => {
+                let problem = format!("unknown method `{}`: use a filter or a test instead", method.name);
+                self.report(problem, call.span());
+            }
+            _ => {}
+        }
+        format!("{callee}({})", self.arguments(&call.args, Optional::Nothing))
+    }
+
+    /// Each item ends with a comma, which a tuple of one item needs.
+    fn items(&mut self, items: &[Expr<'_>], of_list: Optional) -> String {
+        let optional = if of_list == Optional::Items { Optional::Value } else { Optional::Nothing };
+        items.iter().map(|item| self.print(item, optional, Binding::Operator) + ",").collect()
+    }
+
+    fn arguments(&mut self, arguments: &[CallArg<'_>], optional: Optional) -> String {
+        let print = |argument: &CallArg<'_>| match argument {
+            CallArg::Pos(value) => self.print(value, optional, Binding::Operator),
+            CallArg::Kwarg(name, value) => format!("{name}={}", self.operand(value)),
+            CallArg::PosSplat(list) => format!("*{}", self.operand(list)),
+            CallArg::KwargSplat(map) => format!("**{}", self.operand(map)),
+        };
+        arguments.iter().map(print).collect::<Vec<_>>().join(", ")
+    }
+
+    fn check(&mut self, kind: Kind, name: &str, arguments: &[CallArg<'_>], span: Span) {
+        let (mut positional, mut keywords, mut has_splat) = (Vec::new(), Vec::new(), false);
+        for argument in arguments {
+            match argument {
+                CallArg::Pos(value) => positional.push(constant_text(value)),
+                CallArg::Kwarg(keyword, _) => keywords.push(*keyword),
+                CallArg::PosSplat(_) | CallArg::KwargSplat(_) => has_splat = true,
+            }
+        }
+        let arguments = Arguments { positional: &positional, keywords: &keywords, has_splat };
+        if let Err(problem) = signatures::check(kind, name, arguments) {
+            self.report(problem, span);
+        }
+    }
+
+    fn report(&mut self, problem: String, span: Span) {
+        self.wrong_call.get_or_insert((problem, span.start_line.into()));
+    }
+
+    fn statement(&mut self, statement: &Stmt<'_>) {
+        match statement {
+            Stmt::Template(template) => template.children.iter().for_each(|child| self.statement(child)),
+            Stmt::EmitRaw(text) => self.write(text.span(), &format!("{{{{ {} }}}}", quoted(text.raw))),
+            Stmt::EmitExpr(emit) => {
+                let value = self.operand(&emit.expr);
+                self.write(emit.span(), &format!("{{{{ {value} }}}}"));
+            }
+            Stmt::ForLoop(each) => {
+                // A variable has its guard where it is used.
+                let items = self.print(&each.iter, Optional::Items, Binding::Filter);
+                let condition =
+                    each.filter_expr.as_ref().map(|condition| format!(" if {}", self.operand(condition)));
+                let recursive = if each.recursive { " recursive" } else { "" };
+                let head = format!(
+                    "{} in {items}{}{recursive}",
+                    target(&each.target),
+                    condition.unwrap_or_default()
+                );
+                self.block(each.span(), "for", &head, &each.body, &each.else_body);
+            }
+            Stmt::IfCond(choice) => {
+                let head = self.operand(&choice.expr);
+                self.block(choice.span(), "if", &head, &choice.true_body, &choice.false_body);
+            }
+            Stmt::WithBlock(with) => {
+                let assignments = with.assignments.iter().map(|(name, value)| self.assignment(name, value));
+                let head = assignments.collect::<Vec<_>>().join(", ");
+                self.block(with.span(), "with", &head, &with.body, &[]);
+            }
+            Stmt::Set(set) => {
+                let assignment = self.assignment(&set.target, &set.expr);
+                self.write(set.span(), &format!("{{% set {assignment} %}}"));
+            }
+            Stmt::SetBlock(set) => {
+                let filter = set.filter.as_ref().map(|filter| format!("|{}", self.operand(filter)));
+                self.block(
+                    set.span(),
+                    "set",
+                    &(target(&set.target) + &filter.unwrap_or_default()),
+                    &set.body,
+                    &[],
+                );
+            }
+            Stmt::AutoEscape(escape) => {
+                let head = self.operand(&escape.enabled);
+                self.block(escape.span(), "autoescape", &head, &escape.body, &[]);
+            }
+            Stmt::FilterBlock(filter) => {
+                let head = self.operand(&filter.filter);
+                self.block(filter.span(), "filter", &head, &filter.body, &[]);
+            }
+            Stmt::Do(run) => {
+                let call = self.call(&run.call);
+                self.write(run.span(), &format!("{{% do {call} %}}"));
+            }
+        }
+    }
+
+    fn assignment(&mut self, name: &Expr<'_>, value: &Expr<'_>) -> String {
+        format!("{} = {}", target(name), self.print(value, Optional::Value, Binding::Filter))
+    }
+
+    fn block(&mut self, span: Span, tag: &str, head: &str, body: &[Stmt<'_>], otherwise: &[Stmt<'_>]) {
+        self.write(span, &format!("{{% {tag} {head} %}}"));
+        for statement in body {
+            self.statement(statement);
+        }
+        if !otherwise.is_empty() {
+            self.write(span, "{% else %}");
+        }
+        for statement in otherwise {
+            self.statement(statement);
+        }
+        self.write(span, &format!("{{% end{tag} %}}"));
+    }
+
+    /// Line breaks are written in comments, where they do not change the output.
+    fn write(&mut self, span: Span, text: &str) {
+        while self.lines + 1 < usize::from(span.start_line) {
+            self.source.push_str("{#\n#}");
+            self.lines += 1;
+        }
+        self.source.push_str(text);
+    }
+}
+
+/// Returns the guard that an expression needs, if any, and how its error describes the missing value.
+fn guard_of(expr: &Expr<'_>, optional: Optional) -> Option<(&'static str, String)> {
+    let what = match expr {
+        Expr::Filter(filter) if filter.name == "map" => {
+            let attribute = filter.args.iter().find_map(|argument| match argument {
+                CallArg::Kwarg("attribute", field) => constant_text(field),
+                _ => None,
+            });
+            let what = attribute.map_or_else(
+                || "an item of `map`".to_owned(),
+                |field| format!("the field `{field}` of an item"),
+            );
+            return (optional != Optional::Items).then_some((ITEMS_GUARD, what));
+        }
+        _ if optional == Optional::Value => return None,
+        Expr::Var(variable) => format!("the value of `{}`", variable.id),
+        Expr::GetAttr(get) => format!("the field `{}`", get.name),
+        Expr::GetItem(get) => match &get.subscript_expr {
+            Expr::Const(key) => format!("the item `{}`", key.value),
+            _ => "an item in `[...]`".to_owned(),
+        },
+        Expr::Filter(filter) => match (filter.name, filter.args.first()) {
+            ("attr", Some(CallArg::Pos(Expr::Const(field)))) => format!("the field `{}`", field.value),
+            ("default" | "d", Some(CallArg::Pos(fallback))) => {
+                let nested = guard_of(fallback, Optional::Nothing).filter(|(guard, _)| *guard == VALUE_GUARD);
+                nested.map_or_else(|| "the argument of `default`".to_owned(), |(_, what)| what)
+            }
+            ("attr" | "first" | "last" | "max" | "min", _) => format!("the result of `{}`", filter.name),
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Some((VALUE_GUARD, what))
+}
+
+fn constant_text<'a>(expr: &'a Expr<'_>) -> Option<&'a str> {
+    if let Expr::Const(constant) = expr { constant.value.as_str() } else { None }
+}
+
+fn positional_text<'a>(argument: &'a CallArg<'_>) -> Option<&'a str> {
+    if let CallArg::Pos(value) = argument { constant_text(value) } else { None }
+}
+
+/// Prints what is assigned to: a variable, a field of a namespace, or several of them.
+fn target(expr: &Expr<'_>) -> String {
+    match expr {
+        Expr::Var(variable) => variable.id.to_owned(),
+        Expr::GetAttr(get) => format!("{}.{}", target(&get.expr), get.name),
+        Expr::List(list) => {
+            format!("({})", list.items.iter().map(|item| target(item) + ",").collect::<String>())
+        }
+        _ => unreachable!("the parser accepts no other target"),
+    }
+}
+
+/// MiniJinja understands the escapes of JSON.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+fn literal(value: &Value) -> String {
+    match (value.as_str(), f64::try_from(value.clone())) {
+        (Some(text), _) => quoted(text),
+        (_, Ok(float)) if float.is_infinite() => "1e999".to_owned(),
+        (_, Ok(float)) if !value.is_integer() => format!("{float:?}"),
+        _ => value.to_string(),
+    }
+}
+
+fn operator(kind: BinOpKind) -> &'static str {
+    match kind {
+        BinOpKind::Eq => "==",
+        BinOpKind::Ne => "!=",
+        BinOpKind::Lt => "<",
+        BinOpKind::Lte => "<=",
+        BinOpKind::Gt => ">",
+        BinOpKind::Gte => ">=",
+        BinOpKind::In => "in",
+        BinOpKind::ScAnd => "and",
+        BinOpKind::ScOr => "or",
+        BinOpKind::Add => "+",
+        BinOpKind::Sub => "-",
+        BinOpKind::Mul => "*",
+        BinOpKind::Div => "/",
+        BinOpKind::FloorDiv => "//",
+        BinOpKind::Rem => "%",
+        BinOpKind::Pow => "**",
+        BinOpKind::Concat => "~",
+    }
+}
+
+fn comparison(kind: CompareOpKind) -> &'static str {
+    match kind {
+        CompareOpKind::Eq => "==",
+        CompareOpKind::Ne => "!=",
+        CompareOpKind::Lt => "<",
+        CompareOpKind::Lte => "<=",
+        CompareOpKind::Gt => ">",
+        CompareOpKind::Gte => ">=",
+        CompareOpKind::In => "in",
+        CompareOpKind::NotIn => "not in",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::language::{EXPRESSIONS, json};
+
+    fn scope() -> Value {
+        json::parse(br#"{"a": 7, "b": 2, "s": "text", "l": [3, 1, 2], "m": {"k": {"n": [4, 5]}, "z": null}}"#)
+            .unwrap()
+    }
+
+    #[test]
+    fn an_expression_keeps_its_value() {
+        let long = vec!["s"; 200].join(" ~ ");
+        for text in [
+            "[a - b - 1, a - (b - 1), a - b + 1, (a + b) * 3, a + b * 3, a / b, a // b % 2, b ** 3 ** 2, b ** (3 ** 2)]",
+            "[-a ** 2, -(a ** 2), -l[0], -a | abs, -(a | abs), - -a, a ~ b + 1 ~ '' if false else a ~ b * 2]",
+            "[not a == b, (not a) == b, a and b or s, a and (m.z or s), not (a and m.z), a or b and m.z]",
+            "[1 < b <= 2 != a, (a < b) == false, a not in l, 1 in l, b > 1 not in l, a >= 7, a is not odd, a is gt b]",
+            "[a if m.z else b if a else s, (a if a else b) if m.z else s, (a if m.z) | default(1), a is odd is true]",
+            "[l[1:], l[:-1], l[::-1], s[1:3], l.0, m.k.n[-1], m['k']['n'], (l | sort)[0], 'abc'[1], (l | list).1]",
+            "[(), (a,), (a, b), [], {}, {'x': {'y': a}, b: [s]}, dict(x=a, **m.k), range(*l[1:]) | list]",
+            r#"[none, true, False, 1.0, 1e21, 1e-7, 1e999, 0x1f, 2 ** 100, 18446744073709551616, 'é\n\'"\\\u0001}}']"#,
+            "[l | map('string') | join(', '), l | sort(reverse=true), l | select('>', 1) | list, '%s' | format(a)]",
+            &long,
+        ] {
+            let rewritten = expression(text).unwrap();
+            assert_eq!(rewritten.wrong_call, None, "{text}");
+            let before = TEMPLATES.compile_expression(text).unwrap().eval(scope()).unwrap();
+            let after = EXPRESSIONS.compile_expression(&rewritten.source).unwrap().eval(scope()).unwrap();
+            assert_eq!(format!("{after:?}"), format!("{before:?}"), "{}", rewritten.source);
+        }
+    }
+
+    #[test]
+    fn a_template_keeps_its_output() {
+        let text = r#"one "line" {{ a }} {#- comment #} {% raw %}{{ raw }}{% endraw %}
+            {%- for x in l if x > 1 %}{{ loop.cycle('a', 'b') }}{{ x }}{{ ',' if not loop.last }}{% else %}no{% endfor %}
+            {% for key, value in m | items %}{{ key }}{% endfor %}{% for x in [] %}{% else %}empty{% endfor %}
+            {% for x in [[1], [2]] recursive %}{{ loop(x) if x is sequence else x }}{% endfor %}
+            {% for x in [m] | map(attribute='absent') %}{{ x | default('none') }}{% endfor %}
+            {% if a < b %}less{% elif a == b %}equal{% else %}more{% endif %}
+            {% set n = namespace(sum=0) %}{% set n.sum = a + b %}{% set p, q = a, b %}{{ n.sum }}{{ p }}{{ q }}
+            {% set absent = m.absent %}{{ absent is defined }}{% set nothing = 1 if false %}{{ nothing }}
+            {% set captured | upper | first %}text{% endset %}{{ captured }}{% with c = a, (d, e) = m.k.n %}{{ c + e }}{% endwith %}
+            {% filter trim | upper %} {{ s }} {% endfilter %}{% autoescape true %}{{ '<' }}{% endautoescape %}{% do range(1) %}
+        "#;
+        let rewritten = template(text).unwrap();
+        assert_eq!(rewritten.wrong_call, None);
+        assert_eq!(
+            EXPRESSIONS.render_str(&rewritten.source, scope()).unwrap(),
+            TEMPLATES.render_str(text, scope()).unwrap()
+        );
+    }
+}
