@@ -13,6 +13,8 @@ use tokio::time::timeout;
 use super::{Failure, Node, READ_LIMIT, With, values};
 use crate::language::{Answers, Expression, Request};
 
+const WANTED: &str = "a value: what is empty or missing is no agreement";
+
 /// Answers `rpc(...)` for nodes that do not speak JSON-RPC.
 #[async_trait]
 pub trait Rpc: Send + Sync {
@@ -46,8 +48,16 @@ impl Node {
     }
 
     async fn answer(&self, expression: &Expression) -> Answer {
-        match self.read(expression, With::default(), answer).await {
-            Ok((answer, _)) => answer,
+        let unless_empty = |value: &Value| match has_content(value) {
+            Some(false) => Ok(None),
+            _ => answer(value).map(Some),
+        };
+        match self.read(expression, With::default(), unless_empty).await {
+            Ok((Some(answer), _)) => answer,
+            Ok((None, evaluated)) => {
+                let why = format!("it gives {}, not {WANTED}", values::shown(&evaluated.value));
+                Answer::Empty(self.error(expression, Failure::Unusable(why), &evaluated, None).with_causes())
+            }
             Err(error @ ClientError::Unreachable { .. }) => Answer::Unanswered(error.with_causes()),
             Err(error) => Answer::Unusable(error.with_causes()),
         }
@@ -95,7 +105,6 @@ impl Inspector for Nodes {
 }
 
 fn answer(value: &Value) -> Result<Answer, &'static str> {
-    const WANTED: &str = "a value: what is empty or missing is no agreement";
     if value.kind() == ValueKind::Bool {
         return Ok(Answer::Truth(value.is_true()));
     }
