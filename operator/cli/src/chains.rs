@@ -27,6 +27,15 @@ pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
     of(&plan)?.programs(&plan)
 }
 
+/// Fails for what [`Declared::validate`] refuses. A stored testnet is not validated, so that it always resumes.
+pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
+    let plan = plan_testnet(testnet);
+    match plan.chain {
+        netsplit_spec::Chain::Netsplit => Ok(()),
+        _ => Declared::new(&plan, None)?.validate(),
+    }
+}
+
 /// A small testnet of a chain that comes without one.
 pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
     let text = serde_json::json!({

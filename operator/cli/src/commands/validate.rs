@@ -134,7 +134,8 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
 
 /// The first mistake in a template or an expression of the testnet's chain.
 fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
-    crate::chains::programs(testnet).err().map(|mistake| mistake.to_string())
+    let checked = crate::chains::validate(testnet).and_then(|()| crate::chains::programs(testnet));
+    checked.err().map(|mistake| mistake.to_string())
 }
 
 /// What any cluster refuses of a testnet that one machine takes.

@@ -224,6 +224,7 @@ fn check_chain(testnet: &Testnet) -> Result<()> {
     netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
         .map_err(|problems| Usage(problems.to_string()))?;
     crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
+    crate::chains::validate(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
     if testnet.declaration.is_some() {
         let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
         pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;

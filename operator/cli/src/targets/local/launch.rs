@@ -49,6 +49,7 @@ const UP: &str = "up";
 pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
+    check_new(testnet)?;
     let lock = lock::lock_directory(&paths::make_root()?).await?;
     let (dir, why) = directory::for_run(&testnet.name)?;
     if let Some(why) = why {
@@ -80,6 +81,7 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
         ensure_same_chain(&dir, &kept, &testnet)?;
         testnet = testnet.or_rules(kept.rules);
     } else {
+        check_new(&testnet)?;
         down::remove(&dir)?;
     }
     Ok(Start { dir, testnet, since, lock, resumes, ends_with: own.then_some(UP), observe })
@@ -221,6 +223,12 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
     };
     netsplit_backend::local::preflight(demand).await?;
     Ok(())
+}
+
+/// The further checks of a testnet that does not resume stored data.
+pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
+    crate::chains::validate(testnet)
+        .map_err(|mistake| Usage(format!("testnet `{}` cannot start: {mistake}", testnet.name)))
 }
 
 /// The runtime reaps the child when it has ended: a search starts thousands, which would stay as zombies.

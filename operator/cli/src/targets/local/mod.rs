@@ -101,7 +101,8 @@ impl Target for Local {
     }
 
     async fn check(&self, testnet: &Testnet) -> Result<()> {
-        launch::check(testnet).await
+        launch::check(testnet).await?;
+        Ok(launch::check_new(testnet)?)
     }
 
     async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
