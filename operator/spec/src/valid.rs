@@ -29,6 +29,10 @@ pub struct ValidExperiment {
     #[serde(default)]
     pub picks: Vec<Pick>,
     pub expect: Vec<ValidExpectation>,
+    /// The places in `expect` of each `stall`, `recover` and `converge` that names no fault. These also cover the
+    /// earlier turns of their fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_after: Vec<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
     /// An honest node may exit without a fault.

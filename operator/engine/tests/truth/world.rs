@@ -192,6 +192,7 @@ impl World {
                 .map(expectation)
                 .chain(self.check.iter().map(|check| ValidExpectation::Check(check.valid())))
                 .collect(),
+            without_after: Vec::new(),
             abort: None,
             allow_exits: false,
             finality: Finality {

@@ -6,6 +6,7 @@ mod anonymity;
 mod checks;
 mod converge;
 mod download;
+mod earlier_turns;
 mod forks;
 mod honest_peer;
 mod latency;
@@ -26,8 +27,8 @@ pub(crate) use self::{
     validity::states_text,
 };
 use self::{
-    anonymity::Anonymity, converge::Converge, download::Download, forks::Forks, honest_peer::HonestPeer,
-    progress::Progress, recover::Recover, ruling::Ruling, stall::Stall,
+    anonymity::Anonymity, converge::Converge, download::Download, earlier_turns::EarlierTurns, forks::Forks,
+    honest_peer::HonestPeer, progress::Progress, recover::Recover, ruling::Ruling, stall::Stall,
 };
 use crate::experiment::{
     ExpectationResult, Observed, Outcome, Problem, Reason,
@@ -46,6 +47,8 @@ pub(crate) struct Judge {
     /// The time of the miss, if the result is not Passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     missed_at_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
+    earlier: EarlierTurns,
 }
 
 /// Times are milliseconds; `fault` is an index into the list of faults.
@@ -102,7 +105,12 @@ impl Judge {
                 (throughput::text(at_least), Rule::Throughput { at_least })
             }
         };
-        Self { text, rule, result: None, missed_at_ms: None }
+        Self { text, rule, result: None, missed_at_ms: None, earlier: EarlierTurns::default() }
+    }
+
+    /// Also judges the turns of the fault before the one that the expectation is about.
+    pub fn add_earlier_turns(&mut self, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) {
+        self.earlier = EarlierTurns::before(expectation, fault_ids, nodes);
     }
 
     /// `NotJudged` if the run ended first.
@@ -118,6 +126,7 @@ impl Judge {
 
     /// To be called before this step's blocks are seen: `height` is the highest final height so far.
     pub fn heal_requested(&mut self, healed: usize, height: u64) {
+        self.earlier.judges().for_each(|judge| judge.heal_requested(healed, height));
         if let Rule::Recover(recover) = &mut self.rule {
             recover.heal_requested(healed, height);
         }
@@ -142,6 +151,7 @@ impl Judge {
 
     /// At each step after the baseline, once the record has this step's observations.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
+        self.earlier.judges().for_each(|judge| judge.see(record, observed, fresh));
         match &mut self.rule {
             Rule::Stall(rule) => rule.see(record, observed, fresh),
             Rule::Recover(rule) => rule.see(record, fresh),
@@ -167,6 +177,15 @@ impl Judge {
         if self.result.is_some() {
             return false;
         }
+        self.earlier.judge(record);
+        if let Some(failure) = self.earlier.failure() {
+            self.result = Some(ExpectationResult { text: self.text.clone(), ..failure.result.clone() });
+            self.missed_at_ms = failure.at_ms;
+            return true;
+        }
+        if !self.earlier.are_decided() {
+            return false;
+        }
         let ruling = match &self.rule {
             Rule::Stall(stall) => stall.judge(record),
             Rule::Recover(recover) => recover.judge(record),
@@ -183,6 +202,9 @@ impl Judge {
             Rule::Throughput { at_least } => throughput::judge(record, *at_least),
         };
         self.decide(ruling, record.now_ms);
+        if let Some(result) = &mut self.result {
+            self.earlier.add_to(record, result);
+        }
         self.result.is_some()
     }
 

@@ -180,6 +180,13 @@ pub enum Action {
 pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let ids: Vec<String> = experiment.faults.iter().map(|fault| fault.id.clone()).collect();
     let nodes = experiment.nodes.len();
+    let judge = |(n, expected)| {
+        let mut judge = Judge::new(n, expected, &ids, nodes);
+        if experiment.without_after.contains(&n) {
+            judge.add_earlier_turns(expected, &ids, nodes);
+        }
+        judge
+    };
     State {
         phase: Phase::Pending,
         started_ms: now_ms,
@@ -191,12 +198,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         block_time_ms: experiment.block_time.as_millis() as u64,
         nodes: Nodes::new(&experiment.nodes),
         faults: experiment.faults.iter().map(|fault| FaultState::new(PlannedFault::of(fault))).collect(),
-        expect: experiment
-            .expect
-            .iter()
-            .enumerate()
-            .map(|(n, expected)| Judge::new(n, expected, &ids, nodes))
-            .collect(),
+        expect: experiment.expect.iter().enumerate().map(judge).collect(),
         agreement: Agreement::default(),
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
         pressure: Pressure::default(),
@@ -498,6 +500,7 @@ mod tests {
             faults: Vec::new(),
             picks: Vec::new(),
             expect: Vec::new(),
+            without_after: Vec::new(),
             abort: None,
             allow_exits: false,
             finality: Finality::default(),

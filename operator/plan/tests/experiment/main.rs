@@ -17,6 +17,7 @@ mod reasons;
 mod restarts;
 mod stored;
 mod timelines;
+mod turns;
 mod upgrades;
 mod validity;
 mod world;

@@ -82,8 +82,12 @@ pub(crate) fn check(
         }
     }
     let mut expect = Vec::new();
+    let mut without_after = Vec::new();
     for (n, expectation) in draft.expect.iter().enumerate() {
         let path = format!("spec.expect[{n}]");
+        if expectation.after.is_none() && matches!(expectation.word, "stall" | "recover" | "converge") {
+            without_after.push(expect.len());
+        }
         match expectation_of(report, &path, expectation, draft, &occurrences, context) {
             Some(found) => expect.extend(found),
             None => whole = false,
@@ -105,6 +109,7 @@ pub(crate) fn check(
         faults,
         picks,
         expect,
+        without_after,
         abort: experiment.abort,
         allow_exits: experiment.allow_exits,
         finality: context.table.finality.clone(),
