@@ -118,7 +118,7 @@ fn validation_refuses_what_a_stored_testnet_still_starts_with() {
         ("send: get('/' ~ unique | bech33)", "c.yaml:8: Chain/mine: spec.send: unknown filter `bech33`"),
         ("peers: get('/') | map(atribute='id')", "spec.peers: unknown argument `atribute`"),
         (
-            "expectedIdentity: node.nmae is none",
+            "expectedIdentity: node.nmae is none\n  identity: get('/id')",
             "spec.expectedIdentity: undefined value: the field `nmae` is missing",
         ),
         (
@@ -154,7 +154,8 @@ fn the_chains_in_the_docs_and_scenarios_are_valid() {
     for text in [
         include_str!("../../../../docs/bring-your-own-node.md"),
         include_str!("../../../../docs/findings/etcd-diverges.yaml"),
-        include_str!("../../../../e2e/chains/flawed.yaml"),
+        // This test reads no files beside the Chain.
+        &include_str!("../../../../e2e/chains/flawed.yaml").replace("{from: flawed.py}", "pass"),
     ] {
         assert_eq!(validate_first(text), Ok(()));
     }
