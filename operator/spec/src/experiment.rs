@@ -320,6 +320,11 @@ impl NodeFault {
         }
     }
 
+    /// Whether it asks the node to shut down. The `for` of such a fault counts from when the node is down.
+    pub fn is_shutdown(self) -> bool {
+        matches!(self, Self::Restart | Self::Upgrade | Self::Leave | Self::Join)
+    }
+
     /// Whether the process can take a while to end.
     pub fn is_gradual(self) -> bool {
         match self {

@@ -13,6 +13,7 @@ mod nodes;
 mod processes;
 mod settings;
 mod shape;
+mod shutdowns;
 mod upgrades;
 
 use std::{
@@ -196,7 +197,7 @@ impl FaultTable {
         }
         self.apply_all(&mut entries).await?;
         let applied = Some(unix_ms());
-        for fault in &mut entries.active {
+        for fault in entries.active.iter_mut().filter(|fault| !fault.effect.is_shutdown()) {
             fault.applied_at_ms = fault.applied_at_ms.or(applied);
         }
         self.publish(&entries);
@@ -235,7 +236,7 @@ impl FaultTable {
         }
         let now = Instant::now();
         let now_ms = unix_ms();
-        for fault in entries.active[before..].iter_mut().filter(|fault| fault.effect.upgrade().is_none()) {
+        for fault in entries.active[before..].iter_mut().filter(|fault| !fault.effect.is_shutdown()) {
             fault.begin(now, now_ms);
         }
         self.publish(entries);
@@ -428,7 +429,7 @@ impl FaultTable {
         match (nodes, settings) {
             (Ok(nodes), Ok(settings)) if entries.generation == generation => {
                 expired.extend(take_nodes(&mut entries, &nodes, views));
-                self.begin_upgrades(&mut entries, &nodes).await;
+                self.begin_after_shutdowns(&mut entries, &nodes).await;
                 expired.extend(self.take_settings(&mut entries, &settings, &nodes, views));
                 self.settle_settings(&mut entries).await;
             }

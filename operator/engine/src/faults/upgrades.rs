@@ -1,34 +1,12 @@
 //! Upgrades: the request to the backend, and their proof by what the nodes run afterwards.
 
 use netsplit_backend::{CutState, NodeState, NodeStatus, Proof, Runs, Upgrade};
-use tokio::time::Instant;
 
-use super::{Entries, Fault, FaultTable, evidence::evidence};
+use super::{Fault, evidence::evidence};
 use crate::{software::describe, unix_ms};
 
-impl FaultTable {
-    /// An upgrade begins when the old processes of all its nodes have ended. So it is seen how they did, and its
-    /// `for` separates their last lines from those of the new version.
-    pub(super) async fn begin_upgrades(&self, entries: &mut Entries, nodes: &[NodeStatus]) {
-        let is_down =
-            |name: &String| nodes.iter().any(|it| it.name == *name && it.state != NodeState::Running);
-        let mut has_begun = false;
-        for fault in entries.active.iter_mut().filter(|fault| fault.applied_at_ms.is_none()) {
-            let Some(to) = request(fault).filter(|_| fault.nodes().iter().all(is_down)) else { continue };
-            if let Err(error) = self.backend.upgrade(fault.nodes(), &to).await {
-                fault.violate(format!("{:#}", anyhow::Error::from(error)));
-            }
-            fault.begin(Instant::now(), unix_ms());
-            has_begun = true;
-        }
-        if has_begun && let Err(error) = self.tell_ends(entries) {
-            tracing::error!(%error, "cannot tell when an upgrade ends; it expires with its lease");
-        }
-    }
-}
-
 /// `None` for another fault. The id is the same in each process, and differs between the faults of a run.
-fn request(fault: &Fault) -> Option<Upgrade> {
+pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     let to = fault.effect.upgrade()?.clone();
     let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
     Some(Upgrade {

@@ -11,6 +11,8 @@ pub const MEASURE_LINK_MS: u64 = 35;
 pub const ORDERLY_MS: u64 = 5_000;
 /// The same for an `upgrade` that may need another image, which a machine has to pull.
 pub const PULL_MS: u64 = 300_000;
+/// A shutdown that ends later than this after the planned start of its fault postpones the next repeat.
+pub const SLOW_SHUTDOWN_MS: u64 = 500;
 /// A fault may end this long before its time, because the caller has a timer of its own. Earlier is Invalid.
 pub const EARLY_MS: u64 = 500;
 /// All nodes must run, with connected block streams, within this time of the start.

@@ -277,7 +277,7 @@ pub struct SendErrors {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultObserved {
     pub id: String,
-    /// When its last rule was in place.
+    /// When its last rule was in place, or when the last node that it shuts down was down.
     pub applied_at_ms: Option<u64>,
     /// Drop counters, silence and control probes show that it does what is configured.
     pub proven: bool,

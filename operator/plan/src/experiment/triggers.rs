@@ -6,7 +6,7 @@ use super::{
     Outcome, State, TimelineKind,
     ending::End,
     faults::FaultState,
-    limits::BASELINE_WAIT_MS,
+    limits::{BASELINE_WAIT_MS, SLOW_SHUTDOWN_MS},
     log::{Log, seconds},
     reason::{Problem, Reason},
 };
@@ -16,7 +16,7 @@ impl State {
         let plan = &self.faults[fault].plan;
         let has_come = |at_ms: u64| now_ms >= zero_ms.saturating_add(at_ms);
         match plan.trigger {
-            None => has_come(plan.at_ms),
+            None => self.delay_ms(fault, zero_ms).is_some_and(|delay_ms| has_come(plan.at_ms + delay_ms)),
             Some(Trigger::Height { height, earliest_ms }) => {
                 self.nodes.height >= height && has_come(earliest_ms)
             }
@@ -27,6 +27,18 @@ impl State {
                 healed_ms.is_some_and(|healed_ms| now_ms >= healed_ms.saturating_add(pause_ms))
             }
         }
+    }
+
+    /// How much later than planned a fault begins, because its previous repeat had to wait for a slow shutdown.
+    /// `None` while that repeat is not over.
+    fn delay_ms(&self, fault: usize, zero_ms: u64) -> Option<u64> {
+        let previous = fault.checked_sub(1).map(|previous| &self.faults[previous]).filter(|previous| {
+            previous.plan.effect.is_shutdown() && self.faults[fault].plan.is_repeat_of(&previous.plan)
+        });
+        let Some(previous) = previous else { return Some(0) };
+        let applied_ms = previous.applied_at_ms.filter(|_| previous.is_over())?;
+        let delay_ms = applied_ms.saturating_sub(zero_ms + previous.plan.at_ms);
+        Some(if delay_ms > SLOW_SHUTDOWN_MS { delay_ms } else { 0 })
     }
 
     /// Ends a run in which a fault cannot begin at its height. To be called before faults are requested;

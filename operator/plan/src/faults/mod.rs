@@ -174,6 +174,11 @@ impl<N> Effect<N> {
         }
     }
 
+    /// Whether it asks nodes to shut down. Such a fault is applied only when they are down.
+    pub fn is_shutdown(&self) -> bool {
+        self.process().is_some_and(|process| process.what.is_shutdown())
+    }
+
     pub fn cut(&self) -> Option<&CutFault<N>> {
         if let Self::Cut(cut) = self { Some(cut) } else { None }
     }
@@ -229,6 +234,12 @@ impl PlannedFault {
             lasts_ms: fault.lasts.as_millis() as u64,
             effect: Effect::of(&fault.kind, fault.ramp),
         }
+    }
+
+    /// Whether both are occurrences of one fault, such as `name/2` and `name/1`.
+    pub(crate) fn is_repeat_of(&self, other: &Self) -> bool {
+        let ids = self.id.rsplit_once('/').zip(other.id.rsplit_once('/'));
+        ids.is_some_and(|((name, _), (other_name, _))| name == other_name)
     }
 
     /// When it is to be healed, if it was applied at once.

@@ -15,6 +15,7 @@ mod preview;
 mod proven_misses;
 mod reasons;
 mod restarts;
+mod shutdowns;
 mod stored;
 mod timelines;
 mod turns;

@@ -34,6 +34,8 @@ pub struct World {
     /// The state that a node reports after that height.
     pub state_root: Box<dyn Fn(usize, u64) -> Option<String>>,
     pub applies: bool,
+    /// Milliseconds from the request of a fault until it is in force.
+    pub applies_after: u64,
     pub proves: When,
     pub violated: When,
     pub heals: bool,
@@ -147,6 +149,7 @@ impl Default for World {
             forks_at: None,
             state_root: Box::new(|_, height| Some(format!("r{height:04}"))),
             applies: true,
+            applies_after: 5,
             proves: Box::new(|_| true),
             violated: Box::new(|_| false),
             heals: true,
@@ -303,7 +306,7 @@ impl World {
     fn apply(&mut self, now: u64, id: &str, effect: Effect) {
         self.applied.push((now, id.to_owned(), effect.kind().link_sets().to_vec()));
         if !self.now.faults.iter().any(|fault| fault.id == id) {
-            let applied = self.applies.then_some(now + 5);
+            let applied = self.applies.then_some(now + self.applies_after);
             self.now.faults.push(Active { id: id.to_owned(), effect: Some(effect), applied, healed: None });
         }
     }
@@ -431,7 +434,7 @@ impl World {
             .into_iter()
             .chain(self.now.faults.iter().map(|fault| FaultObserved {
                 id: fault.id.clone(),
-                applied_at_ms: fault.applied.map(|at| EPOCH + at),
+                applied_at_ms: fault.applied.filter(|at| *at <= now).map(|at| EPOCH + at),
                 proven: (self.proves)(now) && fault.applied.is_some_and(|at| now > at + 800),
                 doubt: None,
                 violations: if (self.violated)(now) && fault.applied.is_some() {

@@ -1,0 +1,65 @@
+//! Faults that shut nodes down begin when those are down, so that a slow shutdown does not use up their time.
+
+use netsplit_backend::{NodeState, NodeStatus};
+use tokio::time::Instant;
+
+use super::{Entries, Fault, FaultTable, upgrades};
+use crate::unix_ms;
+
+impl FaultTable {
+    /// Begins each such fault whose nodes are all down. An upgrade is handed to the backend only now, so its `for`
+    /// separates the last lines of the old version from those of the new one.
+    pub(super) async fn begin_after_shutdowns(&self, entries: &mut Entries, nodes: &[NodeStatus]) {
+        let mut has_begun = false;
+        for fault in entries.active.iter_mut().filter(|fault| can_begin(fault, nodes)) {
+            if let Some(to) = upgrades::request(fault)
+                && let Err(error) = self.backend.upgrade(fault.nodes(), &to).await
+            {
+                fault.violate(format!("{:#}", anyhow::Error::from(error)));
+            }
+            fault.begin(Instant::now(), unix_ms());
+            has_begun = true;
+        }
+        if has_begun && let Err(error) = self.tell_ends(entries) {
+            tracing::error!(%error, "cannot set the end of a fault; it expires with its lease");
+        }
+    }
+}
+
+fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
+    let is_down =
+        |name: &String| nodes.iter().any(|node| node.name == *name && node.state != NodeState::Running);
+    fault.applied_at_ms.is_none() && fault.effect.is_shutdown() && fault.nodes().iter().all(is_down)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use netsplit_backend::{Hold, Runs};
+    use netsplit_plan::Effect;
+    use netsplit_spec::FaultKind;
+
+    use super::*;
+
+    #[test]
+    fn a_restart_begins_once_when_its_last_node_is_down() {
+        let status = |name: &str, state| NodeStatus {
+            name: name.to_owned(),
+            state,
+            pid: None,
+            address: Ipv4Addr::LOCALHOST.into(),
+            restarts: 0,
+            paused: false,
+            held: Some(Hold::Ended),
+            runs: Runs::default(),
+        };
+        let down = |name| status(name, NodeState::Exited { code: Some(0), signal: None });
+        let kind = FaultKind::Restart { restart: vec!["a".to_owned(), "b".to_owned()] };
+        let mut fault = Fault::new("e", "again", Effect::of(&kind, None), None);
+        assert!(!can_begin(&fault, &[down("a"), status("b", NodeState::Running)]));
+        assert!(can_begin(&fault, &[down("a"), down("b")]));
+        fault.begin(Instant::now(), 1);
+        assert!(!can_begin(&fault, &[down("a"), down("b")]));
+    }
+}
