@@ -20,6 +20,9 @@ pub use backend::{
 };
 pub use checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink};
 pub use desired::{Desired, Ends, Observed, Parts};
-pub use netsplit_node_shim::launch::Sidecar;
+pub use netsplit_node_shim::{
+    exits::{Cause as ExitCause, Exit},
+    launch::Sidecar,
+};
 pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade};
 pub use words::first_few;

@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use netsplit_node_shim::{processes, upgrade};
+use netsplit_node_shim::{
+    exits::{self, Exit},
+    processes, upgrade,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::backend::Hold;
@@ -48,6 +51,9 @@ pub struct Runs {
     pub refusal: Option<String>,
     /// Of a running node with sidecars.
     pub processes: Vec<ProcessStatus>,
+    /// The exits of the node's processes, oldest first. They stay after a restart, until another process exits.
+    #[serde(skip)]
+    pub exits: Vec<Exit>,
 }
 
 impl Runs {
@@ -68,6 +74,14 @@ impl Runs {
     }
 }
 
+/// A malformed record has no exits. The node's own status still shows a crash signal then.
+pub(crate) fn decode_exits(text: &str) -> Vec<Exit> {
+    exits::decode(text).unwrap_or_else(|| {
+        tracing::debug!("the record of a node's exits is malformed");
+        Vec::new()
+    })
+}
+
 /// One process of a node with sidecars, as their launcher reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -83,7 +97,7 @@ pub struct ProcessStatus {
 }
 
 impl ProcessStatus {
-    /// Those in the text, if the process with this id has written it.
+    /// Those in the text, if the process with this id has written it. Empty for a node without sidecars.
     pub(crate) fn all(text: &str, launcher: Option<u32>) -> Vec<Self> {
         let status = |process: processes::Process| Self {
             name: process.name,
@@ -93,7 +107,8 @@ impl ProcessStatus {
             has_lapsed: process.has_lapsed,
             restarts: process.restarts,
         };
-        processes::decode_states(text, launcher).into_iter().map(status).collect()
+        let all = processes::decode_states(text, launcher);
+        if all.len() > 1 { all.into_iter().map(status).collect() } else { Vec::new() }
     }
 }
 

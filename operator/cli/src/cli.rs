@@ -244,9 +244,12 @@ pub enum Command {
         #[arg(last = true)]
         words: Vec<String>,
     },
-    /// Writes a node's files, runs its `init` and becomes the node (started by `__inner`)
+    /// Writes a node's files, runs its `init` and supervises its processes (started by `__inner`)
     #[command(name = netsplit_backend::local::LAUNCH_COMMAND, hide = true)]
-    Launch,
+    Launch {
+        #[arg(last = true)]
+        words: Vec<String>,
+    },
     /// Runs a command of `setup` without a network (started by `__outer`)
     #[command(name = netsplit_backend::local::ISOLATED_COMMAND, hide = true)]
     Isolated {

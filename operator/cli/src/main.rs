@@ -77,7 +77,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
         Command::Sweeper => netsplit_backend::local::run_sweeper().context("the sweeper failed")?,
         Command::Script { words } => netsplit_backend::local::run_warden(&words)?,
-        Command::Launch => return Ok(netsplit_backend::local::run_launcher()?.into()),
+        Command::Launch { words } => return Ok(netsplit_backend::local::run_launcher(&words)?.into()),
         Command::Isolated { words } => return Err(netsplit_backend::local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {
@@ -185,7 +185,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Chain(_)
         | Command::Sweeper
         | Command::Script { .. }
-        | Command::Launch
+        | Command::Launch { .. }
         | Command::Isolated { .. }
         | Command::InstallShim { .. }
         | Command::Completions(_)

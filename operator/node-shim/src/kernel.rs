@@ -4,6 +4,8 @@ use std::fs;
 
 use nix::unistd::Pid;
 
+use crate::output::printable;
+
 /// The fields of a process after its name, which may have any character, also `)`.
 fn stat(pid: Pid) -> Option<String> {
     Some(fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.rsplit_once(") ")?.1.to_owned())
@@ -14,19 +16,43 @@ pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|fields| fields.starts_with('T'))
 }
 
-/// A process and all below it, parents first.
-pub(crate) fn family(root: Pid) -> Vec<Pid> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
-    let with_parent = |pid| Some((pid, Pid::from_raw(stat(pid)?.split(' ').nth(1)?.parse().ok()?)));
-    let mut others: Vec<(Pid, Pid)> = pids.filter_map(with_parent).collect();
-    let mut family = vec![root];
-    let mut next = 0;
-    while let Some(known) = family.get(next).copied() {
-        family.extend(others.extract_if(.., |(_, parent)| *parent == known).map(|(pid, _)| pid));
-        next += 1;
+/// Returns the name of a process, or `None` if it has exited.
+pub(crate) fn name_of_running(pid: Pid) -> Option<String> {
+    stat(pid).filter(|fields| !fields.starts_with('Z'))?;
+    // A colon would be taken for the end of the name in a verdict.
+    Some(printable(&fs::read(format!("/proc/{pid}/comm")).ok()?).replace(':', ""))
+}
+
+/// Every process with its parent, at one time.
+pub(crate) struct ProcessTable(Vec<(Pid, Pid)>);
+
+impl ProcessTable {
+    pub fn read() -> Self {
+        // In a process namespace without a `/proc` of its own, the ids there are not ours to signal.
+        let own = std::process::id().to_string();
+        if !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str()) {
+            return Self(Vec::new());
+        }
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
+        let with_parent = |pid| Some((pid, Pid::from_raw(stat(pid)?.split(' ').nth(1)?.parse().ok()?)));
+        Self(pids.filter_map(with_parent).collect())
     }
-    family
+
+    /// Returns these processes and then their descendants, each once.
+    pub fn families(&self, roots: impl IntoIterator<Item = Pid>) -> Vec<Pid> {
+        let mut all: Vec<Pid> = roots.into_iter().collect();
+        let mut next = 0;
+        while let Some(known) = all.get(next).copied() {
+            for (pid, parent) in &self.0 {
+                if *parent == known && !all.contains(pid) {
+                    all.push(*pid);
+                }
+            }
+            next += 1;
+        }
+        all
+    }
 }
 
 /// Whether some socket of this network listens on a TCP port, at any address. A connection would disturb it.

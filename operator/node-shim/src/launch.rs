@@ -1,25 +1,36 @@
-//! The launcher: prepares a node's folder, and then becomes the node. It is the same on one machine and in a pod,
-//! where it needs no shell. With sidecars it stays as the parent of all processes.
+//! The launcher: prepares a node's folder, and then stays as the parent of the node's processes. It is the same on
+//! one machine and in a pod, where it needs no shell.
 
 use std::{
     fs,
     io::{self, ErrorKind, Write as _},
     os::unix::{
         fs::{MetadataExt as _, OpenOptionsExt as _},
-        process::CommandExt as _,
+        process::{CommandExt as _, ExitStatusExt as _},
     },
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, ExitStatus},
+    time::Duration,
+};
+
+use nix::sys::{
+    prctl,
+    signal::{self, SigHandler, SigSet, Signal},
 };
 
 use crate::{
+    BY_SIGNAL, launcher,
+    member::Member,
     processes, records,
-    sidecars::{self, Member},
     upgrade::{self, Upgrade},
 };
 
 /// The name of the node's own process, beside those of its sidecars.
-const MAIN_PROCESS: &str = "node";
+pub const MAIN_PROCESS: &str = "node";
+/// The time that each process has from SIGTERM to SIGKILL.
+const GRACE: Duration = Duration::from_secs(5);
+/// What a shutdown may take in addition to the grace periods.
+const SHUTDOWN_SLACK: Duration = Duration::from_secs(2);
 /// The launcher's own folder, in the node's.
 pub const RECORDS: &str = ".netsplit";
 /// Exists once `init` has ended well.
@@ -67,6 +78,16 @@ impl std::fmt::Debug for Launch {
 }
 
 impl Launch {
+    pub fn read(file: &Path) -> Result<Self, String> {
+        let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+        Self::decode(&bytes).ok_or_else(|| format!("{} is malformed", file.display()))
+    }
+
+    /// The time after which a launcher that was asked to shut down can be taken to hang.
+    pub fn shutdown_limit(&self) -> Duration {
+        GRACE * (self.sidecars.len() as u32 + 1) + SHUTDOWN_SLACK
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut all = Vec::new();
         let mut record = |word: &str, bytes: &[u8]| records::push(&mut all, word, bytes);
@@ -159,8 +180,8 @@ impl Launch {
         }
         forget(folder).map_err(cannot("begin `init`"))?;
         for words in &self.init {
-            let status =
-                self.command_of(words, folder)?.status().map_err(|error| not_started(words, &error))?;
+            let status = self.command_of(words, folder)?.status();
+            let status = status.map_err(|error| not_started(&words[0], &error))?;
             if !status.success() {
                 return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")));
             }
@@ -219,8 +240,7 @@ fn find(program: &str) -> PathBuf {
     found.filter(|_| !program.contains('/')).unwrap_or_else(|| program.into())
 }
 
-fn not_started(words: &[String], error: &io::Error) -> String {
-    let program = words.first().map_or("", String::as_str);
+pub(crate) fn not_started(program: &str, error: &io::Error) -> String {
     if error.kind() == ErrorKind::NotFound && find(program).is_file() {
         return format!("cannot start `{program}`: its interpreter or its dynamic loader is missing");
     }
@@ -252,11 +272,10 @@ pub fn forget(folder: &Path) -> io::Result<()> {
     fs::write(folder.join(FORGET), "")
 }
 
-/// Launches the node in the current folder. Of a node with sidecars it returns the exit code. Otherwise it
-/// returns only if it fails, with a sentence.
+/// Launches the node of a launch file in the current folder. When the node has ended, this process ends by the same
+/// signal, or its exit code is returned. An error is a sentence.
 pub fn run(file: &Path) -> Result<u8, String> {
-    let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let mut launch = Launch::decode(&bytes).ok_or_else(|| format!("{} is malformed", file.display()))?;
+    let mut launch = Launch::read(file)?;
     let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
     launch.upgrade(upgrade.ok_or("the node's upgrade is malformed")?);
     let folder =
@@ -264,17 +283,47 @@ pub fn run(file: &Path) -> Result<u8, String> {
     if !launch.is_laid_out {
         launch.prepare(&folder)?;
     }
-    let mut own = launch.command_of(&launch.command, &folder)?;
-    if launch.sidecars.is_empty() {
-        return Err(not_started(&launch.command, &own.exec()));
-    }
     let mut members = Vec::new();
     for Sidecar { name, command, port } in &launch.sidecars {
-        members.push(Member::new(name, launch.command_of(command, &folder)?, *port));
+        members.push(Member::new(name, launch.command_of(command, &folder)?, *port)?);
     }
-    members.push(Member::new(MAIN_PROCESS, own, None));
-    let holds = std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from);
-    sidecars::run(members, holds.as_deref()).map(|code| u8::try_from(code).unwrap_or(u8::MAX))
+    members.push(Member::new(MAIN_PROCESS, launch.command_of(&launch.command, &folder)?, None)?);
+    supervise(members, GRACE)
+}
+
+/// As [`run`], for a node that needs nothing but its command. It inherits the environment unchanged.
+pub fn run_command(words: &[String]) -> Result<u8, String> {
+    let (program, arguments) = words.split_first().ok_or("a command has no program")?;
+    let mut command = Command::new(find(program));
+    command.arg0(program).args(arguments).env_remove(processes::FOLDER_VARIABLE);
+    supervise(vec![Member::new(MAIN_PROCESS, command, None)?], GRACE)
+}
+
+fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, String> {
+    let folder = std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from);
+    launcher::run(members, grace, folder.as_deref()).map(exit_like)
+}
+
+/// Lets the launcher's parent see the status that it would have seen of the node itself.
+fn exit_like(status: ExitStatus) -> u8 {
+    if let Some(signal) = status.signal().and_then(|number| Signal::try_from(number).ok()) {
+        // The first process of a container survives this, and then exits with a shell's code for the signal.
+        die_by(signal).ok();
+    }
+    let code = status.code().unwrap_or(BY_SIGNAL + status.signal().unwrap_or_default());
+    u8::try_from(code).unwrap_or(u8::MAX)
+}
+
+#[allow(unsafe_code, reason = "Rust's runtime handles SIGSEGV and SIGBUS, and ignores SIGPIPE")]
+fn die_by(signal: Signal) -> nix::Result<()> {
+    // The launcher's core dump would replace that of the node.
+    prctl::set_dumpable(false)?;
+    if signal != Signal::SIGKILL {
+        // SAFETY: this installs no handler, and the previous one is not called.
+        unsafe { signal::signal(signal, SigHandler::SigDfl) }?;
+    }
+    SigSet::from_iter([signal]).thread_unblock()?;
+    signal::raise(signal)
 }
 
 #[cfg(test)]

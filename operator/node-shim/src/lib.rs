@@ -9,11 +9,16 @@
 //!
 //! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
 
+pub mod control;
+pub mod exits;
 pub mod kernel;
 pub mod launch;
+mod launcher;
+mod member;
+pub mod output;
 pub mod processes;
+mod reaper;
 mod records;
-mod sidecars;
 pub mod upgrade;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
@@ -25,8 +30,8 @@ pub const MAX_LEASE: Duration = Duration::from_hours(1);
 /// Added to the number of the signal that ended a process, as a shell does for its exit code.
 pub const BY_SIGNAL: i32 = 128;
 
-/// Whether a process has ended by a signal that only a defect raises, also below a start script. Other exit codes
-/// say nothing: programs answer SIGTERM with 0, 1, 2 or 143.
+/// Whether a process has ended by a signal that only a defect raises, also below a start script. See also
+/// [`exits::Exit::is_crash`], which knows the process's output.
 pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
     use nix::libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
     let signal = signal.or(code.map(|code| code.saturating_sub(BY_SIGNAL)));

@@ -1,7 +1,7 @@
 //! The parent of a node's process in a pod.
 //!
 //! The kubelet restarts a container when its first process ends, and nothing else in a pod may stop a
-//! container. So the shim is the first process: it starts the node, and holds it down or paused on request.
+//! container. So the shim is the first process: it starts the node's launcher, and holds the node down or paused on request.
 //! The requests come from the pod's link agent, over a socket in a folder that both containers mount.
 
 mod args;
@@ -16,6 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use netsplit_node_shim::launch;
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
@@ -32,6 +33,8 @@ use self::{args::Args, node::Node, program::Program, socket::Socket};
 const LAUNCH: &str = "--launch";
 /// The same for a node whose folder is laid out already, and which forgets its data by itself.
 const RUN: &str = "--run";
+/// The same for a node without a launch file, whose command follows the flag.
+const COMMAND: &str = "--command";
 
 /// Why the shim ends without its node, and its exit code.
 #[derive(Debug)]
@@ -73,11 +76,16 @@ fn say(what: impl fmt::Display) {
 
 /// Runs the node until it ends by itself; returns its exit code.
 fn run() -> Result<u8, Failure> {
-    if let [flag, file] = &std::env::args_os().skip(1).collect::<Vec<_>>()[..]
-        && (flag == LAUNCH || flag == RUN)
-    {
-        return netsplit_node_shim::launch::run(file.as_ref())
-            .map_err(|why| Failure::new(Failure::NOT_STARTED, why));
+    let not_started = |why: String| Failure::new(Failure::NOT_STARTED, why);
+    match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
+        [flag, file] if flag == LAUNCH || flag == RUN => {
+            return launch::run(file.as_ref()).map_err(not_started);
+        }
+        [flag, words @ ..] if flag == COMMAND => {
+            let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+            return launch::run_command(&words).map_err(not_started);
+        }
+        _ => {}
     }
     let Args { socket, program, arguments } = args::read(std::env::args_os().skip(1))?;
     let program = Program::find(&program, arguments, socket.parent().unwrap_or(&socket))?;

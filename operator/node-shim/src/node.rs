@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_node_shim::{BY_SIGNAL, Hold, Request, State, Status, kernel::is_stopped};
+use netsplit_node_shim::{BY_SIGNAL, Hold, Request, State, Status, control, kernel::is_stopped};
 use nix::{
     errno::Errno,
     sys::{
@@ -21,8 +21,6 @@ use super::{
 /// The agent starts before the node and sends the node's hold at once. Without a request for this long, the
 /// node starts without it.
 const FIRST_REQUEST: Duration = Duration::from_secs(3);
-/// From SIGTERM to SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct Held {
@@ -33,7 +31,7 @@ struct Held {
 #[derive(Debug)]
 pub(super) struct Node {
     program: Program,
-    /// The running process.
+    /// The running launcher, which exits with the status of the node.
     child: Option<Pid>,
     /// The last one, and how it ended.
     pid: Option<Pid>,
@@ -41,6 +39,8 @@ pub(super) struct Node {
     restarts: u32,
     /// The id of the last one's upgrade.
     upgrade: u64,
+    /// How long the last one may take to shut the node down.
+    shutdown_limit: Duration,
     held: Option<Held>,
     /// It must start once no hold keeps it down: for the first time, or after a hold has ended it.
     needs_start: bool,
@@ -65,6 +65,7 @@ impl Node {
             state: State::Starting,
             restarts: 0,
             upgrade: 0,
+            shutdown_limit: Duration::ZERO,
             held: None,
             needs_start: true,
             forgets: false,
@@ -110,8 +111,9 @@ impl Node {
         self.forgets |= forgets;
         match self.hold() {
             Some(Hold::Killed) => {
-                (self.needs_start, self.is_ending, self.kill_at) = (true, true, None);
-                self.signal(Signal::SIGKILL);
+                (self.needs_start, self.is_ending, self.kill_at) =
+                    (true, true, Some(now + control::KILL_TIME));
+                self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
             }
             _ if self.is_ending => {}
             Some(Hold::Ended) => self.end(now),
@@ -130,10 +132,8 @@ impl Node {
 
     /// Ends the process that runs. It is started again once no hold keeps it down.
     fn end(&mut self, now: Instant) {
-        (self.needs_start, self.is_ending, self.kill_at) = (true, true, Some(now + GRACE));
-        self.signal(Signal::SIGTERM);
-        // A paused process handles SIGTERM only once it is resumed.
-        self.signal(Signal::SIGCONT);
+        (self.needs_start, self.is_ending, self.kill_at) = (true, true, Some(now + self.shutdown_limit));
+        self.send("stop", control::stop);
     }
 
     fn start_if_needed(&mut self) -> Result<(), Failure> {
@@ -147,14 +147,14 @@ impl Node {
             };
             netsplit_node_shim::launch::forget(".".as_ref()).map_err(cannot)?;
         }
-        // What a start script has left of the last process.
+        // A launcher that was killed may have left processes.
         if let Some(Err(errno)) =
             self.pid.map(|last| killpg(last, Signal::SIGKILL)).filter(|sent| *sent != Err(Errno::ESRCH))
         {
             say(format_args!("cannot end what is left of the node: {errno}"));
         }
-        let Started { pid, upgrade } = self.program.start()?;
-        self.upgrade = upgrade;
+        let Started { pid, upgrade, shutdown_limit } = self.program.start()?;
+        (self.upgrade, self.shutdown_limit) = (upgrade, shutdown_limit);
         self.needs_start = false;
         self.restarts += u32::from(self.pid.is_some());
         (self.child, self.pid, self.state) = (Some(pid), Some(pid), State::Running);
@@ -167,17 +167,22 @@ impl Node {
     /// Signals the process and the children in its group. The PID was not reused: the process has not been
     /// reaped.
     fn signal(&self, signal: Signal) {
-        match self.child.map(|pid| killpg(pid, signal)) {
+        self.send("signal", |launcher| killpg(launcher, signal));
+    }
+
+    fn send(&self, verb: &str, action: impl FnOnce(Pid) -> nix::Result<()>) {
+        match self.child.map(action) {
             None | Some(Ok(()) | Err(Errno::ESRCH)) => {}
-            Some(Err(errno)) => say(format_args!("cannot send {signal} to the node: {errno}")),
+            Some(Err(errno)) => say(format_args!("cannot {verb} the node: {errno}")),
         }
     }
 
     /// The shim was asked to end: ends the node, held or not.
     pub(super) fn terminate(&mut self, signal: Signal) {
         (self.held, self.terminated_by) = (None, Some(signal));
-        self.signal(signal);
-        self.signal(Signal::SIGCONT);
+        if !self.is_ending {
+            self.send("stop", control::stop);
+        }
     }
 
     /// When [`Self::tend`] has to be called, if nothing happens before.
@@ -241,7 +246,9 @@ impl Node {
         Status {
             state: self.state,
             pid: self.pid.map(|pid| pid.as_raw().cast_unsigned()),
-            paused: self.child.is_some_and(is_stopped),
+            paused: self
+                .child
+                .is_some_and(|launcher| is_stopped(control::node_pid(launcher, &self.program.folder))),
             held: self.hold(),
             left: left.unwrap_or_default(),
             restarts: self.restarts,

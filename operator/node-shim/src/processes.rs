@@ -1,4 +1,4 @@
-//! What a backend and the launcher of a node with sidecars tell each other, by two files in one folder: the
+//! What a backend and the launcher of a node tell each other, by two files in one folder: the
 //! holds of single processes, and the state of all. Each has a line a process, and is replaced as a whole.
 
 use std::{
@@ -17,7 +17,8 @@ use crate::Hold;
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
 const HOLDS: &str = "holds";
 const STATES: &str = "processes";
-const MAX_BYTES: u64 = 4_096;
+/// The largest file in the folder is that of the [exits](crate::exits).
+const MAX_BYTES: u64 = 64 << 10;
 
 /// A fault's hold of one process. The launcher ends it when its lease has expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct Process {
     /// Its lease has expired while the hold was still asked for.
     pub has_lapsed: bool,
     pub restarts: u32,
+    /// The last one, also after it has exited.
+    pub pid: Option<u32>,
 }
 
 pub fn write_holds(folder: &Path, holds: &[Held]) -> io::Result<()> {
@@ -60,14 +63,21 @@ pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
 
 /// The first line is the launcher's process id, since the file outlasts it.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
-    let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts }: &Process| {
-        format!("{name} {runs} {is_stopped} {} {has_lapsed} {restarts}\n", held.map_or("none", Hold::word))
+    let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts, pid }: &Process| {
+        let (held, pid) = (held.map_or("none", Hold::word), pid.unwrap_or_default());
+        format!("{name} {runs} {is_stopped} {held} {has_lapsed} {restarts} {pid}\n")
     };
     let lines: String = processes.iter().map(line).collect();
+    fs::create_dir_all(folder)?;
     replace(folder, STATES, &format!("{}\n{lines}", std::process::id()))
 }
 
-/// The text for [`decode_states`]; empty for a node without sidecars.
+/// To be called before a launcher starts where it may get the process id of an earlier one.
+pub fn clear_states(folder: &Path) -> io::Result<()> {
+    replace(folder, STATES, "")
+}
+
+/// The text for [`decode_states`]; empty for a node without a launcher.
 pub fn read_states(folder: &Path) -> io::Result<String> {
     read(folder, STATES)
 }
@@ -79,10 +89,8 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
         return Vec::new();
     }
     let process = |line: &str| {
-        let [name, runs, is_stopped, held, has_lapsed, restarts] = line.split(' ').collect::<Vec<_>>()[..]
-        else {
-            return None;
-        };
+        let fields: Vec<&str> = line.split(' ').collect();
+        let [name, runs, is_stopped, held, has_lapsed, restarts, ..] = fields[..] else { return None };
         Some(Process {
             name: name.to_owned(),
             runs: runs.parse().ok()?,
@@ -90,6 +98,8 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
             held: Hold::of(held),
             has_lapsed: has_lapsed.parse().ok()?,
             restarts: restarts.parse().ok()?,
+            // A launcher of an earlier release reports none.
+            pid: fields.get(6).and_then(|pid| pid.parse::<u32>().ok()).filter(|pid| *pid > 0),
         })
     };
     lines.filter_map(process).collect()
@@ -112,7 +122,7 @@ pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
 }
 
 /// A missing file is an empty one.
-fn read(folder: &Path, name: &str) -> io::Result<String> {
+pub(crate) fn read(folder: &Path, name: &str) -> io::Result<String> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let mut text = String::new();
     match fs::File::options().read(true).custom_flags(flags.bits()).open(folder.join(name)) {

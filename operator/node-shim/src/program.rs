@@ -8,9 +8,11 @@ use std::{
     os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
 
 use netsplit_node_shim::{
+    launch::Launch,
     processes,
     upgrade::{self, Upgrade},
 };
@@ -23,21 +25,25 @@ use nix::{
     unistd::{Pid, getpid, getppid},
 };
 
-use super::Failure;
+use super::{Failure, say};
+
+/// The name under which the shim's program runs as a launcher.
+const LAUNCHER_NAME: &str = "netsplit-launcher";
 
 #[derive(Debug)]
 pub(super) struct Program {
     name: OsString,
     arguments: Vec<OsString>,
-    /// Where the pod's agent leaves upgrades and the holds of single processes.
-    folder: PathBuf,
+    /// Where the pod's agent leaves upgrades and the holds of single processes, and the launcher its reports.
+    pub(super) folder: PathBuf,
 }
 
-/// A process that was started.
+/// A launcher that was started.
 #[derive(Debug)]
 pub(super) struct Started {
     pub pid: Pid,
     pub upgrade: u64,
+    pub shutdown_limit: Duration,
 }
 
 /// A name with a slash is a path; any other is looked for in PATH and in the image's root, where images with a
@@ -79,23 +85,33 @@ impl Program {
         }
     }
 
-    /// A launcher applies the upgrade itself.
-    fn command(&self, upgrade: &Upgrade) -> Result<Command, Failure> {
-        let is_launcher =
-            self.is_launched() || self.arguments.first().is_some_and(|first| first == super::RUN);
-        let name =
-            upgrade.program.as_ref().filter(|_| !is_launcher).map_or(self.name.as_os_str(), OsStr::new);
-        let mut command = Command::new(find(name)?);
-        command.arg0(name).args(&self.arguments);
-        if is_launcher {
-            command.env(upgrade::VARIABLE, upgrade.encode()).env(processes::FOLDER_VARIABLE, &self.folder);
-        } else {
-            command.args(&upgrade.args).envs(upgrade.environment.iter().cloned());
+    /// The file, if the pod's own command is that of a launcher.
+    fn launch_file(&self) -> Option<&Path> {
+        match self.arguments.as_slice() {
+            [flag, file] if flag == super::LAUNCH || flag == super::RUN => Some(Path::new(file)),
+            _ => None,
         }
+    }
+
+    /// Every node runs below a launcher. If that reads a launch file, it applies the upgrade itself.
+    fn command(&self, upgrade: &Upgrade) -> Result<Command, Failure> {
+        let mut command;
+        if self.launch_file().is_some() {
+            command = Command::new(find(&self.name)?);
+            command.args(&self.arguments).env(upgrade::VARIABLE, upgrade.encode());
+        } else {
+            let name = upgrade.program.as_ref().map_or(self.name.as_os_str(), OsStr::new);
+            // A missing program has an exit code of its own.
+            find(name)?;
+            command = Command::new("/proc/self/exe");
+            command.arg(super::COMMAND).arg(name).args(&self.arguments).args(&upgrade.args);
+            command.envs(upgrade.environment.iter().cloned());
+        }
+        command.arg0(LAUNCHER_NAME).env(processes::FOLDER_VARIABLE, &self.folder);
         Ok(command)
     }
 
-    /// Whether it is the launcher, and owns the node's folder.
+    /// Whether its launcher owns the node's folder.
     pub(super) fn is_launched(&self) -> bool {
         self.arguments.first().is_some_and(|first| first == super::LAUNCH)
     }
@@ -106,6 +122,12 @@ impl Program {
         let upgrade = self.upgrade()?;
         let mut command = self.command(&upgrade)?;
         command.process_group(0);
+        // A launch file that cannot be read is reported by the launcher.
+        let launch = self.launch_file().and_then(|file| Launch::read(file).ok()).unwrap_or_default();
+        // Process ids repeat in each new container.
+        if let Err(error) = processes::clear_states(&self.folder) {
+            say(format_args!("cannot clear the states of the node's earlier processes: {error}"));
+        }
         let parent = getpid();
         let prepare = move || -> io::Result<()> {
             SigSet::empty().thread_set_mask()?;
@@ -122,7 +144,8 @@ impl Program {
             let why = format!("cannot start {}: {error}", command.get_program().display());
             Failure::new(Failure::NOT_STARTED, why)
         })?;
-        Ok(Started { pid: Pid::from_raw(child.id().cast_signed()), upgrade: upgrade.id })
+        let pid = Pid::from_raw(child.id().cast_signed());
+        Ok(Started { pid, upgrade: upgrade.id, shutdown_limit: launch.shutdown_limit() })
     }
 }
 

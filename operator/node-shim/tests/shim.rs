@@ -15,7 +15,7 @@ use std::{
 use netsplit_node_shim::{Hold, Request, State, Status};
 use nix::{
     sys::{
-        signal::{Signal, kill},
+        signal::{Signal, kill, killpg},
         stat::Mode,
     },
     unistd::{Pid, mkfifo},
@@ -165,7 +165,7 @@ fn a_renewal_does_not_pause_a_node_that_was_resumed_from_outside() {
     let kept = Kept::started(&orderly());
     kept.hold(Hold::Paused, LONG);
     let pid = kept.until("it is stopped", |status| status.paused).pid.unwrap();
-    kill(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).unwrap();
+    killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).unwrap();
     kept.until("it goes on", |status| !status.paused);
     assert!(!kept.hold(Hold::Paused, LONG).paused);
     thread::sleep(Duration::from_millis(50));

@@ -74,7 +74,7 @@ pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
         () = shutdown.asked() => {}
     }
     observe::targets::remove(&testnet.dir);
-    let stopped = testnet.session().stop().await;
+    let stopped = testnet.stop().await;
     if let Some(prometheus) = prometheus {
         prometheus.stop().await?;
     }

@@ -52,6 +52,7 @@ const HEIGHTS_POLL: Duration = Duration::from_millis(50);
 
 pub struct Testnet {
     pub dir: TestnetDir,
+    backend: Arc<LocalBackend>,
     members: watch::Sender<Arc<Members>>,
     pub observe: Observe,
     /// Set once it is served.
@@ -89,13 +90,14 @@ impl Testnet {
         };
         // Before the backend makes the nodes' folders.
         let has_data = dir.has_nodes();
-        let backend = LocalBackend::launch(config).await?;
+        let backend = Arc::new(LocalBackend::launch(config).await?);
         addresses.block = backend.block().or(addresses.block);
-        let members = watch::Sender::new(Members::place(spec.clone(), Arc::new(backend), catalog)?);
+        let members = watch::Sender::new(Members::place(spec.clone(), Arc::clone(&backend) as _, catalog)?);
         Ok(Arc::new(Self {
             observe,
             page: OnceLock::new(),
             dir,
+            backend,
             members,
             spec: Mutex::new(spec),
             catalog,
@@ -114,6 +116,15 @@ impl Testnet {
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
         members.follow(newest).await
+    }
+
+    /// Ends the load and the nodes. Only data that is kept is worth every grace period: an interrupted run has to end
+    /// within seconds.
+    pub async fn stop(&self) -> Result<()> {
+        if self.dir.ephemeral_file().exists() {
+            self.backend.hurry();
+        }
+        self.session().stop().await
     }
 
     pub fn members(&self) -> Arc<Members> {

@@ -1,6 +1,6 @@
 //! Limits the size of the nodes' logs.
 //!
-//! A node writes directly into its file, so that no line is lost when netsplit dies. A file that is too large
+//! A node, or its launcher, writes directly into the file, so the log does not depend on this process. A file that is too large
 //! is copied to `NAME.log.1` and truncated, and the node continues to append. Lines written between the end
 //! of the copy and the truncation are lost: those of a few microseconds, once in [`LIMIT`] bytes.
 

@@ -20,6 +20,7 @@
 mod agents;
 mod client;
 mod doctor;
+mod exits;
 mod follow;
 mod holds;
 mod limits;
@@ -50,6 +51,7 @@ mod wire;
 use std::os::fd::{AsFd, OwnedFd};
 
 use netsplit_links::frame;
+use netsplit_node_shim::launch;
 
 pub use doctor::{Check, CheckStatus, doctor};
 pub use limits::raise_open_files;
@@ -73,7 +75,7 @@ pub const WATCHDOG_COMMAND: &str = "__watchdog";
 pub const SWEEPER_COMMAND: &str = "__sweeper";
 /// Subcommand that must call [`run_warden`] with the words after `--`.
 pub const SCRIPT_COMMAND: &str = "__script";
-/// Subcommand that must call [`run_launcher`].
+/// Subcommand that must call [`run_launcher`] with the words after `--`, if there are any.
 pub const LAUNCH_COMMAND: &str = "__launch";
 /// Subcommand that must call [`run_isolated`] with the words after `--`.
 pub const ISOLATED_COMMAND: &str = "__isolated";
@@ -112,9 +114,14 @@ pub fn run_agent() -> Result<(), LocalError> {
     Ok(netsplit_links::agent::run(&control, options)?)
 }
 
-/// Prepares the current directory and becomes its node. Of one with sidecars it returns the exit code.
-pub fn run_launcher() -> Result<u8, LocalError> {
-    netsplit_node_shim::launch::run(crate::backend::LAUNCH_FILE.as_ref()).map_err(LocalError::Launch)
+/// Runs a node until it ends, and returns its exit code. Without a command, the current directory has a launch file.
+pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
+    let ended = if command.is_empty() {
+        launch::run(crate::backend::LAUNCH_FILE.as_ref())
+    } else {
+        launch::run_command(command)
+    };
+    ended.map_err(LocalError::Launch)
 }
 
 /// Becomes a command in a network without any link; returns only if that fails.

@@ -3,14 +3,16 @@
 use std::{
     collections::BTreeMap,
     fs,
+    io::Read as _,
     os::fd::{AsFd, OwnedFd},
     os::unix::process::ExitStatusExt,
+    path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use netsplit_node_shim::{kernel::is_stopped, launch, processes, upgrade};
+use netsplit_node_shim::{control, exits::Cause, kernel::is_stopped, launch, processes, upgrade};
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -18,7 +20,10 @@ use nix::{
 use tokio::{sync::watch, time::timeout};
 
 use super::{
+    LAUNCH_COMMAND,
+    exits::{self, LogOffsets},
     spawn::{Group, confine},
+    supervisor::is_program,
     wire::{Failure, NodeSpec, Startup},
 };
 use crate::backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus};
@@ -40,7 +45,11 @@ pub(super) struct Node {
 
 #[derive(Debug)]
 struct Current {
+    /// The last process. It leads the process group of the node.
     pid: Option<u32>,
+    /// That process is a launcher, which shuts the node down and records its exits.
+    is_launcher: bool,
+    log_offsets: LogOffsets,
     restarts: u32,
     /// Of its next process.
     startup: Startup,
@@ -52,8 +61,8 @@ struct Current {
     is_owed: bool,
     /// That start is without its data.
     forgets: bool,
-    /// It was asked to end in order, and has time for that.
-    is_ending: bool,
+    /// How its last process was asked to end.
+    ending: Option<Cause>,
     state: watch::Sender<NodeState>,
 }
 
@@ -65,16 +74,24 @@ impl Node {
 
     fn status(&self) -> NodeStatus {
         let current = self.current();
+        let pid = current.pid.map(|pid| Pid::from_raw(pid.cast_signed()));
+        let pid =
+            pid.map(|pid| if current.is_launcher { control::node_pid(pid, &self.records()) } else { pid });
         NodeStatus {
             name: self.spec.name.clone(),
             state: current.state.borrow().clone(),
-            pid: current.pid,
+            pid: pid.map(|pid| pid.as_raw().cast_unsigned()),
             address: self.spec.address,
             restarts: current.restarts,
-            paused: current.running().is_some_and(|pid| is_stopped(Pid::from_raw(pid.cast_signed()))),
+            paused: current.running().and(pid).is_some_and(is_stopped),
             held: current.held,
             runs: current.runs.clone(),
         }
+    }
+
+    /// The folder with the reports of its launcher, and with its exits.
+    fn records(&self) -> PathBuf {
+        self.spec.directory.join(launch::RECORDS)
     }
 
     /// For its next start.
@@ -122,14 +139,29 @@ impl Node {
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
         let startup = self.current().startup.clone();
         let upgrade = startup.upgrade.of_command();
-        let words = if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
+        let mut words =
+            if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
+        // A start script has children to account for. Other programs save the memory of a launcher for each node.
+        let is_wrapped = !startup.has_launcher
+            && words.first().is_some_and(|program| is_script(&spec.directory.join(program)));
+        if is_wrapped {
+            words = ["/proc/self/exe", LAUNCH_COMMAND, "--"]
+                .map(str::to_owned)
+                .into_iter()
+                .chain(words)
+                .collect();
+        }
+        let is_launcher = startup.has_launcher || is_wrapped;
         let mut command = self.command(&words)?;
         if startup.has_launcher {
             command.env(upgrade::VARIABLE, upgrade.encode());
-            command.env(processes::FOLDER_VARIABLE, spec.directory.join(launch::RECORDS));
         } else {
             command.envs(upgrade.environment);
         }
+        if is_launcher {
+            command.env(processes::FOLDER_VARIABLE, self.records());
+        }
+        let log_offsets = LogOffsets { start: exits::size_of_log(&spec.log), shutdown: None };
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
         let namespace = self.namespace.try_clone().map_err(|error| cannot("share the namespace", &error))?;
         confine(&mut command, namespace, Group::Own);
@@ -147,7 +179,9 @@ impl Node {
                 program: upgrade.program.unwrap_or(startup.program),
                 ..Runs::default()
             };
-            current.is_ending = false;
+            current.is_launcher = is_launcher;
+            current.log_offsets = log_offsets;
+            current.ending = None;
             current.state.send_replace(NodeState::Running);
         }
         let node = Arc::clone(self);
@@ -155,6 +189,7 @@ impl Node {
         tokio::spawn(async move {
             let state = match child.wait().await {
                 Ok(status) => {
+                    node.record_exit(status);
                     let ExecExit { code, signal } = exit(status);
                     NodeState::Exited { code, signal }
                 }
@@ -166,10 +201,21 @@ impl Node {
         Ok(())
     }
 
-    /// A node ends with its first process. Below a start script it may still be ending in order then.
+    fn record_exit(&self, status: ExitStatus) {
+        let current = self.current();
+        let cause = current.ending.unwrap_or(Cause::ByItself);
+        if !current.is_launcher
+            && let Err(error) =
+                exits::record(&self.records(), &self.spec.log, current.log_offsets, status, cause)
+        {
+            tracing::warn!(node = self.spec.name, %error, "cannot record the exit of a node");
+        }
+    }
+
+    /// A node ends with its first process. Without a launcher, its children may still be shutting down then.
     async fn end_group(&self, leader: Option<u32>) {
         let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
-        while self.current().is_ending && killpg(group, None).is_ok() {
+        while self.current().awaits_children() && killpg(group, None).is_ok() {
             tokio::time::sleep(GROUP_POLL).await;
         }
         // Usually the group is empty.
@@ -191,52 +237,93 @@ impl Node {
 
     /// Sends a signal to the program and the children in its group; returns `false` if there is no process.
     fn kill(&self, signal: Signal) -> Result<bool, String> {
-        let current = self.current();
-        let Some(pid) = current.running() else { return Ok(false) };
-        match killpg(Pid::from_raw(pid.cast_signed()), signal) {
+        self.send(|leader| killpg(leader, signal))
+    }
+
+    fn send(&self, signals: impl FnOnce(Pid) -> nix::Result<()>) -> Result<bool, String> {
+        let Some(pid) = self.current().running() else { return Ok(false) };
+        match signals(Pid::from_raw(pid.cast_signed())) {
             Ok(()) => Ok(true),
             Err(nix::errno::Errno::ESRCH) => Ok(false),
-            Err(errno) => Err(format!("cannot send {signal} to {}: {errno}", self.spec.name)),
+            Err(errno) => Err(format!("cannot send a signal to {}: {errno}", self.spec.name)),
         }
     }
 
-    /// Ends the process: SIGTERM, and SIGKILL after the grace.
-    async fn end(&self, grace: Duration) -> Result<(), String> {
-        let mut state = self.current().state.subscribe();
-        if !self.is_running() {
-            return Ok(());
+    fn is_shutting_down(&self) -> bool {
+        self.is_running() && self.current().ending == Some(Cause::Shutdown)
+    }
+
+    /// Sends SIGTERM, unless the process was asked to end before. Returns `false` if there is no process.
+    fn request_shutdown(&self) -> Result<bool, String> {
+        if self.current().ending.is_some() {
+            return Ok(self.is_running());
         }
-        let ended = |state: &NodeState| *state != NodeState::Running;
-        self.current().is_ending = true;
-        self.kill(Signal::SIGTERM)?;
+        self.current().ending = Some(Cause::Shutdown);
+        self.current().log_offsets.shutdown = Some(exits::size_of_log(&self.spec.log));
+        if self.current().is_launcher {
+            return self.send(control::stop);
+        }
         // A stopped process handles SIGTERM only after it resumes.
-        self.kill(Signal::SIGCONT)?;
-        if timeout(grace, state.wait_for(ended)).await.is_err() {
-            self.crash().await?;
+        self.send(|leader| killpg(leader, Signal::SIGTERM).and_then(|()| killpg(leader, Signal::SIGCONT)))
+    }
+
+    /// Returns `false` if there is no process.
+    fn request_kill(&self) -> Result<bool, String> {
+        self.current().ending = Some(Cause::Killed);
+        if self.current().is_launcher {
+            return self.send(|launcher| control::kill(launcher, &self.records()));
+        }
+        self.kill(Signal::SIGKILL)
+    }
+
+    /// Returns whether the process has ended within this time.
+    async fn ends_within(&self, limit: Duration) -> bool {
+        let mut state = self.current().state.subscribe();
+        timeout(limit, state.wait_for(|state| *state != NodeState::Running)).await.is_ok()
+    }
+
+    /// Shuts the node down. A launcher has a grace period of its own for each process.
+    async fn end(&self, grace: Duration) -> Result<(), String> {
+        self.request_shutdown()?;
+        let limit = {
+            let current = self.current();
+            if current.is_launcher { current.startup.shutdown_limit } else { grace }
+        };
+        if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
+    }
+
+    /// Ends the node at once, as a crash would.
+    async fn crash(&self) -> Result<(), String> {
+        self.request_kill()?;
+        if self.ends_within(control::KILL_TIME).await { Ok(()) } else { self.kill_group(Cause::Killed).await }
+    }
+
+    /// Sends SIGKILL to all processes, including a launcher.
+    async fn kill_group(&self, cause: Cause) -> Result<(), String> {
+        self.current().ending = Some(cause);
+        if self.kill(Signal::SIGKILL)? && !self.ends_within(KILL_LIMIT).await {
+            return Err(format!("{} did not end within 5 s of SIGKILL", self.spec.name));
         }
         Ok(())
-    }
-
-    /// Ends the process at once: SIGKILL.
-    async fn crash(&self) -> Result<(), String> {
-        let mut state = self.current().state.subscribe();
-        self.current().is_ending = false;
-        if !self.kill(Signal::SIGKILL)? {
-            return Ok(());
-        }
-        timeout(KILL_LIMIT, state.wait_for(|state| *state != NodeState::Running))
-            .await
-            .map_err(|_| format!("{} did not end within 5 s of SIGKILL", self.spec.name))?
-            .map(drop)
-            .map_err(|_| format!("the task that watches {} ended", self.spec.name))
     }
 }
 
 impl Current {
+    fn awaits_children(&self) -> bool {
+        !self.is_launcher && self.ending == Some(Cause::Shutdown)
+    }
+
     /// The pid of the running process. The kernel does not reuse it before the exit was observed.
     fn running(&self) -> Option<u32> {
         self.pid.filter(|_| *self.state.borrow() == NodeState::Running)
     }
+}
+
+fn is_script(program: &Path) -> bool {
+    let mut start = [0; 2];
+    is_program(program)
+        && fs::File::open(program).and_then(|mut file| file.read_exact(&mut start)).is_ok()
+        && start == *b"#!"
 }
 
 fn exit(status: ExitStatus) -> ExecExit {
@@ -261,13 +348,15 @@ impl Nodes {
             namespace,
             current: Mutex::new(Current {
                 pid: None,
+                is_launcher: false,
+                log_offsets: LogOffsets::default(),
                 restarts: 0,
                 startup: spec.startup.clone(),
                 runs: Runs::default(),
                 held: None,
                 is_owed: false,
                 forgets: false,
-                is_ending: false,
+                ending: None,
                 state: watch::Sender::new(NodeState::Starting),
             }),
             changing: tokio::sync::Mutex::default(),
@@ -304,9 +393,14 @@ impl Nodes {
         self.iter().map(|node| node.status()).collect()
     }
 
-    /// Ends all processes at the same time.
-    pub(super) async fn end_all(&self, grace: Duration) -> Result<(), Failure> {
-        end_together(self.iter(), grace).await
+    /// Shuts all nodes down at the same time. A node that still runs after `limit` is killed, whatever time its
+    /// processes have left.
+    pub(super) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
+        if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter(), grace)).await {
+            return ended;
+        }
+        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group(Cause::Killed))).await;
+        kills.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
     }
 }
 
@@ -333,8 +427,8 @@ fn ensure_free(node: &Node) -> Result<(), Failure> {
 pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
     ensure_free(node)?;
     let sent = match signal {
-        NodeSignal::Terminate => node.kill(Signal::SIGTERM),
-        NodeSignal::Kill => node.kill(Signal::SIGKILL),
+        NodeSignal::Terminate => node.request_shutdown(),
+        NodeSignal::Kill => node.request_kill(),
         NodeSignal::Pause => node.kill(Signal::SIGSTOP),
         NodeSignal::Resume => node.kill(Signal::SIGCONT),
     };
@@ -347,6 +441,11 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 /// Brings the process into the state of its hold, or lets it run without one. Of several calls the first
 /// applies the newest hold.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
+    // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
+    let is_to_be_killed = node.current().held == Some(Hold::Killed);
+    if is_to_be_killed && node.is_shutting_down() {
+        node.request_kill().map_err(Failure::Failed)?;
+    }
     let _changing = node.changing.lock().await;
     let hold = node.current().held;
     if hold.is_some_and(Hold::is_down) {

@@ -206,8 +206,8 @@ impl Sandbox {
                 nodes.iter().try_for_each(|node| known.get(node).map(|node| node.upgrade(to.clone())))?;
                 Response::Done
             }
-            Request::Stop { grace } => {
-                let ended = self.nodes.lock().await.end_all(grace).await;
+            Request::Stop { grace, limit } => {
+                let ended = self.nodes.lock().await.end_all(grace, limit).await;
                 if let Some(sweeper) = self.sweeper.lock().await.take()
                     && let Err(error) = sweeper.finish().await
                 {

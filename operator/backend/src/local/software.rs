@@ -12,14 +12,14 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use netsplit_node_shim::{launch::RECORDS, processes};
+use netsplit_node_shim::{exits, launch::RECORDS, processes};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::client::{io_error, locked};
 use crate::{
     backend::{BackendError, NodeState, NodeStatus},
-    software::{ProcessHold, ProcessStatus, Upgrade},
+    software::{ProcessHold, ProcessStatus, Upgrade, decode_exits},
 };
 
 const UPGRADE_FILE: &str = "upgrade.json";
@@ -132,7 +132,7 @@ impl Software {
         })
     }
 
-    /// Adds the digest of each node's program, and its processes.
+    /// Adds the digest of each node's program, its processes and their exits.
     pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
         let mut digests = self.digests.lock().await;
         for status in nodes {
@@ -142,6 +142,10 @@ impl Software {
                 Ok(digest) => status.runs.digest = digest,
                 // The launcher may not have written it yet.
                 Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
+            }
+            match exits::read(&placed.directory.join(RECORDS)) {
+                Ok(text) => status.runs.exits = decode_exits(&text),
+                Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's exits"),
             }
             if placed.has_sidecars && status.state == NodeState::Running {
                 match processes::read_states(&placed.directory.join(RECORDS)) {

@@ -7,7 +7,10 @@ use std::{
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Component, Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -57,7 +60,8 @@ pub struct LocalConfig {
     pub exe: PathBuf,
     /// Searched before `PATH` for a node's program without `/`.
     pub program_dirs: Vec<PathBuf>,
-    /// The time from SIGTERM to SIGKILL.
+    /// The time from SIGTERM to SIGKILL for a node without a launcher, and for all nodes after
+    /// [`LocalBackend::hurry`].
     pub grace: Duration,
     /// Of the nodes' addresses.
     pub family: Family,
@@ -112,6 +116,7 @@ pub struct LocalBackend {
     pub(super) settings: AllSettings,
     software: Software,
     applier: Applier,
+    is_hurried: AtomicBool,
 }
 
 impl LocalBackend {
@@ -169,6 +174,7 @@ impl LocalBackend {
             settings: AllSettings::default(),
             software: Software::default(),
             applier: Applier::new(),
+            is_hurried: AtomicBool::new(false),
         })
     }
 
@@ -180,6 +186,11 @@ impl LocalBackend {
     /// The number of the nodes' block of addresses; `None` if this machine does not reach them.
     pub fn block(&self) -> Option<u8> {
         self.uplink.is_ok().then(|| self.network.number())
+    }
+
+    /// Limits [`Backend::stop`] to one grace period in all. For a testnet whose data is about to be deleted.
+    pub fn hurry(&self) {
+        self.is_hurried.store(true, Ordering::Relaxed);
     }
 
     /// Whether the testnet runs in a user namespace.
@@ -241,6 +252,8 @@ impl LocalBackend {
         let program = own.first().cloned().unwrap_or_default();
         let has_sidecars = launch.as_ref().is_some_and(|launch| !launch.sidecars.is_empty());
         let upgrade = self.software.place(name, &directory, &program, has_sidecars)?;
+        let has_launcher = launch.is_some();
+        let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
             name: name.clone(),
             place: locked(&self.placed).iter().take_while(|other| *other != name).count(),
@@ -249,7 +262,7 @@ impl LocalBackend {
             directory,
             log: self.log_path(name),
             is_launched: artifacts.is_launched,
-            startup: Startup { command, environment, has_launcher: launch.is_some(), program, upgrade },
+            startup: Startup { command, environment, has_launcher, program, upgrade, shutdown_limit },
         })
     }
 
@@ -525,7 +538,9 @@ impl Backend for LocalBackend {
         {
             tracing::warn!("the next testnet may get other addresses: {}", chain(&error));
         }
-        self.done(Request::Stop { grace: self.config.grace }).await?;
+        let grace = self.config.grace;
+        let limit = self.is_hurried.load(Ordering::Relaxed).then_some(grace);
+        self.done(Request::Stop { grace, limit }).await?;
         timeout(HELLO_TIMEOUT, self.gone())
             .await
             .map(drop)

@@ -54,6 +54,8 @@ pub(super) struct Startup {
     /// The node's own, without the upgrade.
     pub(super) program: String,
     pub(super) upgrade: Upgrade,
+    /// How long a launcher may take to shut the node down.
+    pub(super) shutdown_limit: Duration,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -118,6 +120,8 @@ pub(super) enum Request {
     },
     Stop {
         grace: Duration,
+        /// For the whole shutdown, whatever the grace periods of single processes add up to.
+        limit: Option<Duration>,
     },
     Doctor,
     /// The agent's process id, for tests and `doctor`.

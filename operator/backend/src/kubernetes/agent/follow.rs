@@ -357,6 +357,8 @@ impl Follower {
         message.hello = hello;
         message.node = self.shim.status().as_ref().map(wire::node::status);
         message.processes = self.shim.processes();
+        // After the status, so that a node is never reported down without the exits that led to it.
+        message.exits = self.shim.exits();
         message.setting = self.setting.seen().map(wire::setting::seen);
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{MAX_LINE, Request, State, Status, processes, upgrade};
+use netsplit_node_shim::{MAX_LINE, Request, State, Status, exits, processes, upgrade};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -128,11 +128,17 @@ impl NodeShim {
         self.holds_processes || self.status().is_some_and(|status| status.held.is_some())
     }
 
-    /// What the launcher of a node with sidecars reports.
+    /// What the launcher reports of the node's processes.
     pub(super) fn processes(&self) -> String {
         let read = processes::read_states(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's processes"))
             .unwrap_or_default()
+    }
+
+    /// The exits that the launcher has recorded. They outlast the node's container.
+    pub(super) fn exits(&self) -> String {
+        let read = exits::read(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's exits")).unwrap_or_default()
     }
 
     /// Applies the hold that a table has for the node, unless a newer table was applied.

@@ -120,8 +120,9 @@ struct Agent {
     shaped: ShapedReport,
     /// The last report of its node shim.
     shim: Option<ShimReport>,
-    /// The last report of its launcher, if its node has sidecars.
+    /// The last reports of its launcher.
     processes: String,
+    exits: String,
     /// The setting that its node reported last.
     setting: Option<SettingSeen>,
     /// When the agent reported last.
@@ -296,6 +297,8 @@ impl TestnetState {
         let of_pod = before.as_ref().filter(|before| before.uid == newcomer.uid);
         // The shim keeps running while its agent restarts.
         let shim = of_pod.and_then(|before| before.shim.clone());
+        // A run that starts before the next report would otherwise take the earlier exits for its own.
+        let exits = of_pod.map(|before| before.exits.clone()).unwrap_or_default();
         let restarted = of_pod.is_some() && !same;
         known.agent = Some(Agent {
             uid: newcomer.uid,
@@ -313,6 +316,7 @@ impl TestnetState {
             shaped: known_report.map(|agent| agent.shaped.clone()).unwrap_or_default(),
             shim,
             processes: String::new(),
+            exits,
             setting: None,
             reported_at: now,
             deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
@@ -350,6 +354,7 @@ impl TestnetState {
         agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
         let shim = message.node;
         agent.processes.clone_from(&message.processes);
+        agent.exits.clone_from(&message.exits);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
         let mut report = convert::read_report(message);
         let shaped = report.shaped.take();

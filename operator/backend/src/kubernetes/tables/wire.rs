@@ -149,6 +149,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         node: None,
         setting: None,
         processes: String::new(),
+        exits: String::new(),
     }
 }
 

@@ -8,14 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_node_shim::{State, Status};
+use netsplit_node_shim::{State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
 
 use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::{
     backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus},
     kubernetes::tables::wire::node as convert,
-    software::{ProcessStatus, Runs},
+    software::{ProcessStatus, Runs, decode_exits},
 };
 
 /// All desired holds, and their lease.
@@ -101,6 +101,7 @@ pub struct ObservedNode {
     held: Option<Hold>,
     restarts: u32,
     processes: Vec<ProcessStatus>,
+    exits: Vec<Exit>,
 }
 
 impl ObservedNode {
@@ -125,6 +126,7 @@ impl ObservedNode {
         let runs = Runs {
             upgrade: self.upgrade(),
             processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
+            exits: self.exits.clone(),
             ..pod.runs
         };
         NodeStatus {
@@ -251,7 +253,8 @@ impl TestnetState {
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
-            (name.clone(), ObservedNode { status, held, restarts, processes })
+            let exits = decode_exits(node.agent.as_ref().map_or("", |agent| &agent.exits));
+            (name.clone(), ObservedNode { status, held, restarts, processes, exits })
         };
         self.nodes.iter().map(observed).collect()
     }

@@ -123,6 +123,26 @@ fn a_hold_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it()
 }
 
 #[test]
+fn exits_are_passed_on_also_when_the_container_has_ended() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let exits = "exit 19\n7 11 by-itself node".to_owned();
+    state.report("a", 1, wire::AgentReport { exits, ..wire::AgentReport::default() }, now);
+    let a = state.observed_nodes(now)["a"].merge(pod(NodeState::Exited { code: Some(139), signal: None }));
+    assert!(matches!(&a.runs.exits[..], [exit] if exit.id == 7 && exit.is_crash()), "{a:?}");
+}
+
+#[test]
+fn exits_stay_known_when_the_agent_connects_again() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let exits = "exit 19\n7 11 by-itself node".to_owned();
+    state.report("a", 1, wire::AgentReport { exits, ..wire::AgentReport::default() }, now);
+    state.join("a", Newcomer { boot: 2, ..newcomer("a", "ua", 1) }, now).unwrap();
+    assert_eq!(state.observed_nodes(now)["a"].exits.len(), 1);
+}
+
+#[test]
 fn nodes_without_a_process_or_a_shim_are_refused() {
     let now = Instant::now();
     let (mut state, tables) = three(now);

@@ -1,0 +1,221 @@
+//! How the processes of a node have exited, and which of these exits are crashes.
+//!
+//! The parent of the processes records the exits in a file, from which either backend reads them. The file outlasts
+//! that parent, and is replaced at the first exit after the node's next start.
+
+use std::{
+    io,
+    os::unix::process::ExitStatusExt as _,
+    path::{Path, PathBuf},
+    process::ExitStatus,
+    time::SystemTime,
+};
+
+use crate::{
+    is_crash,
+    output::{LAST_LINES, Tail},
+    processes, records,
+};
+
+const FILE: &str = "exits";
+/// The most exits in the file. Crashes are kept in preference to others.
+const MAX_EXITS: usize = 32;
+
+/// Why a process has exited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// It got no signal from netsplit. This ends the node.
+    ByItself,
+    /// The node was shutting down.
+    Shutdown,
+    /// It got SIGKILL, because it still ran at the end of its grace period.
+    GraceExpired,
+    /// A fault or a user killed it.
+    Killed,
+    /// It exited while a fault kept another process of the node killed, and starts again with that one.
+    Dependency,
+}
+
+impl Cause {
+    const ALL: [Self; 5] =
+        [Self::ByItself, Self::Shutdown, Self::GraceExpired, Self::Killed, Self::Dependency];
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::ByItself => "by-itself",
+            Self::Shutdown => "shutdown",
+            Self::GraceExpired => "grace-expired",
+            Self::Killed => "killed",
+            Self::Dependency => "dependency",
+        }
+    }
+}
+
+/// The exit of one process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exit {
+    /// Grows with each exit of a node, unless the clock of its machine is set back.
+    pub id: u64,
+    /// `node`, the name of a sidecar, or the kernel's name for a child of one of these.
+    pub process: String,
+    /// For a child, the node's process or the sidecar that started it.
+    pub child_of: Option<String>,
+    pub status: ExitStatus,
+    pub cause: Cause,
+    /// A child shares its output, and so these lines, with its parent.
+    pub lines: Vec<String>,
+    /// The first Rust or Go panic message in that output since the shutdown began.
+    pub panic: Option<String>,
+}
+
+impl Exit {
+    /// Describes an exit that has just happened.
+    pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
+        let (lines, panic) = output.summary();
+        let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic }
+    }
+
+    /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
+    pub fn is_crash(&self) -> bool {
+        let code = self.status.code();
+        is_crash(code, self.status.signal()) || (code.is_some_and(|code| code != 0) && self.panic.is_some())
+    }
+}
+
+/// The exits since one start of a node.
+#[derive(Debug)]
+pub struct Journal {
+    /// Without a folder, no backend reads the exits.
+    folder: Option<PathBuf>,
+    exits: Vec<Exit>,
+}
+
+impl Journal {
+    pub fn new(folder: Option<&Path>) -> Self {
+        Self { folder: folder.map(Path::to_owned), exits: Vec::new() }
+    }
+
+    /// After an error, the next call writes this exit too.
+    pub fn add(&mut self, mut exit: Exit) -> io::Result<()> {
+        exit.id = exit.id.max(self.exits.last().map_or(0, |last| last.id + 1));
+        if self.exits.len() == MAX_EXITS {
+            let is_harmless = |exit: &Exit| !exit.is_crash() && exit.cause != Cause::ByItself;
+            let oldest = self.exits.iter().position(is_harmless).unwrap_or(MAX_EXITS - 1);
+            self.exits.remove(oldest);
+        }
+        self.exits.push(exit);
+        let Some(folder) = &self.folder else { return Ok(()) };
+        std::fs::create_dir_all(folder)?;
+        processes::replace(folder, FILE, &encode(&self.exits))
+    }
+
+    /// The exit that explains the end of the node best: the one that caused it, or else the first crash.
+    pub(crate) fn culprit(&self) -> Option<&Exit> {
+        let cause = self.exits.iter().find(|exit| exit.cause == Cause::ByItself);
+        cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash()))
+    }
+}
+
+fn encode(exits: &[Exit]) -> String {
+    let mut all = Vec::new();
+    let mut record = |word: &str, text: &str| records::push(&mut all, word, text.as_bytes());
+    for Exit { id, process, child_of, status, cause, lines, panic } in exits {
+        record("exit", &format!("{id} {} {} {process}", status.into_raw(), cause.word()));
+        if let Some(parent) = child_of {
+            record("child-of", parent);
+        }
+        if let Some(message) = panic {
+            record("panic", message);
+        }
+        for line in lines {
+            record("line", line);
+        }
+    }
+    String::from_utf8_lossy(&all).into_owned()
+}
+
+/// Returns the text for [`decode`]; it is empty before the first exit.
+pub fn read(folder: &Path) -> io::Result<String> {
+    processes::read(folder, FILE)
+}
+
+/// Returns the exits in the order of time, or `None` if the text is malformed. The node can write to the file, so the
+/// numbers of exits and lines are checked.
+pub fn decode(text: &str) -> Option<Vec<Exit>> {
+    let mut exits: Vec<Exit> = Vec::new();
+    for (word, bytes) in records::split(text.as_bytes())? {
+        let text = str::from_utf8(bytes).ok()?;
+        match word {
+            "exit" => exits.push(decode_head(text)?),
+            "child-of" => exits.last_mut()?.child_of = Some(text.to_owned()),
+            "panic" => exits.last_mut()?.panic = Some(text.to_owned()),
+            "line" => exits.last_mut()?.lines.push(text.to_owned()),
+            // A later release may record more.
+            _ => {}
+        }
+    }
+    let is_bounded = exits.len() <= MAX_EXITS && exits.iter().all(|exit| exit.lines.len() <= LAST_LINES);
+    is_bounded.then_some(exits)
+}
+
+fn decode_head(text: &str) -> Option<Exit> {
+    let [id, status, cause, process] = text.splitn(4, ' ').collect::<Vec<_>>()[..] else { return None };
+    Some(Exit {
+        id: id.parse().ok()?,
+        process: process.to_owned(),
+        child_of: None,
+        status: ExitStatus::from_raw(status.parse().ok()?),
+        cause: Cause::ALL.into_iter().find(|known| known.word() == cause)?,
+        lines: Vec::new(),
+        panic: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::libc::{SIGKILL, SIGSEGV, SIGTERM};
+
+    use super::*;
+
+    fn code(code: i32) -> ExitStatus {
+        ExitStatus::from_raw(code << 8)
+    }
+
+    fn in_shutdown(status: ExitStatus, output: &str) -> Exit {
+        let mut tail = Tail::default();
+        tail.begin_shutdown();
+        tail.push(output.as_bytes());
+        Exit::new("my app", status, Cause::Shutdown, &tail)
+    }
+
+    #[test]
+    fn a_crash_is_a_crash_signal_or_a_failing_code_with_a_panic_message() {
+        let panic = "panic: closed channel\n";
+        let signal = ExitStatus::from_raw;
+        for (status, output) in [(signal(SIGSEGV), ""), (code(139), ""), (code(2), panic)] {
+            assert!(in_shutdown(status, output).is_crash(), "{status}");
+        }
+        for (status, output) in
+            [(code(101), "bye\n"), (code(0), panic), (signal(SIGTERM), panic), (signal(SIGKILL), "")]
+        {
+            assert!(!in_shutdown(status, output).is_crash(), "{status}");
+        }
+    }
+
+    #[test]
+    fn exits_are_read_as_written_and_a_full_journal_keeps_the_crash() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut journal = Journal::new(Some(folder.path()));
+        let crash = Exit { child_of: Some("node".to_owned()), ..in_shutdown(code(2), "panic: é\nexit 3\n") };
+        journal.add(crash.clone()).unwrap();
+        let long = format!("{}\n", "x".repeat(1_000)).repeat(LAST_LINES);
+        for _ in 0..MAX_EXITS {
+            journal.add(in_shutdown(code(0), &format!("panic: {long}{long}"))).unwrap();
+        }
+        let exits = decode(&read(folder.path()).unwrap()).unwrap();
+        assert_eq!((exits.len(), &exits[0], journal.culprit()), (MAX_EXITS, &crash, Some(&crash)));
+        assert!(exits.is_sorted_by(|earlier, later| earlier.id < later.id));
+        assert_eq!(decode("line 1\nx"), None);
+    }
+}

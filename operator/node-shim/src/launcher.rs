@@ -1,0 +1,324 @@
+//! The launcher as the parent of a node's processes. It starts them, relays their output, shuts them down and records
+//! their exits. They share its process group, so a pause of the node reaches each of them.
+//!
+//! A process that exits by itself ends the node. While a fault keeps one process killed, others may exit because
+//! they need it: they start again with it, in their order. Nothing excuses a crash.
+//!
+//! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn comes,
+//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period.
+
+use std::{
+    os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
+    path::Path,
+    process::ExitStatus,
+    time::{Duration, Instant},
+};
+
+use nix::{
+    errno::Errno,
+    libc::SIGKILL,
+    poll::{PollFd, PollFlags, PollTimeout, poll},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal},
+        signalfd::{SfdFlags, SignalFd},
+    },
+    unistd::{Pid, getpid},
+};
+
+use crate::{
+    Hold,
+    control::KILL_REQUEST,
+    exits::{Cause, Exit, Journal},
+    is_crash,
+    kernel::{self, ProcessTable},
+    member::{Member, say, send},
+    processes::{self, Process},
+    reaper,
+};
+
+/// How often the holds of single processes are read, and how often SIGKILL is repeated.
+const TICK: Duration = Duration::from_millis(50);
+/// The default capacity of a pipe. With a smaller buffer, the lines of two processes could be mixed.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// In ascending order: the launcher never returns to an earlier phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Running,
+    ShuttingDown,
+    Killing,
+}
+
+/// A descendant of a member that was running when the node was stopped.
+struct Child {
+    pid: Pid,
+    name: String,
+    /// The index of that member.
+    member: usize,
+}
+
+struct Launcher<'a> {
+    /// In the order of their start. The last one is the node's own process.
+    members: Vec<Member>,
+    children: Vec<Child>,
+    /// Without a folder, the launcher exchanges nothing with a backend.
+    folder: Option<&'a Path>,
+    signals: SignalFd,
+    journal: Journal,
+    phase: Phase,
+    /// The grace period of the member that is being stopped has expired.
+    is_overdue: bool,
+    /// It had no descendant when it last reaped, which saves a scan of all processes.
+    is_alone: bool,
+    /// The states that were last written.
+    reported: Vec<Process>,
+    buffer: Vec<u8>,
+}
+
+/// Runs the members until the node has ended, and returns the status that stands for the whole node.
+pub(crate) fn run(
+    members: Vec<Member>,
+    grace: Duration,
+    folder: Option<&Path>,
+) -> Result<ExitStatus, String> {
+    let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, KILL_REQUEST]);
+    signals.thread_block().map_err(|errno| format!("cannot block signals: {errno}"))?;
+    let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
+        .map_err(|errno| format!("cannot receive signals: {errno}"))?;
+    prctl::set_child_subreaper(true).map_err(|errno| format!("cannot adopt the node's orphans: {errno}"))?;
+    let mut launcher = Launcher {
+        members,
+        children: Vec::new(),
+        folder,
+        signals,
+        journal: Journal::new(folder),
+        phase: Phase::Running,
+        is_overdue: false,
+        is_alone: false,
+        reported: Vec::new(),
+        buffer: vec![0; BUFFER_BYTES],
+    };
+    let supervised = launcher.supervise();
+    let stopped = launcher.shut_down(grace);
+    supervised.and(stopped).map(|()| launcher.status())
+}
+
+impl Launcher<'_> {
+    fn has_sidecars(&self) -> bool {
+        self.members.len() > 1
+    }
+
+    fn supervise(&mut self) -> Result<(), String> {
+        let mut next_tick = Some(Instant::now());
+        while self.phase == Phase::Running {
+            if next_tick.is_some_and(|at| at <= Instant::now()) {
+                self.hold_and_start()?;
+                let is_reported = self.report_states();
+                // No fault is about a single process of a node without sidecars.
+                next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
+            }
+            self.wait(next_tick)?;
+        }
+        Ok(())
+    }
+
+    fn hold_and_start(&mut self) -> Result<(), String> {
+        let holds = self.folder.map(processes::read_holds).transpose();
+        let holds = holds.map_err(|error| format!("cannot read the holds of processes: {error}"))?;
+        for member in &mut self.members {
+            member.obey(holds.as_deref().unwrap_or_default());
+        }
+        // A process that has exited because it needs a killed one would exit again.
+        if self.members.iter().all(|member| member.held != Some(Hold::Killed) || member.starts == 0) {
+            for member in &mut self.members {
+                if !member.start()? {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if that has to be repeated. A full disk must not end the node, and a fault that waits for these
+    /// states is reported as not proven.
+    fn report_states(&mut self) -> bool {
+        let states: Vec<Process> = self.members.iter().map(Member::state).collect();
+        let changed = self.folder.filter(|_| states != self.reported);
+        if changed.is_some_and(|folder| processes::write_states(folder, &states).is_err()) {
+            return false;
+        }
+        self.reported = states;
+        true
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        if self.phase == Phase::Running {
+            self.members.iter_mut().for_each(|member| member.tail.begin_shutdown());
+        }
+        self.phase = self.phase.max(phase);
+    }
+
+    fn shut_down(&mut self, grace: Duration) -> Result<(), String> {
+        self.enter(Phase::ShuttingDown);
+        // A sidecar's child may exit before its turn, for example because the node is gone.
+        if self.has_sidecars() {
+            let table = ProcessTable::read();
+            for index in 0..self.members.len() {
+                self.follow_children(index, &table.families(self.members[index].pid));
+            }
+        }
+        (0..self.members.len()).rev().try_for_each(|index| self.stop_member(index, grace))
+    }
+
+    fn stop_member(&mut self, index: usize, grace: Duration) -> Result<(), String> {
+        let mut left = self.processes_of(index);
+        self.follow_children(index, &left);
+        if self.phase != Phase::Killing {
+            send(&left, Signal::SIGTERM);
+            // A paused process handles SIGTERM only once it is resumed.
+            send(&left, Signal::SIGCONT);
+        }
+        let deadline = Instant::now() + grace;
+        while !left.is_empty() {
+            self.is_overdue = Instant::now() >= deadline;
+            let must_kill = self.is_overdue || self.phase == Phase::Killing;
+            if must_kill {
+                send(&self.processes_of(index), Signal::SIGKILL);
+            }
+            let has_exits = self.wait(Some(if must_kill { Instant::now() + TICK } else { deadline }))?;
+            // Once the member has exited, what is left descends from orphans, whose exits wake the launcher.
+            if must_kill || (has_exits && self.members[index].pid.is_none()) {
+                left = self.processes_of(index);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns all processes of the node, parents first, except those of the members that are stopped later.
+    fn processes_of(&self, index: usize) -> Vec<Pid> {
+        if self.is_alone {
+            return Vec::new();
+        }
+        let table = ProcessTable::read();
+        let later_members = self.members[..index].iter().filter_map(|member| member.pid);
+        let later_children = self.children.iter().filter(|child| child.member < index).map(|child| child.pid);
+        let spared = table.families(later_members.chain(later_children));
+        let launcher = getpid();
+        let mut all = table.families(self.members[index].pid.into_iter().chain([launcher]));
+        all.retain(|pid| *pid != launcher && !spared.contains(pid));
+        all
+    }
+
+    /// Makes sure that the exits of these processes are recorded as those of a member's children.
+    fn follow_children(&mut self, member: usize, pids: &[Pid]) {
+        for &pid in pids {
+            let is_known = self.members.iter().any(|known| known.pid == Some(pid))
+                || self.children.iter().any(|known| known.pid == pid);
+            if !is_known && let Some(name) = kernel::name_of_running(pid) {
+                reaper::trace(pid);
+                self.children.push(Child { pid, name, member });
+            }
+        }
+    }
+
+    /// Waits for a signal, for output or for the time, and handles what has happened. Returns whether a process has
+    /// exited.
+    fn wait(&mut self, until: Option<Instant>) -> Result<bool, String> {
+        self.poll(until)?;
+        while let Some(info) =
+            self.signals.read_signal().map_err(|errno| format!("cannot receive signals: {errno}"))?
+        {
+            match Signal::try_from(info.ssi_signo.cast_signed()) {
+                Ok(KILL_REQUEST) => self.enter(Phase::Killing),
+                Ok(Signal::SIGTERM | Signal::SIGINT) => self.enter(Phase::ShuttingDown),
+                _ => {}
+            }
+        }
+        let reaped =
+            reaper::reap().map_err(|errno| format!("cannot wait for the node's processes: {errno}"))?;
+        // After the reaping, so that the last lines of these processes are complete.
+        for member in &mut self.members {
+            member.relay_output(&mut self.buffer)?;
+        }
+        let mut ends_node = false;
+        for &(pid, status) in &reaped.exits {
+            let Some(exit) = self.exit_of(pid, status) else { continue };
+            ends_node |= exit.cause == Cause::ByItself;
+            self.record(exit);
+        }
+        if ends_node {
+            self.enter(Phase::ShuttingDown);
+        }
+        // While the node runs, a member may be started again.
+        self.is_alone = reaped.is_alone && self.phase != Phase::Running;
+        Ok(!reaped.exits.is_empty())
+    }
+
+    fn poll(&self, until: Option<Instant>) -> Result<(), String> {
+        let fds = self.members.iter().map(Member::output).chain([self.signals.as_fd()]);
+        let mut fds: Vec<PollFd<'_>> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
+        // Rounded up, so as not to wake before `until`.
+        let limit = until.map_or(PollTimeout::NONE, |until| {
+            let left = until.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
+            PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)
+        });
+        match poll(&mut fds, limit) {
+            Ok(_) | Err(Errno::EINTR) => Ok(()),
+            Err(errno) => Err(format!("cannot wait: {errno}")),
+        }
+    }
+
+    /// Forgets a process that was reaped, and describes its exit. Returns `None` for an orphan that is not followed.
+    fn exit_of(&mut self, pid: Pid, status: ExitStatus) -> Option<Exit> {
+        if let Some(index) = self.members.iter().position(|member| member.pid == Some(pid)) {
+            let cause = self.cause(index, status);
+            let member = &mut self.members[index];
+            (member.pid, member.status) = (None, Some(status));
+            return Some(Exit::new(&member.name, status, cause, &member.tail));
+        }
+        let position = self.children.iter().position(|child| child.pid == pid)?;
+        let child = self.children.swap_remove(position);
+        let parent = &self.members[child.member];
+        let exit = Exit::new(&child.name, status, self.cause(child.member, status), &parent.tail);
+        Some(Exit { child_of: Some(parent.name.clone()), ..exit })
+    }
+
+    fn cause(&self, member: usize, status: ExitStatus) -> Cause {
+        let is_sigkill = status.signal() == Some(SIGKILL);
+        let lacks_a_process = self.members.iter().any(|member| member.held == Some(Hold::Killed));
+        match self.phase {
+            _ if is_sigkill && self.members[member].is_killed => Cause::Killed,
+            Phase::Killing if is_sigkill => Cause::Killed,
+            Phase::ShuttingDown if is_sigkill && self.is_overdue => Cause::GraceExpired,
+            Phase::ShuttingDown | Phase::Killing => Cause::Shutdown,
+            Phase::Running if lacks_a_process && !is_crash(status.code(), status.signal()) => {
+                Cause::Dependency
+            }
+            Phase::Running => Cause::ByItself,
+        }
+    }
+
+    fn record(&mut self, exit: Exit) {
+        let Exit { process, status, .. } = &exit;
+        // The log of a node without sidecars ends with the node's own last words.
+        match exit.cause {
+            Cause::ByItself if self.has_sidecars() => {
+                say(&format!("`{process}` has exited ({status}), which ends the node"));
+            }
+            Cause::Dependency => {
+                say(&format!("`{process}` has exited ({status}), and starts again after the fault"));
+            }
+            _ => {}
+        }
+        if let Err(error) = self.journal.add(exit) {
+            say(&format!("cannot record the exit of a process: {error}"));
+        }
+    }
+
+    fn status(&self) -> ExitStatus {
+        let killed = (self.phase == Phase::Killing).then(|| ExitStatus::from_raw(SIGKILL));
+        let own = self.members.last().and_then(|node| node.status);
+        self.journal.culprit().map(|exit| exit.status).or(killed).or(own).unwrap_or_default()
+    }
+}

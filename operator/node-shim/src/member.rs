@@ -1,0 +1,190 @@
+//! One process that the launcher starts: the node's own, or a sidecar.
+
+use std::{
+    io::{self, ErrorKind, PipeReader, Read as _, Write as _},
+    os::{
+        fd::{AsFd as _, BorrowedFd},
+        unix::process::CommandExt as _,
+    },
+    process::{Command, ExitStatus},
+    time::{Duration, Instant, SystemTime},
+};
+
+use nix::{
+    errno::Errno,
+    fcntl::{FcntlArg, OFlag, fcntl},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal, kill},
+    },
+    unistd::Pid,
+};
+
+use crate::{
+    Hold, kernel,
+    launch::not_started,
+    output::Tail,
+    processes::{Held, Process},
+};
+
+/// From the start of a sidecar until it listens.
+const READY_WITHIN: Duration = Duration::from_mins(2);
+/// The most that is relayed at a time, so that a process that writes without pause cannot keep the launcher from its
+/// other work. A pipe holds no more than this by default, so an exited process's output is relayed whole.
+const MAX_RELAYED_BYTES: usize = 1 << 20;
+
+pub(crate) struct Member {
+    pub name: String,
+    command: Command,
+    port: Option<u16>,
+    /// Receives standard output and error of the process and its children.
+    output: PipeReader,
+    pub tail: Tail,
+    /// The running process. Its id cannot be reused before the launcher has reaped it.
+    pub pid: Option<Pid>,
+    last_pid: Option<Pid>,
+    /// How the last process exited.
+    pub status: Option<ExitStatus>,
+    /// When it was started, until it listens on its port.
+    starting_since: Option<Instant>,
+    pub starts: u32,
+    pub held: Option<Hold>,
+    has_lapsed: bool,
+    /// A fault of this single process has killed the one that was started last.
+    pub is_killed: bool,
+}
+
+impl Member {
+    #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
+    pub fn new(name: &str, mut command: Command, port: Option<u16>) -> Result<Self, String> {
+        let output = capture_output(&mut command)
+            .map_err(|error| format!("cannot make a pipe for the output of `{name}`: {error}"))?;
+        let prepare = || -> io::Result<()> {
+            SigSet::empty().thread_set_mask()?;
+            Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)
+        };
+        // SAFETY: the closure runs in the forked child and only makes system calls: no allocation, no lock.
+        unsafe {
+            command.pre_exec(prepare);
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            command,
+            port,
+            output,
+            tail: Tail::default(),
+            pid: None,
+            last_pid: None,
+            status: None,
+            starting_since: None,
+            starts: 0,
+            held: None,
+            has_lapsed: false,
+            is_killed: false,
+        })
+    }
+
+    pub fn output(&self) -> BorrowedFd<'_> {
+        self.output.as_fd()
+    }
+
+    /// Copies what the process has written to the node's log.
+    pub fn relay_output(&mut self, buffer: &mut [u8]) -> Result<(), String> {
+        let mut relayed = 0;
+        while relayed < MAX_RELAYED_BYTES {
+            let bytes = match self.output.read(buffer) {
+                Ok(0) => break,
+                Ok(count) => &buffer[..count],
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) => return Err(format!("cannot read the output of `{}`: {error}", self.name)),
+            };
+            relayed += bytes.len();
+            self.tail.push(bytes);
+            let mut log = io::stdout();
+            // A full disk must not end the node, and the log is the only place where the error could be reported.
+            log.write_all(bytes).and_then(|()| log.flush()).ok();
+        }
+        Ok(())
+    }
+
+    /// Applies the hold that a fault of this single process asks for.
+    pub fn obey(&mut self, holds: &[Held]) {
+        let asked = holds.iter().find(|held| held.process == self.name);
+        self.has_lapsed = asked.is_some_and(|held| self.has_lapsed || held.until <= SystemTime::now());
+        let hold = asked.filter(|_| !self.has_lapsed).map(|held| held.hold);
+        let before = std::mem::replace(&mut self.held, hold);
+        let Some(pid) = self.pid else { return };
+        let signal = match hold {
+            // Also after a pause of the whole node, whose end resumes all.
+            Some(Hold::Paused) if !kernel::is_stopped(pid) => Signal::SIGSTOP,
+            Some(Hold::Killed) if !self.is_killed => Signal::SIGKILL,
+            None if before == Some(Hold::Paused) => Signal::SIGCONT,
+            _ => return,
+        };
+        self.is_killed |= signal == Signal::SIGKILL;
+        send(&kernel::ProcessTable::read().families([pid]), signal);
+    }
+
+    /// Starts it if need be; returns whether the next one may start.
+    pub fn start(&mut self) -> Result<bool, String> {
+        if self.held == Some(Hold::Killed) {
+            return Ok(false);
+        }
+        if self.pid.is_none() {
+            let started = self.command.spawn();
+            let program = self.command.get_program().to_string_lossy();
+            // The launcher reaps it, together with its orphans.
+            let child = started.map_err(|error| not_started(&program, &error))?;
+            self.pid = Some(Pid::from_raw(child.id().cast_signed()));
+            self.last_pid = self.pid;
+            self.tail = Tail::default();
+            self.starts += 1;
+            self.is_killed = false;
+            self.starting_since = Some(Instant::now());
+        }
+        let Some((port, since)) = self.port.zip(self.starting_since) else { return Ok(!self.is_killed) };
+        if kernel::listens(port) {
+            self.starting_since = None;
+        } else if self.held.is_some() {
+            self.starting_since = Some(Instant::now());
+        } else if since.elapsed() > READY_WITHIN {
+            return Err(format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name));
+        }
+        Ok(self.starting_since.is_none() && !self.is_killed)
+    }
+
+    pub fn state(&self) -> Process {
+        Process {
+            name: self.name.clone(),
+            runs: self.pid.is_some(),
+            is_stopped: self.pid.is_some_and(kernel::is_stopped),
+            held: self.held,
+            has_lapsed: self.has_lapsed,
+            restarts: self.starts.saturating_sub(1),
+            pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),
+        }
+    }
+}
+
+/// Both streams share one pipe, which keeps their order. The command keeps the writing end for each of its starts.
+fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
+    let (reader, writer) = io::pipe()?;
+    fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+    command.stdout(writer.try_clone()?).stderr(writer);
+    Ok(reader)
+}
+
+/// A process that cannot be signalled must not keep the signal from the others.
+pub(crate) fn send(pids: &[Pid], signal: Signal) {
+    for pid in pids {
+        match kill(*pid, signal) {
+            Ok(()) | Err(Errno::ESRCH) => {}
+            Err(errno) => say(&format!("cannot send {signal} to process {pid}: {errno}")),
+        }
+    }
+}
+
+/// Writes a line into the node's log. Unlike `eprintln!`, it does not panic if the disk is full.
+pub(crate) fn say(text: &str) {
+    io::stderr().write_all(format!("netsplit: {text}\n").as_bytes()).ok();
+}
