@@ -50,6 +50,9 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
         shorten(&mut fault.description, most);
         shorten(&mut fault.evidence, most);
     }
+    for line in slim.exits.iter_mut().flat_map(|event| &mut event.exit.lines) {
+        shorten(line, most);
+    }
     // The end of an output says most.
     for script in &mut slim.scripts {
         let start = script.output.ceil_char_boundary(script.output.len().saturating_sub(4 * most));

@@ -6,7 +6,9 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use netsplit_chains::LoadReport;
 use netsplit_observe::{NodeView, Watch};
-use netsplit_plan::experiment::{self, Action, FaultState, Observed, Phase, State, TimelineEvent, Verdict};
+use netsplit_plan::experiment::{
+    self, Action, ExitEvent, FaultState, Observed, Phase, State, TimelineEvent, Verdict,
+};
 use netsplit_spec::ValidExperiment;
 use tokio::{
     sync::{MutexGuard, mpsc},
@@ -256,6 +258,7 @@ fn outcome(
         name: view.name,
         peak_memory_bytes: None,
     };
+    let exit = |exit: &ExitEvent| ExitEvent { at_ms: exit.at_ms.saturating_sub(started_ms), ..exit.clone() };
     let load = load.map(serde_json::to_value).transpose().context("cannot write the load as JSON")?;
     Ok(RunOutcome {
         experiment: valid.name.clone(),
@@ -267,6 +270,7 @@ fn outcome(
         software: session.software(started_ms),
         load,
         timeline: state.timeline().iter().map(|event| since(event.clone(), started_ms)).collect(),
+        exits: state.process_exits().iter().map(exit).collect(),
         links,
         series,
         logs: Vec::new(),

@@ -14,6 +14,7 @@ mod checks;
 mod collectors;
 pub mod cost;
 mod download;
+pub mod exits;
 pub mod experiment;
 pub mod faults;
 pub mod forks;

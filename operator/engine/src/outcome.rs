@@ -1,6 +1,6 @@
 //! The outcome of an experiment: the document that `netsplit run --json` prints.
 
-use netsplit_plan::experiment::{Outcome, TimelineEvent, Verdict};
+use netsplit_plan::experiment::{ExitEvent, Outcome, TimelineEvent, Verdict};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -32,6 +32,9 @@ pub struct RunOutcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
     pub timeline: Vec<TimelineEvent>,
+    /// The exits of the nodes' processes, with `atMs` as in the timeline.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exits: Vec<ExitEvent>,
     /// Links as configured and as measured: before the first fault, under each set of faults, and after the
     /// last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -448,6 +451,7 @@ pub mod sample {
             cost: None,
             mining: None,
             scripts: Vec::new(),
+            exits: Vec::new(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! What one verdict tells a search.
 
-use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, Verdict};
 use serde::{Deserialize, Serialize};
 
 /// These fail a run whatever it expects.
@@ -172,6 +172,8 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
 
 fn unconditional(reason: &Reason, text: &str) -> Failure {
     let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
+    // A logged line has times and heights, and the reports of earlier releases have none.
+    let how = how.and_then(|how| how.split(EXIT_MESSAGE).next());
     // Whether the process was seen running first is chance.
     let how = how.map(|how| how.trim_end_matches(" at its start"));
     Failure {
@@ -271,6 +273,12 @@ mod tests {
         };
         assert_eq!(with("panic: no block 7"), with("panic: no block 12"));
         assert_ne!(with("panic: no block 7"), with("panic: closed channel"));
+    }
+
+    #[test]
+    fn the_process_and_its_last_line_do_not_change_the_symptom_of_an_exit() {
+        let text = "n-2 exited (process `app`), at 3 s: exited (2) at its start; it logged: no block 7";
+        assert_eq!(unconditional(&Reason::NodeExited, text).symptom.what, "exited (2)");
     }
 
     #[test]

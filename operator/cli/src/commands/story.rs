@@ -90,6 +90,7 @@ impl Story {
             mining: None,
             software: Vec::new(),
             scripts: Vec::new(),
+            exits: Vec::new(),
         }
     }
 }

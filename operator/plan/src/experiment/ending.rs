@@ -139,7 +139,13 @@ impl State {
         } else {
             "exited during the run without a fault"
         };
-        let text = format!("{} {what}, at {at}: {}", node.name, exit.how);
+        // `explore` and `compare` tell exits apart by what stands between the colon and the message.
+        let (process, message) = exit
+            .process
+            .as_ref()
+            .map(|process| (process.name_in_reason(), process.message()))
+            .unwrap_or_default();
+        let text = format!("{} {what}{process}, at {at}: {}{message}", node.name, exit.how);
         Problem::new(Reason::NodeExited, text)
     }
 

@@ -35,6 +35,7 @@ mod checked;
 mod closing;
 mod ending;
 pub(crate) mod evidence;
+mod exits;
 mod falls;
 pub(crate) mod faults;
 mod finality;
@@ -62,6 +63,7 @@ mod verdict;
 pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
 };
+pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
@@ -282,6 +284,11 @@ impl State {
     /// What happened so far, in the order of observation; bounded.
     pub fn timeline(&self) -> &[TimelineEvent] {
         &self.timeline.events
+    }
+
+    /// The exits of the nodes' processes so far; bounded.
+    pub fn process_exits(&self) -> &[ExitEvent] {
+        self.nodes.exits.events()
     }
 
     /// The highest final height that the node has reported; 0 without one.

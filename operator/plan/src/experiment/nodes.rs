@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::agreement::Agreement;
+use super::exits::{self, ExitCause, ExitLog, ExitObserved, ProcessExit};
 use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
@@ -20,6 +21,8 @@ pub(crate) struct Nodes {
     /// How soon that can have been, if the time of that block is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advanced_earliest_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub exits: ExitLog,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +68,9 @@ pub(crate) struct NodeState {
     /// Its first exit without a fault after the start, if the backend has confirmed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<Exit>,
+    /// The id of the newest exit of one of its processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_exit_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts_by_hand: Option<u32>,
     /// Since when it runs, and its blocks are not observed.
@@ -93,11 +99,25 @@ pub(crate) struct Exit {
     /// A fault had asked it to end, and it has crashed in doing so.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_in_shutdown: bool,
+    /// The process that has caused it, if the backend has recorded that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<ProcessExit>,
 }
 
 impl Exit {
     fn new(at_ms: u64, how: String) -> Self {
-        Self { at_ms, how, is_in_shutdown: false }
+        Self { at_ms, how, is_in_shutdown: false, process: None }
+    }
+
+    /// The record of a process and the status of its node may arrive in either order.
+    fn find_process(&mut self, recorded: &[ExitObserved]) {
+        let explains = |exit: &&ProcessExit| {
+            let fits = if self.is_in_shutdown { exit.crashed } else { exit.cause == ExitCause::ByItself };
+            fits && self.how.starts_with(&exit.status)
+        };
+        if self.process.is_none() {
+            self.process = recorded.iter().map(|one| &one.exit).find(explains).cloned();
+        }
     }
 }
 
@@ -132,7 +152,7 @@ impl Nodes {
     pub fn new(names: &[String]) -> Self {
         let list =
             names.iter().map(|name| NodeState { name: name.clone(), ..NodeState::default() }).collect();
-        Self { list, height: 0, advanced_at_ms: None, advanced_earliest_ms: None }
+        Self { list, height: 0, advanced_at_ms: None, advanced_earliest_ms: None, exits: ExitLog::default() }
     }
 
     /// The earliest time at which the highest block can have become final.
@@ -164,7 +184,11 @@ impl Nodes {
             let mut candidates = observed.nodes.get(index).into_iter().chain(&observed.nodes);
             let seen = candidates.find(|seen| seen.name == node.name).unwrap_or(&gone);
             let hold = holds.get(index).copied().unwrap_or_default();
-            node.see(log, seen, hold);
+            let new_exits = node.new_exits(seen);
+            for new in new_exits {
+                self.exits.add(log, &node.name, &new.exit);
+            }
+            node.see(log, seen, new_exits, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
             if !observed.validators.is_empty() {
                 node.power = seen.power;
@@ -280,7 +304,31 @@ impl NodeState {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
-    fn see(&mut self, log: &mut Log, seen: &NodeObserved, Hold { is_ended, stays_ended, .. }: Hold) {
+    /// What is recorded before the node was first seen running is not from this run.
+    fn new_exits<'a>(&mut self, seen: &'a NodeObserved) -> &'a [ExitObserved] {
+        let new = exits::after(self.last_exit_id, &seen.exits);
+        self.last_exit_id = new.last().map(|newest| newest.id).or(self.last_exit_id);
+        if self.was_up { new } else { &[] }
+    }
+
+    /// A process that exits by itself counts at once: the node may still run for long while its other processes are
+    /// shut down.
+    fn see_exits(&mut self, now_ms: u64, new_exits: &[ExitObserved], is_expected: bool) {
+        for ExitObserved { exit, .. } in new_exits {
+            let is_in_shutdown = exit.is_crash_in_shutdown();
+            if is_in_shutdown || (exit.cause == ExitCause::ByItself && !is_expected) {
+                self.exit.get_or_insert_with(|| Exit {
+                    at_ms: now_ms,
+                    how: exit.status.clone(),
+                    is_in_shutdown,
+                    process: Some(exit.clone()),
+                });
+            }
+        }
+    }
+
+    fn see(&mut self, log: &mut Log, seen: &NodeObserved, new_exits: &[ExitObserved], hold: Hold) {
+        let Hold { is_ended, stays_ended, .. } = hold;
         self.see_return(log, seen);
         let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
         let went = self.up && !seen.up;
@@ -314,6 +362,7 @@ impl NodeState {
         } else if self.was_up && !self.up && seen.up {
             log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
         }
+        self.see_exits(log.now_ms, new_exits, is_expected);
         let ending =
             seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
         if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {
@@ -321,11 +370,11 @@ impl NodeState {
             self.exit.get_or_insert_with(|| Exit::new(log.now_ms, how.to_owned()));
         }
         if let Some(how) = &seen.crash_in_shutdown {
-            self.exit.get_or_insert_with(|| Exit {
-                at_ms: log.now_ms,
-                how: how.clone(),
-                is_in_shutdown: true,
-            });
+            self.exit
+                .get_or_insert_with(|| Exit { is_in_shutdown: true, ..Exit::new(log.now_ms, how.clone()) });
+        }
+        if let Some(exit) = &mut self.exit {
+            exit.find_process(&seen.exits);
         }
         if seen.up && !stays_ended && !is_asked_by_others && self.ended != Some(Ended::Asked) {
             self.ended = None;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::exits::ExitObserved;
 use super::is_default;
 use super::load::Spread;
 use super::reason::Problem;
@@ -68,9 +69,14 @@ pub struct NodeObserved {
     /// How its process has ended, if the backend knows that it has: `exited (1)`.
     #[serde(default)]
     pub ending: Option<String>,
-    /// How it has crashed when a fault of this run asked it to end: `killed (6)`.
+    /// How it has crashed when a fault of this run asked it to end: `killed (6)`. This follows from the node's own
+    /// status, so it is also known without `exits`, as in a pod of an earlier release.
     #[serde(default)]
     pub crash_in_shutdown: Option<String>,
+    /// The latest exits of its processes, oldest first. They are reported again at each step, and may be from before
+    /// the run.
+    #[serde(default)]
+    pub exits: Vec<ExitObserved>,
     /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
     #[serde(default)]
     pub is_held_down: bool,

@@ -1,8 +1,10 @@
 //! Nodes that shut down, and the exits of their processes.
 
-use netsplit_plan::experiment::Phase;
+use netsplit_plan::experiment::{ConductObserved, ExitCause, ExitObserved, Observed, Phase, ProcessExit};
 
-use crate::world::{World, experiment};
+use crate::world::{Run, World, experiment};
+
+const RESTART: &str = "faults: [{at: 5s, for: 2s, restart: [validator-2]}]\n  expect: [agreement]";
 
 /// When each repeat of a restart was first requested.
 fn starts(applies_after: u64) -> Vec<u64> {
@@ -19,4 +21,78 @@ fn starts(applies_after: u64) -> Vec<u64> {
 fn a_slow_shutdown_postpones_later_repeats_and_a_quick_one_does_not() {
     assert_eq!(starts(200), [0, 4_000, 8_000]);
     assert_eq!(starts(3_000), [0, 7_000, 14_000]);
+}
+
+fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
+    ProcessExit {
+        process: process.to_owned(),
+        child_of: None,
+        status: "exited (2)".to_owned(),
+        cause,
+        crashed,
+        panic: crashed.then(|| "panic: closed channel".to_owned()),
+        lines: vec!["first".to_owned(), "last".to_owned()],
+    }
+}
+
+/// A world in which `validator-2` reports this exit from that time on.
+fn reporting(from_ms: u64, exit: ProcessExit) -> World {
+    let edit = move |now: u64, observed: &mut Observed| {
+        observed.nodes[2].exits.extend((now >= from_ms).then(|| ExitObserved { id: 7, exit: exit.clone() }));
+    };
+    World { edit: Box::new(edit), ..World::default() }
+}
+
+fn run(mut world: World, fields: &str) -> Run {
+    world.run(&experiment(fields), &|_| false)
+}
+
+#[test]
+fn a_crash_of_any_process_in_a_shutdown_fails_the_run_and_is_named() {
+    let child = ProcessExit { child_of: Some("node".to_owned()), ..exit("geth", ExitCause::Shutdown, true) };
+    let verdict = run(reporting(5_400, child), RESTART).verdict;
+    assert_eq!(verdict.phase, Phase::Failed);
+    assert_eq!(
+        verdict.reasons,
+        ["validator-2 crashed in its shutdown (process `geth` below `node`), at 5.40s: exited (2); \
+          it logged: panic: closed channel"]
+    );
+}
+
+#[test]
+fn another_code_in_a_shutdown_is_only_shown_and_only_once() {
+    let Run { verdict, state, .. } = run(reporting(5_400, exit("app", ExitCause::Shutdown, false)), RESTART);
+    assert_eq!((verdict.phase, verdict.reasons.len()), (Phase::Passed, 0));
+    let note = "validator-2: process `app` exited (2) in the shutdown; it logged: last";
+    assert_eq!(state.timeline().iter().filter(|event| event.text == note).count(), 1);
+    assert_eq!(state.process_exits().len(), 1);
+}
+
+#[test]
+fn a_crash_does_not_count_before_the_run_with_allowed_exits_or_on_a_byzantine_node() {
+    let crash = |from_ms| reporting(from_ms, exit("node", ExitCause::Shutdown, true));
+    let earlier = run(crash(0), RESTART);
+    assert_eq!((earlier.verdict.phase, earlier.state.process_exits().len()), (Phase::Passed, 0));
+    assert_eq!(run(crash(5_400), &format!("{RESTART}\n  allowExits: true")).verdict.phase, Phase::Passed);
+    let byzantine = World { conduct: ConductObserved::Byzantine(1), ..crash(5_400) };
+    assert_eq!(run(byzantine, RESTART).verdict.phase, Phase::Passed);
+}
+
+#[test]
+fn a_sidecar_that_exits_fails_the_run_while_its_node_still_shuts_down() {
+    let world = reporting(3_000, exit("signer", ExitCause::ByItself, false));
+    let verdict = run(world, "expect: [agreement]").verdict;
+    assert_eq!(verdict.phase, Phase::Failed);
+    assert_eq!(
+        verdict.reasons,
+        ["validator-2 exited during the run without a fault (process `signer`), at 3.00s: exited (2); \
+          it logged: last"]
+    );
+}
+
+#[test]
+fn an_exit_that_a_fault_asks_for_is_no_failure() {
+    let world = reporting(5_400, exit("node", ExitCause::ByItself, false));
+    let fields = "faults: [{at: 5s, for: 2s, disk: [validator-2], full: true}]\n  expect: [agreement]";
+    assert_eq!(run(world, fields).verdict.phase, Phase::Passed);
 }

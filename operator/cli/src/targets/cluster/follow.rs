@@ -132,6 +132,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         nodes: Vec::new(),
         load: None,
         timeline: Vec::new(),
+        exits: Vec::new(),
         links: Vec::new(),
         series: Series::default(),
         logs: Vec::new(),

@@ -1,0 +1,30 @@
+//! Converts the exits that a backend reports to what the state machine observes.
+
+use std::os::unix::process::ExitStatusExt as _;
+
+use netsplit_backend::{Exit, ExitCause as Cause, NodeState, NodeStatus};
+use netsplit_plan::experiment::{ExitCause, ExitObserved, ProcessExit};
+
+/// Returns the latest exits of a node's processes, oldest first.
+pub fn of(node: &NodeStatus) -> Vec<ExitObserved> {
+    node.runs.exits.iter().map(|exit| ExitObserved { id: exit.id, exit: convert(exit) }).collect()
+}
+
+fn convert(exit: &Exit) -> ProcessExit {
+    ProcessExit {
+        process: exit.process.clone(),
+        child_of: exit.child_of.clone(),
+        // In the words of a node's own state, with which it is compared.
+        status: NodeState::Exited { code: exit.status.code(), signal: exit.status.signal() }.to_string(),
+        cause: match exit.cause {
+            Cause::ByItself => ExitCause::ByItself,
+            Cause::Shutdown => ExitCause::Shutdown,
+            Cause::GraceExpired => ExitCause::GraceExpired,
+            Cause::Killed => ExitCause::Killed,
+            Cause::Dependency => ExitCause::Dependency,
+        },
+        crashed: exit.is_crash(),
+        panic: exit.panic.clone(),
+        lines: exit.lines.clone(),
+    }
+}

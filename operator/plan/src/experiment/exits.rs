@@ -1,0 +1,176 @@
+//! The exits of the nodes' processes: those of a node itself, of its sidecars, and of their children.
+
+use std::fmt;
+
+use netsplit_spec::MAIN_PROCESS;
+use serde::{Deserialize, Serialize};
+
+use super::{is_default, log::Log, verdict::TimelineKind};
+
+/// In the reason for a node's exit, these words separate the exit status from what the process logged.
+pub const EXIT_MESSAGE: &str = "; it logged: ";
+/// The most exits that a run keeps with their lines. Its state has to fit into the status of an object.
+const MAX_EXITS: usize = 64;
+
+/// How one process has exited.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessExit {
+    /// `node`, the name of a sidecar, or the kernel's name for a child of one of these.
+    pub process: String,
+    /// For a child, `node` or the name of the sidecar that started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub child_of: Option<String>,
+    /// `exited (101)` or `killed (11)`.
+    pub status: String,
+    pub cause: ExitCause,
+    /// It died of a crash signal, or exited from a shutdown with a non-zero code and a panic message.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub crashed: bool,
+    /// The first panic message of the shutdown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub panic: Option<String>,
+    /// Its last lines. A child shares them with its parent.
+    pub lines: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ExitCause {
+    /// It got no signal from netsplit.
+    ByItself,
+    Shutdown,
+    /// It was killed at the end of its grace period.
+    GraceExpired,
+    /// A fault or a user killed it.
+    Killed,
+    /// It exited while a fault kept another process of its node killed.
+    Dependency,
+}
+
+/// An exit as the backend reports it, usually at many steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExitObserved {
+    /// Grows with each exit of the node, unless the node has moved to a machine whose clock is behind.
+    pub id: u64,
+    pub exit: ProcessExit,
+}
+
+/// An exit during a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExitEvent {
+    /// When it was observed.
+    pub at_ms: u64,
+    pub node: String,
+    #[serde(flatten)]
+    pub exit: ProcessExit,
+}
+
+impl ProcessExit {
+    /// Whether it fails a run although the node was asked to end.
+    pub(super) fn is_crash_in_shutdown(&self) -> bool {
+        self.crashed && !matches!(self.cause, ExitCause::ByItself | ExitCause::Dependency)
+    }
+
+    fn name(&self) -> String {
+        match &self.child_of {
+            Some(parent) => format!("process `{}` below `{parent}`", self.process),
+            None => format!("process `{}`", self.process),
+        }
+    }
+
+    /// Returns ``" (process `signer`)"``, or nothing for the node's own process.
+    pub(super) fn name_in_reason(&self) -> String {
+        let is_own = self.process == MAIN_PROCESS && self.child_of.is_none();
+        if is_own { String::new() } else { format!(" ({})", self.name()) }
+    }
+
+    /// Returns its panic message or else its last line, after [`EXIT_MESSAGE`]; nothing if it has logged nothing.
+    pub(super) fn message(&self) -> String {
+        self.panic
+            .as_ref()
+            .or(self.lines.last())
+            .map(|line| format!("{EXIT_MESSAGE}{line}"))
+            .unwrap_or_default()
+    }
+}
+
+impl fmt::Display for ProcessExit {
+    /// ``process `app` exited (2) in the shutdown; it logged: panic: closed channel``
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let when = match self.cause {
+            ExitCause::ByItself => "by itself",
+            ExitCause::Shutdown => "in the shutdown",
+            ExitCause::GraceExpired => "at the end of its grace period",
+            ExitCause::Killed => "on request",
+            ExitCause::Dependency => "while another process was killed",
+        };
+        write!(f, "{} {} {when}{}", self.name(), self.status, self.message())
+    }
+}
+
+/// Returns the exits after the one with this id.
+pub(super) fn after(last_id: Option<u64>, all: &[ExitObserved]) -> &[ExitObserved] {
+    let newest_id = all.last().map(|newest| newest.id);
+    // If even the newest one is older, they were all recorded on a machine with another clock.
+    let known = all.iter().take_while(|one| Some(one.id) <= last_id && newest_id >= last_id).count();
+    &all[known..]
+}
+
+/// The exits of a run, in the order of their observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExitLog(Vec<ExitEvent>);
+
+impl ExitLog {
+    pub fn events(&self) -> &[ExitEvent] {
+        &self.0
+    }
+
+    /// When the log is full, the oldest exit that netsplit has caused makes room. The timeline still has that one.
+    pub fn add(&mut self, log: &mut Log, node: &str, exit: &ProcessExit) {
+        log.note(TimelineKind::Note, format!("{node}: {exit}"));
+        self.0.push(ExitEvent { at_ms: log.now_ms, node: node.to_owned(), exit: exit.clone() });
+        if self.0.len() > MAX_EXITS {
+            let is_ordinary =
+                |event: &ExitEvent| !event.exit.crashed && event.exit.cause != ExitCause::ByItself;
+            let dropped = self.0.iter().position(is_ordinary).unwrap_or(MAX_EXITS);
+            self.0.remove(dropped);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn exit(crashed: bool) -> ProcessExit {
+        ProcessExit {
+            process: "node".to_owned(),
+            child_of: None,
+            status: "exited (2)".to_owned(),
+            cause: ExitCause::Shutdown,
+            crashed,
+            panic: None,
+            lines: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn each_exit_is_new_once_also_after_a_move_to_an_earlier_clock() {
+        let all = [10, 20].map(|id| ExitObserved { id, exit: exit(false) });
+        let new = [None, Some(5), Some(10), Some(20), Some(99)].map(|last_id| after(last_id, &all).len());
+        assert_eq!(new, [2, 2, 1, 0, 2]);
+    }
+
+    #[test]
+    fn a_full_log_keeps_its_crashes() {
+        let mut exits = ExitLog::default();
+        for n in 0..=2 * MAX_EXITS {
+            exits.add(&mut Log::new(n as u64), "a-0", &exit(n == 0));
+        }
+        let (first, last) = (&exits.events()[0], &exits.events()[MAX_EXITS - 1]);
+        assert_eq!((exits.events().len(), first.exit.crashed), (MAX_EXITS, true));
+        assert_eq!(last.at_ms, 2 * MAX_EXITS as u64);
+    }
+}
