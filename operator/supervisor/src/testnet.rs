@@ -15,7 +15,7 @@ use netsplit_chains::Catalog;
 use netsplit_engine::{
     Session,
     changes::{self, Takes},
-    family,
+    exits, family,
     faults::Fault,
     links::{LinkBook, SeenLink},
     software::Ran,
@@ -23,7 +23,7 @@ use netsplit_engine::{
 };
 use netsplit_host::{disk, paths::TestnetDir};
 use netsplit_links::PeerPorts;
-use netsplit_plan::plan_testnet;
+use netsplit_plan::{experiment::ExitObserved, plan_testnet};
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
 use tokio::{
@@ -317,6 +317,7 @@ impl Testnet {
                 program: ran.program.clone(),
                 image: ran.image.clone(),
                 digest: ran.digest.clone(),
+                exit: status.and_then(cause_of_exit).unwrap_or_default(),
             }
         };
         let plan = &members.session.plan;
@@ -388,6 +389,10 @@ pub fn link(link: SeenLink) -> control::Link {
         problem,
         cut: link.cut,
     }
+}
+
+fn cause_of_exit(status: &NodeStatus) -> Option<String> {
+    ExitObserved::cause_of(&status.state.to_string(), &exits::of(status)).map(ToString::to_string)
 }
 
 fn node_state(status: &NodeStatus) -> String {

@@ -109,17 +109,22 @@ pub async fn wait_for_first_final(
             spinner.finish_and_clear();
             return Ok(state);
         }
-        if let Some(node) = state.nodes.iter().find(|node| has_ended_for_good(node)) {
+        if let Some(exit) = state.nodes.iter().find_map(early_exit) {
             spinner.finish_and_clear();
-            bail!("{} {} before it held a final block", node.name, node.state);
+            bail!(exit);
         }
     }
 }
 
 /// A node of this machine that ended by itself stays down. One in a pod, without a process id here, does not.
-fn has_ended_for_good(node: &Node) -> bool {
+fn early_exit(node: &Node) -> Option<String> {
     let has_ended = ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word));
-    node.pid != 0 && node.final_height == 0 && has_ended
+    if node.pid == 0 || !has_ended {
+        return None;
+    }
+    let who = if node.final_height == 0 { "it" } else { "every node" };
+    let cause = if node.exit.is_empty() { String::new() } else { format!(": {}", node.exit) };
+    Some(format!("{} {} before {who} held a final block{cause}", node.name, node.state))
 }
 
 fn progress(state: &State) -> String {
@@ -145,4 +150,25 @@ pub async fn spinning<T>(message: &'static str, work: impl Future<Output = T>) -
     let done = work.await;
     spinner.finish_and_clear();
     done
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_of_this_machine_that_exits_ends_the_wait_also_after_its_first_block() {
+        let node = Node {
+            name: "v-0".to_owned(),
+            state: "exited (7)".to_owned(),
+            pid: 9,
+            final_height: 1,
+            exit: "process `signer` exited (7)".to_owned(),
+            ..Node::default()
+        };
+        let said = "v-0 exited (7) before every node held a final block: process `signer` exited (7)";
+        assert_eq!(early_exit(&node).as_deref(), Some(said));
+        assert_eq!(early_exit(&Node { pid: 0, ..node.clone() }), None, "the kubelet starts it again");
+        assert_eq!(early_exit(&Node { state: "running".to_owned(), ..node }), None);
+    }
 }

@@ -67,6 +67,15 @@ pub struct ExitEvent {
     pub exit: ProcessExit,
 }
 
+impl ExitObserved {
+    /// Returns the process that has exited by itself and so has left its node with this status, such as `exited (7)`.
+    pub fn cause_of<'a>(status: &str, all: &'a [Self]) -> Option<&'a ProcessExit> {
+        all.iter()
+            .map(|one| &one.exit)
+            .find(|exit| exit.cause == ExitCause::ByItself && exit.status == status)
+    }
+}
+
 impl ProcessExit {
     /// Whether it fails a run although the node was asked to end.
     pub(super) fn is_crash_in_shutdown(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use super::ending::End;
 use super::evidence::Need;
+use super::exits::ExitObserved;
 use super::faults::FaultState;
 use super::limits::{BASELINE_WAIT_MS, EXIT_GRACE_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
@@ -23,7 +24,7 @@ impl State {
     pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, observed: &Observed) {
         let could_begin_faults = self.phase == Phase::Running && height_before > 0;
         if self.phase == Phase::Pending {
-            self.pending(log);
+            self.pending(log, observed);
         }
         if self.phase == Phase::Baseline {
             self.baseline(log, observed);
@@ -38,7 +39,7 @@ impl State {
         }
     }
 
-    fn pending(&mut self, log: &mut Log) {
+    fn pending(&mut self, log: &mut Log, observed: &Observed) {
         let now_ms = log.now_ms;
         if self.is_plain() {
             self.zero_ms = Some(now_ms);
@@ -48,9 +49,7 @@ impl State {
                 let what = if node.up { "has not reported its blocks" } else { "does not run" };
                 log.note(TimelineKind::Note, format!("waits for {}, which {what}", node.name));
             }
-            if node.stays_down_since_ms.is_some_and(|since_ms| now_ms > since_ms + EXIT_GRACE_MS) {
-                let why =
-                    format!("{0} has exited before the run: `netsplit restart {0}` starts it", node.name);
+            if let Some(why) = self.exit_before_the_run(now_ms, observed) {
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
             } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
                 let what = if node.up { "never answered" } else { "did not run" };
@@ -64,6 +63,18 @@ impl State {
             self.closing.need(self.nodes.height + 1);
             self.enter(log, Phase::Baseline, "all nodes up; waiting for finalized blocks");
         }
+    }
+
+    /// Describes a node that has exited and that only a user would start again, so that waiting is of no use.
+    fn exit_before_the_run(&self, now_ms: u64, observed: &Observed) -> Option<String> {
+        let is_long_ago = |since_ms: u64| now_ms > since_ms + EXIT_GRACE_MS;
+        let name =
+            &self.nodes.list.iter().find(|node| node.stays_down_since_ms.is_some_and(is_long_ago))?.name;
+        let seen = observed.nodes.iter().find(|seen| seen.name == *name)?;
+        let status = seen.ending.as_deref().unwrap_or("for an unknown reason");
+        let how = ExitObserved::cause_of(status, &seen.exits)
+            .map_or_else(|| status.to_owned(), ToString::to_string);
+        Some(format!("{name} has exited before the run ({how}): `netsplit restart {name}` starts it"))
     }
 
     fn baseline(&mut self, log: &mut Log, observed: &Observed) {

@@ -96,3 +96,20 @@ fn an_exit_that_a_fault_asks_for_is_no_failure() {
     let fields = "faults: [{at: 5s, for: 2s, disk: [validator-2], full: true}]\n  expect: [agreement]";
     assert_eq!(run(world, fields).verdict.phase, Phase::Passed);
 }
+
+#[test]
+fn a_node_that_has_exited_before_the_baseline_is_named_while_an_earlier_one_still_starts() {
+    let edit = |_, observed: &mut Observed| observed.nodes[3].stays_down = true;
+    let world = World {
+        up: Box::new(|node, _| node != 3),
+        following: Box::new(|node, _| node != 0),
+        edit: Box::new(edit),
+        ..World::default()
+    };
+    let Run { verdict, ended_at, .. } = run(world, "expect: [agreement]");
+    assert!(verdict.phase == Phase::Invalid && ended_at < 3_000, "{ended_at}: {verdict:#?}");
+    assert!(
+        verdict.reasons[0].starts_with("validator-3 has exited before the run (killed (9))"),
+        "{verdict:#?}"
+    );
+}

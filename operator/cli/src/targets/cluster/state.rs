@@ -122,6 +122,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             program: runs.program.clone(),
             image: runs.image.clone(),
             digest: runs.digest.clone(),
+            exit: String::new(),
         }
     };
     state.nodes = plan.nodes.iter().zip(reported).map(node).collect();
