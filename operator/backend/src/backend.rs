@@ -80,7 +80,12 @@ pub(crate) const LAUNCH_FILE: &str = ".netsplit/launch";
 impl NodeArtifacts {
     /// The same node, started by the launcher, which runs `init` in a new directory first.
     #[must_use]
-    pub fn launched(self, init: Vec<Vec<String>>, sidecars: Vec<launch::Sidecar>) -> Self {
+    pub fn launched(
+        self,
+        init: Vec<Vec<String>>,
+        sidecars: Vec<launch::Sidecar>,
+        grace: Option<Duration>,
+    ) -> Self {
         let file = |file: NodeFile| launch::File {
             path: file.path.to_string_lossy().into_owned(),
             mode: file.mode,
@@ -89,8 +94,15 @@ impl NodeArtifacts {
         let mut environment = self.environment;
         environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
         let files = self.files.into_iter().map(file).collect();
-        let launch =
-            launch::Launch { files, environment, init, sidecars, command: self.command, is_laid_out: false };
+        let launch = launch::Launch {
+            files,
+            environment,
+            init,
+            sidecars,
+            command: self.command,
+            is_laid_out: false,
+            grace,
+        };
         Self {
             files: vec![launch_file(&launch)],
             command: Vec::new(),

@@ -448,6 +448,6 @@ pub fn for_backend(node: netsplit_chains::NodeArtifacts) -> NodeArtifacts {
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),
-        Start::Launched { init } => direct.launched(init, sidecars),
+        Start::Launched { init, grace } => direct.launched(init, sidecars, grace),
     }
 }

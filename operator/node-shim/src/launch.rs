@@ -27,7 +27,7 @@ use crate::{
 
 /// The name of the node's own process, beside those of its sidecars.
 pub const MAIN_PROCESS: &str = "node";
-/// The time that each process has from SIGTERM to SIGKILL.
+/// The time that each process has from SIGTERM to SIGKILL by default.
 const GRACE: Duration = Duration::from_secs(5);
 /// What a shutdown may take in addition to the grace periods.
 const SHUTDOWN_SLACK: Duration = Duration::from_secs(2);
@@ -51,6 +51,8 @@ pub struct Launch {
     pub command: Vec<String>,
     /// The backend has laid out the node's folder, which may be read-only.
     pub is_laid_out: bool,
+    /// The time that each process has from SIGTERM to SIGKILL, unless that is the default.
+    pub grace: Option<Duration>,
 }
 
 /// A process that starts before the node's own.
@@ -85,7 +87,7 @@ impl Launch {
 
     /// The time after which a launcher that was asked to shut down can be taken to hang.
     pub fn shutdown_limit(&self) -> Duration {
-        GRACE * (self.sidecars.len() as u32 + 1) + SHUTDOWN_SLACK
+        self.grace.unwrap_or(GRACE) * (self.sidecars.len() as u32 + 1) + SHUTDOWN_SLACK
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -93,6 +95,9 @@ impl Launch {
         let mut record = |word: &str, bytes: &[u8]| records::push(&mut all, word, bytes);
         if self.is_laid_out {
             record("laid-out", &[]);
+        }
+        if let Some(grace) = self.grace {
+            record("grace-ms", grace.as_millis().to_string().as_bytes());
         }
         for sidecar in &self.sidecars {
             record("sidecar", format!("{} {}", sidecar.port.unwrap_or_default(), sidecar.name).as_bytes());
@@ -132,6 +137,7 @@ impl Launch {
                     launch.environment.push((name.to_owned(), value.to_owned()));
                 }
                 "laid-out" => launch.is_laid_out = true,
+                "grace-ms" => launch.grace = Some(Duration::from_millis(text()?.parse::<u32>().ok()?.into())),
                 "sidecar" => {
                     let (port, name) = text()?.split_once(' ')?;
                     let port = Some(port.parse().ok()?).filter(|port| *port > 0);
@@ -288,7 +294,7 @@ pub fn run(file: &Path) -> Result<u8, String> {
         members.push(Member::new(name, launch.command_of(command, &folder)?, *port)?);
     }
     members.push(Member::new(MAIN_PROCESS, launch.command_of(&launch.command, &folder)?, None)?);
-    supervise(members, GRACE)
+    supervise(members, launch.grace.unwrap_or(GRACE))
 }
 
 /// As [`run`], for a node that needs nothing but its command. It inherits the environment unchanged.
@@ -342,6 +348,7 @@ mod tests {
                 port: Some(9),
             }],
             is_laid_out: false,
+            grace: Some(Duration::from_secs(90)),
             command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
         }
     }

@@ -173,3 +173,18 @@ fn a_killed_node_gets_no_sigterm_and_its_exit_is_recorded() {
     assert_eq!((status.signal(), exits[0].cause), (Some(SIGKILL), Cause::Killed));
     assert_eq!(exits[0].lines, ["node runs"]);
 }
+
+#[test]
+fn a_process_that_ignores_sigterm_is_killed_and_the_next_one_has_its_own_grace_period() {
+    let app = waiting("app", "exit 0");
+    let grace = Some(Duration::from_millis(500));
+    let launch = Launch { grace, ..launch(&waiting("node", ""), &[("app", app.as_str())]) };
+    let began = std::time::Instant::now();
+    let (status, exits) = Node::start(&launch, &["app", "node"]).stop();
+    assert!(began.elapsed() < Duration::from_secs(5), "it has waited for the default");
+    assert_eq!(
+        exits.iter().map(|exit| exit.cause).collect::<Vec<_>>(),
+        [Cause::GraceExpired, Cause::Shutdown]
+    );
+    assert_eq!((status.signal(), exits[1].status.code()), (Some(SIGKILL), Some(0)));
+}

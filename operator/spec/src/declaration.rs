@@ -2,7 +2,7 @@
 //!
 //! Templates and expressions are kept as text; `netsplit-declared` gives them their meaning.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -83,6 +83,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = sidecars(), or = Vec::new())]
     pub sidecars: Vec<Sidecar>,
+    /// The time that the node and each sidecar have from SIGTERM to SIGKILL; up to 10m, 5s by default.
+    #[serde(default, with = "crate::units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub grace_period: Option<Duration>,
     /// An expression that runs on each node after each of its starts. It may run twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]

@@ -163,6 +163,16 @@ impl Testnet {
         2 * self.consensus.block_time() * self.final_depth()
     }
 
+    /// How much longer the shutdown of a node may take than that of a single process with the default grace period.
+    pub fn extra_shutdown_time(&self) -> Duration {
+        const DEFAULT_GRACE: Duration = Duration::from_secs(5);
+        let chain = self.declared();
+        let grace = chain.as_ref().and_then(|chain| chain.grace_period).unwrap_or(DEFAULT_GRACE);
+        let of_chain = chain.map_or(0, |chain| chain.sidecars.len());
+        let of_group = self.nodes.iter().map(|group| group.software.sidecars.len()).max().unwrap_or(0);
+        grace.saturating_mul((1 + of_chain + of_group) as u32).saturating_sub(DEFAULT_GRACE)
+    }
+
     /// The given topology, else one that suits the number of nodes.
     pub fn topology(&self) -> Topology {
         self.topology.clone().unwrap_or_else(|| Topology::default_for(self))

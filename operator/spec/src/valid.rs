@@ -40,6 +40,9 @@ pub struct ValidExperiment {
     pub allow_exits: bool,
     #[serde(default)]
     pub finality: Finality,
+    /// See [`Testnet::extra_shutdown_time`](crate::Testnet::extra_shutdown_time).
+    #[serde(default, with = "units::serde_duration", skip_serializing_if = "Duration::is_zero")]
+    pub extra_shutdown_time: Duration,
 }
 
 /// What it takes for a block of a testnet to become final.

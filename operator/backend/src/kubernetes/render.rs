@@ -5,7 +5,7 @@ mod files;
 mod names;
 mod pod;
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use k8s_openapi::{
     api::{
@@ -94,6 +94,8 @@ struct GroupFiles<'a> {
     environment: &'a [(String, String)],
     /// In the node's container; the agent finds it at the same path.
     admin_socket: Option<&'a Path>,
+    /// How long a shutdown may take, if the chain has set a grace period.
+    shutdown_limit: Option<Duration>,
     /// Changes when a file changes.
     digest: String,
 }
@@ -194,7 +196,9 @@ fn group_files<'a>(
     let digest = digest(if discovery { &members[..1] } else { members });
     let environment = first.environment.as_slice();
     let admin_socket = first.admin_socket.as_deref();
-    Ok(Some(GroupFiles { shared, own, program, args, environment, admin_socket, digest }))
+    let shutdown_limit =
+        first.launch().filter(|launch| launch.grace.is_some()).map(|launch| launch.shutdown_limit());
+    Ok(Some(GroupFiles { shared, own, program, args, environment, admin_socket, shutdown_limit, digest }))
 }
 
 /// A node reads its files only when it starts, so a changed digest replaces the group's pods, one at a time.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytes::Bytes;
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -119,7 +120,7 @@ impl NodeArtifacts {
     pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
         let init = match &mut self.start {
             Start::Direct => &mut [],
-            Start::Launched { init } => init.as_mut_slice(),
+            Start::Launched { init, .. } => init.as_mut_slice(),
         };
         let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command);
         init.iter_mut().chain(sidecars).chain([&mut self.command])
@@ -149,7 +150,11 @@ pub enum Start {
     /// The backend lays them out, and may make them read-only. The node writes below `data`.
     Direct,
     /// A launcher writes them into a folder that is all the node's own, and runs these commands if that is new.
-    Launched { init: Vec<Vec<String>> },
+    Launched {
+        init: Vec<Vec<String>>,
+        /// The time that each process has from SIGTERM to SIGKILL, unless that is the default.
+        grace: Option<Duration>,
+    },
 }
 
 /// What a chain's pods run.

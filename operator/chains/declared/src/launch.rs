@@ -127,6 +127,7 @@ impl Declared {
                 files: chain.files.iter().map(file).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
+                    grace: chain.grace_period,
                 },
                 command: templates.command("command", &chain.command, &scope)?,
                 environment: environment(&chain.env, templates, &scope)?,

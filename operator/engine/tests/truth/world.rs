@@ -193,6 +193,7 @@ impl World {
                 .chain(self.check.iter().map(|check| ValidExpectation::Check(check.valid())))
                 .collect(),
             without_after: Vec::new(),
+            extra_shutdown_time: time(0),
             abort: None,
             allow_exits: false,
             finality: Finality {

@@ -50,6 +50,9 @@ pub struct FaultState {
     /// It changes links, and so far all of them were cut.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) is_covered: bool,
+    /// How much longer than usual it may take to apply, because of sidecars and the chain's grace period.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    extra_shutdown_ms: u64,
 }
 
 /// The sentence, followed by what the fault's evidence lacks.
@@ -62,8 +65,9 @@ fn not_proven(text: String, seen: &FaultObserved) -> Problem {
 }
 
 impl FaultState {
-    pub(crate) fn new(plan: PlannedFault) -> Self {
+    pub(crate) fn new(plan: PlannedFault, extra_shutdown_ms: u64) -> Self {
         Self {
+            extra_shutdown_ms: if plan.effect.is_shutdown() { extra_shutdown_ms } else { 0 },
             plan,
             requested_at_ms: None,
             applied_at_ms: None,
@@ -146,7 +150,8 @@ impl FaultState {
 
     /// The longest time without proof.
     fn proof_ms(&self) -> u64 {
-        PROOF_MS + self.kind().extra_proof_ms()
+        let is_shutting_down = self.applied_at_ms.is_none() && self.heal_requested_at_ms.is_none();
+        PROOF_MS + self.kind().extra_proof_ms() + if is_shutting_down { self.extra_shutdown_ms } else { 0 }
     }
 
     /// Whether it holds this node, or held it and the node has not been seen running since. Nothing is

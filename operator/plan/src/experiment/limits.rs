@@ -7,7 +7,8 @@ pub const PROOF_MS: u64 = 5_000;
 /// Added to [`PROOF_MS`] for each changed link: a pod's agent sends 2,000 probes a second, and a link needs
 /// 70.
 pub const MEASURE_LINK_MS: u64 = 35;
-/// Added to [`PROOF_MS`] for a `restart`: the time that nodes have to exit.
+/// Added to [`PROOF_MS`] for a `restart`: the time that nodes have to exit. Sidecars and a longer `gracePeriod` add
+/// to it.
 pub const ORDERLY_MS: u64 = 5_000;
 /// The same for an `upgrade` that may need another image, which a machine has to pull.
 pub const PULL_MS: u64 = 300_000;

@@ -189,6 +189,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         }
         judge
     };
+    let extra_shutdown_ms = experiment.extra_shutdown_time.as_millis() as u64;
     State {
         phase: Phase::Pending,
         started_ms: now_ms,
@@ -199,7 +200,11 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
         nodes: Nodes::new(&experiment.nodes),
-        faults: experiment.faults.iter().map(|fault| FaultState::new(PlannedFault::of(fault))).collect(),
+        faults: experiment
+            .faults
+            .iter()
+            .map(|fault| FaultState::new(PlannedFault::of(fault), extra_shutdown_ms))
+            .collect(),
         expect: experiment.expect.iter().enumerate().map(judge).collect(),
         agreement: Agreement::default(),
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
@@ -511,6 +516,7 @@ mod tests {
             abort: None,
             allow_exits: false,
             finality: Finality::default(),
+            extra_shutdown_time: std::time::Duration::ZERO,
         };
         let (state, _) = step(&start(&experiment, 10_000), 4_000, &Observed::default());
         assert_eq!((state.last_step_ms, state.zero_ms()), (10_000, Some(10_000)));

@@ -1,6 +1,9 @@
 //! Nodes that shut down, and the exits of their processes.
 
+use std::time::Duration;
+
 use netsplit_plan::experiment::{ConductObserved, ExitCause, ExitObserved, Observed, Phase, ProcessExit};
+use netsplit_spec::ValidExperiment;
 
 use crate::world::{Run, World, experiment};
 
@@ -21,6 +24,16 @@ fn starts(applies_after: u64) -> Vec<u64> {
 fn a_slow_shutdown_postpones_later_repeats_and_a_quick_one_does_not() {
     assert_eq!(starts(200), [0, 4_000, 8_000]);
     assert_eq!(starts(3_000), [0, 7_000, 14_000]);
+}
+
+#[test]
+fn a_fault_waits_for_a_shutdown_as_long_as_the_grace_periods_allow() {
+    let phase = |seconds| {
+        let valid =
+            ValidExperiment { extra_shutdown_time: Duration::from_secs(seconds), ..experiment(RESTART) };
+        World { applies_after: 20_000, ..World::default() }.run(&valid, &|_| false).verdict.phase
+    };
+    assert_eq!([0, 25].map(phase), [Phase::Invalid, Phase::Passed]);
 }
 
 fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {

@@ -1,11 +1,14 @@
 //! Rules of a declared chain. Those of its templates and expressions need their language, and are not here.
 
-use super::{label, software, testnet::between};
+use std::time::Duration;
+
+use super::{experiment::bounded, label, software, testnet::between};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
 
 /// Those of the link agent's probes, and of its answer to the kubelet.
 const RESERVED_PORTS: std::ops::RangeInclusive<u16> = 26_603..=26_605;
+const GRACE_PERIODS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(10));
 
 pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if chain.name == "netsplit" {
@@ -18,6 +21,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     software::identifiers(report, "spec.env", chain.env.keys());
     software::files(report, "spec.files", &chain.files);
     software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
+    bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
     if let FinalityRule::Depth(depth) = chain.finality {
         between(report, "spec.finality.depth", depth.into(), 1, 200);
     }

@@ -113,6 +113,7 @@ pub(crate) fn check(
         abort: experiment.abort,
         allow_exits: experiment.allow_exits,
         finality: context.table.finality.clone(),
+        extra_shutdown_time: context.table.extra_shutdown_time,
     })
 }
 

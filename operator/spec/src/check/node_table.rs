@@ -1,6 +1,6 @@
 //! Looks up nodes by name, group, role or region.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::Standing;
 use crate::allowance::Allowance;
@@ -26,6 +26,7 @@ pub(crate) struct NodeTable {
     pub seed: u64,
     pub standing: Standing,
     pub finality: Finality,
+    pub extra_shutdown_time: Duration,
     /// Whatever lists nodes pays for them here.
     pub allowance: Allowance,
 }
@@ -99,6 +100,7 @@ impl NodeTable {
         }
         Self {
             finality: finality(testnet, &roles),
+            extra_shutdown_time: testnet.extra_shutdown_time(),
             nodes,
             by_name,
             groups,

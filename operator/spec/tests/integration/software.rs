@@ -96,3 +96,26 @@ fn arguments_that_a_shell_would_drop_are_refused() {
         assert!(problems.contains(&format!("{path}: would not reach the node")), "{problems}");
     }
 }
+
+#[test]
+fn each_sidecar_adds_a_grace_period_to_the_time_of_a_shutdown() {
+    let extra = |grace: &str| -> Result<u64, String> {
+        let text = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: c}}\n\
+             spec: {{command: c, height: h, block: {{id: i}}, {SIDECAR}, {grace}}}\n---\n\
+             apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\
+             spec: {{chain: {{name: c}}, consensus: {{bft: {{blockTime: 1s}}}}, \
+             nodes: [{{name: a, role: validator, count: 3}}]}}\n---\n\
+             apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: e}}\n\
+             spec: {{testnet: t, expect: [agreement]}}\n"
+        );
+        match &parse(&text, "a.yaml").map_err(|problems| problems.to_string())?[..] {
+            [.., Document::Testnet(testnet), Document::Experiment(experiment)] => {
+                Ok(validate(experiment, testnet).unwrap().extra_shutdown_time.as_secs())
+            }
+            other => unreachable!("{other:?}"),
+        }
+    };
+    assert_eq!((extra(""), extra("gracePeriod: 1m")), (Ok(5), Ok(115)));
+    assert!(extra("gracePeriod: 11m").unwrap_err().contains("spec.gracePeriod"));
+}

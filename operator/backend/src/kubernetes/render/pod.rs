@@ -103,6 +103,7 @@ pub(super) fn template(
         volumes.extend(own_image::launcher_volume(config));
         first.extend((!config.faults).then(|| own_image::installer(config, group)));
     }
+    let shutdown_seconds = files.shutdown_limit.map_or(0, |limit| limit.as_secs() as i64);
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(all_labels),
@@ -124,7 +125,7 @@ pub(super) fn template(
             }),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
-            termination_grace_period_seconds: Some(GRACE_SECONDS),
+            termination_grace_period_seconds: Some(GRACE_SECONDS.max(shutdown_seconds)),
             ..spec
         }),
     }

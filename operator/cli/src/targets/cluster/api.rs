@@ -34,6 +34,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const GONE_DEADLINE: Duration = Duration::from_mins(2);
 /// And for a pod that was started again.
 const BACK_DEADLINE: Duration = Duration::from_mins(2);
+/// A deleted testnet's pods get this many seconds if they would have more than the usual ones.
+const LAST_GRACE_SECONDS: u32 = 5;
+const USUAL_GRACE_SECONDS: i64 = 10;
 const POLL: Duration = Duration::from_millis(200);
 
 /// One namespace. Cheap to clone.
@@ -172,6 +175,9 @@ impl Cluster {
 
     /// Deletes a testnet with its parts, and the experiments that the command line made on it.
     pub async fn take_down(&self, name: &str) -> Result<()> {
+        let grace = |pod: &Pod| pod.spec.as_ref()?.termination_grace_period_seconds;
+        let has_long_shutdowns =
+            self.pods_of(name).await?.iter().any(|pod| grace(pod) > Some(USUAL_GRACE_SECONDS));
         for experiment in self.list(&self.experiments()).await? {
             let labels = experiment.metadata.labels.as_ref();
             let is_ours = labels.is_some_and(|labels| labels.contains_key(MADE_BY));
@@ -205,7 +211,31 @@ impl Cluster {
                     self.namespace
                 );
             }
+            if has_long_shutdowns {
+                self.shorten_shutdowns(name).await?;
+            }
             sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// A Chain's `gracePeriod` protects data, which is deleted with its testnet. An interrupted run has to end within
+    /// seconds. Only pods that are being deleted already are touched.
+    async fn shorten_shutdowns(&self, testnet: &str) -> Result<()> {
+        for Pod { metadata, .. } in self.pods_of(testnet).await? {
+            let is_slow = metadata.deletion_grace_period_seconds > Some(USUAL_GRACE_SECONDS);
+            let Some(name) = metadata.name.filter(|_| is_slow) else { continue };
+            let params = DeleteParams {
+                grace_period_seconds: Some(LAST_GRACE_SECONDS),
+                preconditions: Some(Preconditions { uid: metadata.uid, ..Preconditions::default() }),
+                ..DeleteParams::default()
+            };
+            match self.pods().delete(&name, &params).await {
+                Ok(_) => {}
+                // It is gone or replaced, or this user may not delete pods and has to wait.
+                Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404 | 409) => {}
+                Err(error) => return Err(self.explain(error, "cannot delete a pod")),
+            }
         }
         Ok(())
     }
@@ -275,7 +305,7 @@ impl Cluster {
             self.pods().get(&name).await.map_err(|error| self.explain(error, "cannot read the pod"))?;
         let deleted = self.pods().delete(&name, &DeleteParams::default()).await;
         deleted.map_err(|error| self.explain(error, "cannot delete the pod"))?;
-        let deadline = Instant::now() + BACK_DEADLINE;
+        let deadline = Instant::now() + BACK_DEADLINE + spec.extra_shutdown_time();
         loop {
             let now = self.pods().get_opt(&name).await?;
             let is_new = |pod: &Pod| pod.metadata.uid != before.metadata.uid;

@@ -13,10 +13,10 @@ use netsplit_host::{
 };
 use netsplit_proto::control::DownRequest;
 
-use super::client;
+use super::{client, launch};
 use crate::problem;
 
-/// Longest wait for a supervisor to stop its nodes in order.
+/// Longest wait for a supervisor to stop its nodes, apart from sidecars and a longer `gracePeriod`.
 const STOP_DEADLINE: Duration = Duration::from_secs(30);
 /// And for nodes whose supervisor was killed: the kernel ends them at once, one after the other.
 const LAST_WRITES: Duration = Duration::from_secs(5);
@@ -69,7 +69,9 @@ pub async fn end(dir: &TestnetDir) -> Result<()> {
             _ => {}
         }
     }
-    let deadline = Instant::now() + STOP_DEADLINE;
+    // A testnet whose spec cannot be read has to be stopped all the same.
+    let extra = launch::kept_spec(dir).map(|spec| spec.extra_shutdown_time()).unwrap_or_default();
+    let deadline = Instant::now() + STOP_DEADLINE + extra;
     // Its namespaces and nodes end with the supervisor, however it ended. Then its lock is free.
     while !lock::is_free(&dir.lock_file())? {
         if Instant::now() >= deadline {
