@@ -52,6 +52,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         missing.code == Some(exit::USAGE) && missing.stderr.contains("there is no program"),
         "{missing:#?}"
     );
+    assert!(missing.stderr.contains("e.yaml:4: Experiment/e: spec.faults[0].to.program: "), "{missing:#?}");
 
     script(&lab, "old", &format!("{node} # built anew"));
     for faults in ["", "{at: 0, upgrade: [v-0], to: {program: ./new}}"] {

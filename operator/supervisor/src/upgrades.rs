@@ -25,8 +25,8 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
             |name: &String| upgrade.iter().all(|node| is_own_file(&plan, &plan.nodes[*node], name));
         if let Some(name) = to.program.as_mut().filter(|name| !is_given(name)) {
             let program = Program::named(name, experiment.folder.as_deref(), "Experiment");
-            let found = programs::find(&program, &config)
-                .with_context(|| format!("fault `{}` cannot upgrade", fault.id))?;
+            let found = programs::find(&program, &config);
+            let found = found.with_context(|| cannot_upgrade(experiment, &fault.id, name))?;
             found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?.clone_into(name);
         }
         if let Some(live) = &mut fault.live {
@@ -34,4 +34,13 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         }
     }
     Ok(valid)
+}
+
+/// Names the file and line, or the option, that has asked for this program.
+fn cannot_upgrade(experiment: &Experiment, fault: &str, program: &str) -> String {
+    let written = experiment.upgrades().find(|(_, to)| to.program.as_deref() == Some(program));
+    let path =
+        written.map_or_else(|| "spec.faults".to_owned(), |(n, _)| format!("spec.faults[{n}].to.program"));
+    let document = format!("Experiment/{}", experiment.name);
+    experiment.origin.problem(&document, &path, format!("fault `{fault}` cannot upgrade")).to_string()
 }
