@@ -11,6 +11,7 @@ use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
 use crate::{
     Session,
+    attacks::Attacks,
     audit::Auditor,
     cost::Meter,
     download::Trial,
@@ -68,6 +69,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(crate::load_script::UnderLoadScript),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
+        Box::new(Attacks::default()),
         Box::new(Aim::new(session, valid)),
         Box::new(Tree::default()),
         Box::new(Meter::default()),

@@ -8,6 +8,7 @@
 //! experiment through its own [`experiment::Journal`].
 
 mod actions;
+mod attacks;
 mod audit;
 pub mod changes;
 mod checks;

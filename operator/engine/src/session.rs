@@ -362,7 +362,7 @@ impl Session {
         let statuses: BTreeMap<_, _> = state.nodes.iter().map(|status| (&status.name, status)).collect();
         let mut crashes = self.faults.crashes(owner);
         let by_hand = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
-        for ((seen, view), planned) in observed.nodes.iter_mut().zip(views).zip(&self.plan.nodes) {
+        for (seen, planned) in observed.nodes.iter_mut().zip(&self.plan.nodes) {
             if let Some(status) = statuses.get(&seen.name) {
                 let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });
                 seen.ending = has_ended.then(|| status.state.to_string());
@@ -372,7 +372,8 @@ impl Session {
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
             seen.conduct = match planned.role {
-                _ if !planned.is_honest() => ConductObserved::Byzantine(view.attack_acts),
+                // A collector counts the acts.
+                _ if !planned.is_honest() => ConductObserved::Byzantine(0),
                 Role::Light => ConductObserved::Light,
                 _ => ConductObserved::Honest,
             };

@@ -195,7 +195,7 @@ impl State {
                 None => {}
                 Some(0) => invalid.push(Problem::new(
                     Reason::AttackNotSeen,
-                    format!("{} is Byzantine, but has not attacked", node.name),
+                    format!("{} is Byzantine, but has not attacked during the run", node.name),
                 )),
                 Some(acts) => {
                     log.note(TimelineKind::Note, format!("{} has attacked {acts} times", node.name));

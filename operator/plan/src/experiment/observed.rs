@@ -142,7 +142,7 @@ pub enum ConductObserved {
     Honest,
     /// Honest, and computes no state.
     Light,
-    /// With the acts of its attack so far.
+    /// With the acts of its attack during this run. An operator that takes the run over counts from zero again.
     Byzantine(u64),
 }
 

@@ -1,0 +1,69 @@
+//! Counts what Byzantine nodes do during a run. Their own counters begin with their processes, which may be much older.
+
+use std::collections::BTreeMap;
+
+use netsplit_observe::NodeView;
+use netsplit_plan::experiment::{ConductObserved, Observed, State};
+
+use crate::collectors::{Collector, Look};
+
+/// By the name of the node.
+#[derive(Default)]
+pub(crate) struct Attacks(BTreeMap<String, Counter>);
+
+impl Collector for Attacks {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        for (view, seen) in look.views.iter().zip(&mut observed.nodes) {
+            if let ConductObserved::Byzantine(acts) = &mut seen.conduct {
+                *acts = self.0.entry(view.name.clone()).or_default().see(view, state.started_ms());
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+struct Counter {
+    /// The node's count in its newest answer during the run.
+    last: Option<u64>,
+    in_run: u64,
+}
+
+impl Counter {
+    /// Returns the acts since the node's first answer to a request that was made during the run.
+    fn see(&mut self, view: &NodeView, started_ms: u64) -> u64 {
+        if view.answered_at_ms.is_some_and(|at_ms| at_ms >= started_ms)
+            && let Some(before) = self.last.replace(view.attack_acts)
+        {
+            // A lower count comes from a new process, which began at zero.
+            self.in_run += view.attack_acts.checked_sub(before).unwrap_or(view.attack_acts);
+        }
+        self.in_run
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The count of a run that began at 1,000 ms, after answers with these times and counts.
+    fn counted(answers: &[(Option<u64>, u64)]) -> u64 {
+        let mut counter = Counter::default();
+        for &(answered_at_ms, attack_acts) in answers {
+            counter.see(&NodeView { answered_at_ms, attack_acts, ..NodeView::default() }, 1_000);
+        }
+        counter.in_run
+    }
+
+    #[test]
+    fn acts_from_before_the_run_do_not_count() {
+        assert_eq!(counted(&[(Some(1_200), 40), (Some(1_700), 40)]), 0);
+        assert_eq!(counted(&[(Some(700), 30), (Some(1_200), 40)]), 0, "they may precede the start");
+        assert_eq!(counted(&[(None, 0), (Some(1_200), 40)]), 0, "a new operator has no answer at first");
+        assert_eq!(counted(&[(Some(1_200), 40), (Some(1_700), 43), (Some(1_700), 43)]), 3);
+    }
+
+    #[test]
+    fn the_acts_of_a_restarted_node_are_added() {
+        assert_eq!(counted(&[(Some(1_200), 40), (Some(1_700), 43), (Some(4_000), 2)]), 5);
+    }
+}
