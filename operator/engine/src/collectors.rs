@@ -159,6 +159,9 @@ impl Collector for HonestPeers {
                 wanted.extend(of.iter().map(|node| &look.valid.nodes[*node]));
             }
         }
+        if !wanted.is_empty() && observed.spoiled.is_none() {
+            observed.spoiled = honest_peer::shared_identity(&look.views);
+        }
         // At the end of a run, a node that attackers have isolated need not catch up.
         if state.wants_audit() && look.session.plan.nodes.iter().any(|node| !node.is_honest()) {
             wanted.extend(&look.valid.nodes);

@@ -1,7 +1,12 @@
 //! Whether a node has an honest peer that it has chosen itself.
 
+use std::collections::BTreeMap;
+
 use netsplit_observe::NodeView;
-use netsplit_plan::PlannedNode;
+use netsplit_plan::{
+    PlannedNode,
+    experiment::{Problem, Reason},
+};
 
 use crate::{Session, faults::Fault};
 
@@ -21,6 +26,20 @@ pub(crate) fn has_one(session: &Session, view: &NodeView, mute: &[String]) -> bo
         return view.neighbours.iter().any(is_honest);
     }
     view.dialled.iter().filter_map(|peer| session.identities.name_of(peer)).any(is_honest)
+}
+
+/// If two nodes report one identity, a node that lists itself cannot be told from one that lists the other.
+pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
+    let mut owners = BTreeMap::new();
+    views.iter().filter(|view| !view.identity.is_empty()).find_map(|view| {
+        let first = owners.insert(&view.identity, &view.name)?;
+        let text = format!(
+            "{first} and {} both report the identity `{}`, so `honestPeer` cannot tell who a peer is: \
+             `identity` must give each node a name of its own",
+            view.name, view.identity
+        );
+        Some(Problem::new(Reason::AnswerUnusable, text))
+    })
 }
 
 /// A peer that hangs, or is behind a cut in either direction, is none, though its session takes seconds to time
@@ -44,6 +63,22 @@ mod tests {
     use netsplit_spec::NodeFault;
 
     use super::*;
+
+    #[test]
+    fn two_nodes_with_one_identity_are_named() {
+        let shared = |identities: [&str; 3]| {
+            let view = |(name, identity): (&str, &str)| NodeView {
+                name: name.to_owned(),
+                identity: identity.to_owned(),
+                ..NodeView::default()
+            };
+            let views: Vec<NodeView> = ["a", "b", "c"].into_iter().zip(identities).map(view).collect();
+            shared_identity(&views).map(|problem| problem.text)
+        };
+        assert_eq!(shared(["x", "y", "z"]), None);
+        assert_eq!(shared(["", "", "z"]), None, "two of them have not answered");
+        assert!(shared(["x", "y", "x"]).unwrap().starts_with("a and c both report the identity `x`"));
+    }
 
     #[test]
     fn a_peer_that_is_cut_off_or_hangs_counts_again_after_the_heal() {

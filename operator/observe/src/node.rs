@@ -49,7 +49,7 @@ pub struct NodeView {
     /// When that became final, Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_final_at_ms: Option<u64>,
-    /// Neighbours that it is connected to, by its last status.
+    /// Neighbours that it is connected to, by its last status. It is never its own neighbour.
     pub peers: u32,
     /// Their names.
     #[serde(skip)]
@@ -353,16 +353,18 @@ impl Node {
         }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
-        view.identity = state.identity;
         view.clock = state.time_ms.map(|reported_ms| ToldTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
         view.height = state.height;
         view.told_final_height = state.final_height;
-        view.dialled = state.dialled.into();
+        // Some APIs list all members of a cluster, and a node may have dialled its own address.
+        let is_other = |peer: &String| *peer != view.name && *peer != state.identity;
+        let connected = state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name);
+        view.neighbours = connected.filter(is_other).collect();
+        view.dialled = state.dialled.into_iter().filter(is_other).collect();
+        view.identity = state.identity;
         view.attack_acts = state.attack_acts;
         view.consensus = Arc::new(state.consensus);
-        view.neighbours =
-            state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name).collect();
         view.peers = view.neighbours.len() as u32;
         view.catching_up = state.catching_up;
         view.mempool = state.mempool;
@@ -408,7 +410,26 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_chains::PeerState;
+
     use super::*;
+
+    #[test]
+    fn a_node_is_not_its_own_peer() {
+        let node = Node::new("a", 16);
+        let peer =
+            |name: &str| PeerState { name: name.to_owned(), connected: true, last_error: String::new() };
+        let state = NodeState {
+            identity: "key-a".to_owned(),
+            peers: ["a", "key-a", "b"].map(peer).into(),
+            dialled: ["key-a", "key-b"].map(str::to_owned).into(),
+            ..NodeState::default()
+        };
+        node.status(state, 0, 0);
+        let view = node.view();
+        assert_eq!((view.peers, view.neighbours.join(" ")), (1, "b".to_owned()));
+        assert_eq!(view.dialled.join(" "), "key-b");
+    }
 
     #[test]
     fn a_node_is_not_watched_while_blocks_without_a_time_arrive_late() {

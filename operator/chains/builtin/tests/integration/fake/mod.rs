@@ -331,7 +331,7 @@ impl Node for Api {
             final_id: inner.blocks.last().map_or_else(Bytes::new, |b| Bytes::copy_from_slice(&b.id)),
             first_height: inner.first_height,
             peers: vec![
-                Peer { name: "a".to_owned(), classes: vec!["consensus".to_owned()], ..Peer::default() },
+                Peer { name: "other".to_owned(), classes: vec!["consensus".to_owned()], ..Peer::default() },
                 Peer { name: "b".to_owned(), last_error: "refused".to_owned(), ..Peer::default() },
             ],
             mempool: Some(Mempool { count: inner.waiting.len() as u64, bytes: 0 }),
