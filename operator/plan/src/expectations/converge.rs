@@ -141,6 +141,10 @@ impl Converge {
         let is_met = self.seen.agreed > self.target && record.honest().all(|(_, node)| node.is_watched());
         let (slowest, took_ms) =
             self.took_ms.iter().max_by_key(|(_, took_ms)| **took_ms).filter(|_| is_met)?;
+        if all.len() < 2 {
+            let detail = "the testnet has one honest node, which can only agree with itself: add another";
+            return Some(Ruling::invalid(Reason::BlocksNotCompared, detail));
+        }
         let converged_ms = self.pauses.window(*slowest, healed_ms, *took_ms).to_ms;
         let origin = self.pauses.origin(*slowest, Span::new(healed_ms, converged_ms));
         let detail = self.agreement(&format!("{} after {origin}", seconds(*took_ms)));

@@ -138,6 +138,19 @@ fn converge_needs_a_new_block_that_all_have_in_time() {
 }
 
 #[test]
+fn converge_needs_two_honest_nodes() {
+    let World { edit: converge, .. } = converges_at(11_000);
+    let alone = edited(move |now, observed| {
+        converge(now, observed);
+        for node in &mut observed.nodes[1..] {
+            node.conduct = ConductObserved::Byzantine(1);
+        }
+    });
+    let result = said(alone, CONVERGE);
+    assert!(result.starts_with("Invalid BlocksNotCompared: the testnet has one honest node"), "{result}");
+}
+
+#[test]
 fn converge_needs_every_honest_node() {
     let is_there = |node, now| node != 4 || now < 8_000;
     let unwatched = World { following: Box::new(is_there), ..converges_at(11_000) };
