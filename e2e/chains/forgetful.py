@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """A chain of one node that takes transactions. Its block ids do not cover them, so only `durability` shows its defect.
 
-After a restart it has lost a transaction of an old block, or has put one into a second block.
+After a restart it has lost a transaction of an old block, or has put one into a second block. The lost one was alone in
+its block: the final audit takes an empty block for a pruned one, but would report any other change as a fork.
 """
 
 import json
@@ -19,7 +20,7 @@ waiting: list[str] = []
 
 filled = [block for block in blocks if block]
 if filled and defect == "lose":
-    filled[-3].pop()
+    [block for block in filled if len(block) == 1][-3].pop()
 if filled and defect == "repeat":
     waiting.append(filled[-3][0])
 
@@ -46,7 +47,9 @@ ThreadingTCPServer.allow_reuse_address = True
 threading.Thread(target=ThreadingTCPServer((bind, 26601), Api).serve_forever, daemon=True).start()
 while True:
     time.sleep(0.1)
-    block = [waiting.pop(0) for _ in range(len(waiting))]
+    # Every second block takes at most one transaction, so that there is always one to lose.
+    count = min(len(waiting), 1) if len(blocks) % 2 else len(waiting)
+    block = [waiting.pop(0) for _ in range(count)]
     store.with_suffix(".new").write_text(json.dumps([*blocks, block]))
     store.with_suffix(".new").replace(store)
     blocks.append(block)

@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use netsplit_chains::ReplacedBlock;
 use netsplit_plan::{
     PlannedNode,
     experiment::{Audited, Replaced, limits::HISTORY_MS},
@@ -27,14 +26,15 @@ const READ_ATTEMPTS: u32 = 3;
 pub(crate) struct Auditor(mpsc::Receiver<Vec<Audited>>);
 
 impl Auditor {
-    pub fn start(session: &Arc<Session>) -> Self {
+    /// `with_states`: the states after the older blocks are compared, too.
+    pub fn start(session: &Arc<Session>, with_states: bool) -> Self {
         let (tell, told) = mpsc::channel(1);
         let session = Arc::clone(session);
         tokio::spawn(async move {
             let mut histories = vec![History::Unread; session.plan.nodes.len()];
             loop {
                 let answers = tokio::select! {
-                    answers = audit(&session, &mut histories) => answers,
+                    answers = audit(&session, &mut histories, with_states) => answers,
                     () = tell.closed() => return,
                 };
                 if tell.send(answers).await.is_err() {
@@ -60,9 +60,10 @@ enum History {
 }
 
 /// A node that does not answer is left out. `histories` is by node.
-async fn audit(session: &Session, histories: &mut [History]) -> Vec<Audited> {
+async fn audit(session: &Session, histories: &mut [History], with_states: bool) -> Vec<Audited> {
     let honest = session.plan.nodes.iter().zip(histories).filter(|(node, _)| node.is_honest());
-    join_all(honest.map(|(node, history)| ask(session, node, history))).await.into_iter().flatten().collect()
+    let answers = honest.map(|(node, history)| ask(session, node, history, with_states));
+    join_all(answers).await.into_iter().flatten().collect()
 }
 
 async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(
@@ -77,21 +78,24 @@ async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(
     attempt().await
 }
 
-async fn read_history(session: &Session, node: &PlannedNode) -> Option<History> {
+async fn read_history(session: &Session, node: &PlannedNode, with_states: bool) -> Option<History> {
     let streamed_height = session.observer()?.node(node.index)?.final_height;
-    let search = with_retries(|| session.clients[node.index].replaced_block(streamed_height));
+    let search = with_retries(|| session.clients[node.index].replaced_block(streamed_height, with_states));
     let found = timeout(Duration::from_millis(HISTORY_MS), search).await.ok()?;
     let found = found
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "cannot read its blocks again"))
         .ok()?;
-    let told =
-        |ReplacedBlock { height, was, is }| Replaced { height, was: was.to_string(), is: is.to_string() };
-    Some(History::Read(found.map(told)))
+    Some(History::Read(found))
 }
 
-async fn ask(session: &Session, node: &PlannedNode, history: &mut History) -> Option<Audited> {
+async fn ask(
+    session: &Session,
+    node: &PlannedNode,
+    history: &mut History,
+    with_states: bool,
+) -> Option<Audited> {
     if matches!(history, History::Unread) {
-        *history = read_history(session, node).await?;
+        *history = read_history(session, node, with_states).await?;
     }
     let History::Read(replaced) = history else { return None };
     let state = timeout(ANSWER_WITHIN, session.clients[node.index].status()).await.ok()?;

@@ -234,7 +234,10 @@ struct Audit(Option<Auditor>);
 impl Collector for Audit {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
         if state.wants_audit() {
-            observed.audit = self.0.get_or_insert_with(|| Auditor::start(look.session)).answers();
+            // Only `validity` says that the chain's states can be compared.
+            let with_states = look.valid.expect.contains(&ValidExpectation::Validity);
+            observed.audit =
+                self.0.get_or_insert_with(|| Auditor::start(look.session, with_states)).answers();
         } else {
             // Answers from the baseline say nothing about the end.
             self.0 = None;

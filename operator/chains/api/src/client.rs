@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
+use netsplit_plan::experiment::Replaced;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream to a node.
@@ -48,19 +49,12 @@ pub trait ChainClient: Send + Sync {
         Ok(self.blocks(query).await?.map_ok(|block| block.height).boxed())
     }
 
-    /// Reads the final blocks up to this height again, and finds the lowest that is not what a stream has shown.
+    /// Reads the final blocks up to this height again, and finds the lowest with a field that is not what a stream
+    /// has shown. Data that the node has pruned is no difference, and states are compared only `with_states`.
     /// A chain whose ids are known to cover all blocks before them needs no such search.
-    async fn replaced_block(&self, _up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
+    async fn replaced_block(&self, _up_to: u64, _with_states: bool) -> Result<Option<Replaced>, ClientError> {
         Ok(None)
     }
-}
-
-/// A final block of a node, and the one that the node has at that height now.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplacedBlock {
-    pub height: u64,
-    pub was: Id,
-    pub is: Id,
 }
 
 /// A 32-byte hash that names a block or a transaction.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, HeightStream,
-    Id, Io, MinedBlock, Network, NodeState, PeerState, ReplacedBlock, StartAt,
+    Id, Io, MinedBlock, Network, NodeState, PeerState, StartAt,
 };
 pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
 pub use inspect::Inspector;

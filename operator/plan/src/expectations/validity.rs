@@ -8,6 +8,9 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = seen.conflict() {
         return Some(Ruling::broken(Reason::StatesDiffer, states_text(conflict, record.nodes)));
     }
+    if let Some(problem) = record.closing.rewritten.as_ref().filter(|it| it.reason == Reason::StatesDiffer) {
+        return Some(Ruling::broken(Reason::StatesDiffer, problem.text.clone()));
+    }
     record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
             let detail = format!("{compared} states compared, to height {}", record.nodes.height);

@@ -7,7 +7,7 @@ use super::{
     agreement::Agreement,
     limits::{CLOSING_FINALITIES, CLOSING_MS, HISTORY_MS, REPORT_GRACE_MS},
     nodes::Nodes,
-    observed::{Audited, Replaced},
+    observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
     record::Record,
 };
@@ -27,6 +27,9 @@ pub(crate) struct Closing {
     waited_ms: u64,
     /// By node, its final height in the newest audit if it has answered; empty before the first audit.
     audited: Vec<Option<u64>>,
+    /// The first final block that has kept its id, while another of its fields has changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewritten: Option<Problem>,
 }
 
 impl Closing {
@@ -79,8 +82,11 @@ impl Closing {
             if let Some(Audited { final_height, final_id: Some(id), streamed_id, .. }) = answer {
                 agreement.audit(index, *final_height, id, streamed_id.as_deref());
             }
-            if let Some(Replaced { height, was, is }) = answer.and_then(|answer| answer.replaced.as_ref()) {
-                agreement.audit(index, *height, is, Some(was));
+            if let Some(replaced) = answer.and_then(|answer| answer.replaced.as_ref()) {
+                match rewrite(&node.name, replaced) {
+                    None => agreement.audit(index, replaced.height, &replaced.is, Some(&replaced.was)),
+                    Some(problem) => self.rewritten = self.rewritten.take().or(Some(problem)),
+                }
             }
             if is_closing {
                 self.audited.push(answer.map(|answer| answer.final_height));
@@ -115,6 +121,20 @@ impl Closing {
         let text = format!("block {} was final, but no node has more than {highest} now", self.final_height);
         Some(Problem::new(Reason::FinalBlocksLost, text))
     }
+}
+
+/// `None` for another id, which makes it another block: that is a fork like any other.
+fn rewrite(node: &str, Replaced { height, field, was, is }: &Replaced) -> Option<Problem> {
+    let (reason, name) = match field {
+        BlockField::Id => return None,
+        BlockField::Parent => (Reason::Fork, "parent"),
+        BlockField::Transactions => (Reason::Fork, "transactions"),
+        BlockField::Count => (Reason::Fork, "count"),
+        BlockField::State => (Reason::StatesDiffer, "state"),
+    };
+    let text =
+        format!("{node} has changed its final block {height}: `block.{name}` was {was}, and is now {is}");
+    Some(Problem::new(reason, text))
 }
 
 #[cfg(test)]

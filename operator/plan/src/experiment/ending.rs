@@ -103,7 +103,7 @@ impl State {
         let depth = u64::from(self.finality.depth);
         let made =
             Span::new(log.now_ms.saturating_sub(CLOSING_FINALITIES * depth * self.block_time_ms), log.now_ms);
-        let is_mined_fork = depth > 0 && conflict.reason == Reason::Fork;
+        let is_mined_fork = depth > 0 && self.agreement.conflict().is_some();
         if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
             let text = format!("{overload}; {}", conflict.text);
             if let Some(failed) = self.ending.as_mut().filter(|ending| ending.phase == Phase::Failed) {
@@ -149,12 +149,14 @@ impl State {
         Problem::new(Reason::NodeExited, text)
     }
 
-    /// Two nodes with different blocks, or with different states.
+    /// Two nodes with different blocks or different states, or one that has changed a final block.
     fn conflict(&self) -> Option<Problem> {
         if let Some(fork) = self.agreement.conflict() {
             return Some(Problem::new(Reason::Fork, format!("fork: {}", fork_text(fork, &self.nodes))));
         }
-        let conflict = self.validity.as_ref().and_then(Validity::conflict)?;
+        let Some(conflict) = self.validity.as_ref().and_then(Validity::conflict) else {
+            return self.closing.rewritten.clone();
+        };
         let text = format!("different states: {}", states_text(conflict, &self.nodes));
         Some(Problem::new(Reason::StatesDiffer, text))
     }

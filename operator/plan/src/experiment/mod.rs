@@ -67,8 +67,9 @@ pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Accepted, Audited, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved, FinalBlock,
-    Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
+    Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved,
+    FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced,
+    SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};

@@ -198,17 +198,28 @@ pub struct Audited {
     pub final_id: Option<String>,
     /// Another block that streams have shown at that height, also before the run.
     pub streamed_id: Option<String>,
-    /// The lowest of its older final blocks that is another one now.
+    /// The lowest of its older final blocks that has changed.
     #[serde(default)]
     pub replaced: Option<Replaced>,
 }
 
-/// The ids that one node has reported for one final height.
+/// The two values that one node has reported for a field of its final block at one height.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replaced {
     pub height: u64,
+    pub field: BlockField,
     pub was: String,
     pub is: String,
+}
+
+/// The fields of `block` in a Chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BlockField {
+    Id,
+    Parent,
+    Transactions,
+    Count,
+    State,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

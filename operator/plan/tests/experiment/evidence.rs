@@ -1,8 +1,8 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
 use netsplit_plan::experiment::{
-    Accepted, Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome, Phase, Reason,
-    Replaced, Verdict,
+    Accepted, BlockField, Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome,
+    Phase, Reason, Replaced, Verdict,
 };
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
@@ -45,15 +45,38 @@ fn the_closing_audit_finds_what_no_stream_shows() {
     ends(&verdict(lower, "expect: [progress]"), Phase::Failed, &Reason::FinalBlocksLost, "more than 12 now");
 }
 
-#[test]
-fn an_old_final_block_that_a_node_has_replaced_is_a_fork() {
-    let replace = |_, observed: &mut Observed| {
+/// The audit finds that the first node has changed this field of an old block.
+fn replacing(field: BlockField) -> World {
+    let replace = move |_, observed: &mut Observed| {
         for answer in observed.audit.iter_mut().flatten().take(1) {
-            answer.replaced = Some(Replaced { height: 0, was: "old".to_owned(), is: "new".to_owned() });
+            answer.replaced =
+                Some(Replaced { height: 0, field, was: "old".to_owned(), is: "new".to_owned() });
         }
     };
-    let verdict = verdict(World { edit: Box::new(replace), ..World::default() }, "expect: [progress]");
+    World { edit: Box::new(replace), ..World::default() }
+}
+
+#[test]
+fn an_old_final_block_that_a_node_has_replaced_is_a_fork() {
+    let verdict = verdict(replacing(BlockField::Id), "expect: [progress]");
     ends(&verdict, Phase::Failed, &Reason::Fork, "old was final, and then");
+}
+
+#[test]
+fn a_final_block_that_keeps_its_id_and_changes_another_field_fails_the_run() {
+    for (field, name, expect, reason) in [
+        (BlockField::Parent, "parent", "agreement", Reason::Fork),
+        (BlockField::Transactions, "transactions", "agreement", Reason::Fork),
+        (BlockField::Count, "count", "agreement", Reason::Fork),
+        (BlockField::State, "state", "validity", Reason::StatesDiffer),
+    ] {
+        let verdict = verdict(replacing(field), &format!("expect: [{expect}]"));
+        let text =
+            format!("validator-0 has changed its final block 0: `block.{name}` was old, and is now new");
+        ends(&verdict, Phase::Failed, &reason, &text);
+        assert_eq!(verdict.expectations[0].outcome, Outcome::Failed);
+    }
+    assert_eq!(verdict(replacing(BlockField::Parent), "expect: [progress]").phase, Phase::Failed);
 }
 
 #[test]

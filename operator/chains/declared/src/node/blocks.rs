@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use minijinja::Value;
 use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt};
 
-use super::{Node, With, values};
+use super::{Node, With, history::Transactions, values};
 
 /// The most blocks above the final one that are read.
 const MAX_UNFINAL: u64 = 256;
@@ -25,6 +25,8 @@ pub(super) struct Block {
     pub seen: BlockSeen,
     /// `None` for the first block, and for a chain that does not tell.
     pub parent: Option<Id>,
+    /// `None` if their list was not read.
+    pub transactions: Option<Transactions>,
 }
 
 impl Node {
@@ -71,9 +73,11 @@ impl Node {
             count = Some(self.read(counted, with, values::number).await?.0);
         }
         let needs_list = count.is_none_or(|count| count > 0 && query.transaction_ids);
+        let mut listed = None;
         if let Some(transactions) = expressions.transactions.as_ref().filter(|_| needs_list) {
             let (ids, _) = self.read(transactions, with, values::ids).await?;
             count = Some(ids.len() as u64);
+            listed = Some(Transactions::of(&ids));
             seen.transaction_ids = if query.transaction_ids { ids } else { Vec::new() };
         }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
@@ -84,7 +88,7 @@ impl Node {
             Some(parent) => Some(self.read(parent, with, values::id).await?.0),
             None => None,
         };
-        Ok(Block { seen, parent })
+        Ok(Block { seen, parent, transactions: listed })
     }
 
     /// A block that is not the parent of the one above it, twice the same id, or the like.

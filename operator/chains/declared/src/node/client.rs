@@ -11,9 +11,9 @@ use std::{
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_chains::{
-    BlockStream, BlocksQuery, ChainClient, ClientError, HeightStream, NodeState, PeerState, ReplacedBlock,
-    StartAt,
+    BlockStream, BlocksQuery, ChainClient, ClientError, HeightStream, NodeState, PeerState, StartAt,
 };
+use netsplit_plan::experiment::Replaced;
 use netsplit_spec::declaration::FinalityRule;
 use tokio::time::{Instant, sleep};
 
@@ -21,7 +21,7 @@ use super::{
     Node, With,
     blocks::{BARE, Branches, Heights},
     follower::{self, Follower, Memory},
-    values,
+    history, values,
 };
 use crate::locked;
 
@@ -214,7 +214,7 @@ impl ChainClient for Client {
         follower::final_heights(Arc::clone(&self.0)).await
     }
 
-    async fn replaced_block(&self, up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
-        follower::replaced_block(&self.0, up_to).await
+    async fn replaced_block(&self, up_to: u64, with_states: bool) -> Result<Option<Replaced>, ClientError> {
+        history::replaced_block(&self.0, up_to, with_states).await
     }
 }

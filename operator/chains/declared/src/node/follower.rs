@@ -7,13 +7,14 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, HeightStream, Id, ReplacedBlock};
+use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, HeightStream, Id};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     READ_LIMIT,
     blocks::{BARE, Block, Heights},
     client::{Inner, PATIENCE},
+    history::Fields,
 };
 use crate::locked;
 
@@ -34,34 +35,10 @@ const REMEMBERED: usize = 4_096;
 /// What outlasts a stream, and so a restart of the node.
 #[derive(Default)]
 pub(super) struct Memory {
-    /// Of the newest final blocks that were read, by height.
-    ids: BTreeMap<u64, Id>,
+    /// The newest final blocks that were read, by height.
+    pub blocks: BTreeMap<u64, Fields>,
     /// Since when the node tells its height, but does not show a final block below it.
     pub withholds_since: Option<Instant>,
-}
-
-/// See [`ChainClient::replaced_block`](netsplit_chains::ChainClient::replaced_block). A node may have pruned old
-/// blocks, so one that it no longer shows is left out.
-pub(super) async fn replaced_block(client: &Inner, up_to: u64) -> Result<Option<ReplacedBlock>, ClientError> {
-    let up_to = up_to.min(client.node.heights().await?.last_final);
-    let known: Vec<(u64, Id)> =
-        locked(&client.memory).ids.range(..=up_to).map(|(height, id)| (*height, *id)).collect();
-    let read = |(height, was)| async move {
-        match client.node.block(height, BARE).await {
-            Ok(Block { seen, .. }) => {
-                Ok((seen.id != was).then_some(ReplacedBlock { height, was, is: seen.id }))
-            }
-            Err(error @ ClientError::Unreachable { .. }) => Err(error),
-            Err(_) => Ok(None),
-        }
-    };
-    let mut blocks = stream::iter(known).map(read).buffered(AT_ONCE);
-    while let Some(block) = blocks.try_next().await? {
-        if block.is_some() {
-            return Ok(block);
-        }
-    }
-    Ok(None)
 }
 
 /// One request a poll, however many blocks the node makes.
@@ -190,13 +167,13 @@ impl Follower {
     }
 
     fn id_at(&self, height: u64) -> Option<Id> {
-        locked(&self.client.memory).ids.get(&height).copied()
+        locked(&self.client.memory).blocks.get(&height)?.id
     }
 
-    async fn take(&mut self, Block { seen, parent }: Block) -> Result<(), ClientError> {
-        let height = seen.height;
+    async fn take(&mut self, block: Block) -> Result<(), ClientError> {
+        let (height, parent) = (block.seen.height, block.parent);
         let below = height - 1;
-        if self.id_at(below) == Some(seen.id) {
+        if self.id_at(below) == Some(block.seen.id) {
             let what = format!("blocks {below} and {height} have the same id, so it names no block");
             return Err(self.client.node.inconsistent("block.id", what));
         }
@@ -209,7 +186,7 @@ impl Follower {
         }
         self.next = height + 1;
         self.last_read = Some((height, Instant::now()));
-        self.pass_on(seen);
+        self.pass_on(block);
         Ok(())
     }
 
@@ -218,20 +195,23 @@ impl Follower {
         let Some(known) = self.id_at(height) else { return Ok(()) };
         let node = &self.client.node;
         if node.block(height, BARE).await?.seen.id != known {
-            let Block { seen, .. } = node.block(height, self.query).await?;
-            self.pass_on(seen);
+            let block = node.block(height, self.query).await?;
+            self.pass_on(block);
         }
         self.last_read = Some((height, Instant::now()));
         Ok(())
     }
 
-    fn pass_on(&mut self, block: BlockSeen) {
-        let ids = &mut locked(&self.client.memory).ids;
-        ids.insert(block.height, block.id);
-        if ids.len() > REMEMBERED {
-            ids.pop_first();
+    fn pass_on(&mut self, block: Block) {
+        // A stream without states is a second look at known blocks, and must not replace what the audit compares with.
+        if self.query.state_roots || self.id_at(block.seen.height) != Some(block.seen.id) {
+            let blocks = &mut locked(&self.client.memory).blocks;
+            blocks.insert(block.seen.height, Fields::of(&block));
+            if blocks.len() > REMEMBERED {
+                blocks.pop_first();
+            }
         }
-        self.read.push_back(block);
+        self.read.push_back(block.seen);
     }
 
     /// A block that loses may be gone before the next status.

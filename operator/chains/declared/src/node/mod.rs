@@ -3,6 +3,7 @@
 mod blocks;
 mod client;
 mod follower;
+mod history;
 mod http;
 mod inspect;
 mod values;

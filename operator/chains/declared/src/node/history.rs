@@ -1,0 +1,203 @@
+//! What a node has shown of its final blocks, and the audit that reads them again.
+
+use std::sync::Arc;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use minijinja::Value;
+use netsplit_chains::{ClientError, Id};
+use netsplit_plan::experiment::{BlockField, Replaced};
+
+use super::{Node, With, blocks::Block, client::Inner, shorten, values};
+use crate::{language::Expression, locked};
+
+/// Blocks that are requested at the same time.
+const AT_ONCE: usize = 4;
+
+/// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not show it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Fields {
+    pub id: Option<Id>,
+    parent: Option<Id>,
+    count: Option<u64>,
+    transactions: Option<Transactions>,
+    state: Option<Arc<str>>,
+}
+
+/// Stands for a list of transactions, since thousands of those lists would take too much memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Transactions {
+    count: usize,
+    digest: Id,
+}
+
+impl Transactions {
+    pub fn of(ids: &[Id]) -> Self {
+        let mut hasher = blake3::Hasher::new();
+        for id in ids {
+            hasher.update(&id.0);
+        }
+        Self { count: ids.len(), digest: Id(hasher.finalize().into()) }
+    }
+}
+
+impl std::fmt::Display for Transactions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "a list of {} (digest {})", self.count, hex::encode(&self.digest.0[..4]))
+    }
+}
+
+impl Fields {
+    pub fn of(block: &Block) -> Self {
+        Self {
+            id: Some(block.seen.id),
+            parent: block.parent,
+            count: Some(block.seen.transactions.into()),
+            transactions: block.transactions,
+            state: block.seen.state_root.clone(),
+        }
+    }
+
+    /// The first field that has another value `now`. A node that prunes the bodies of blocks may show a block without
+    /// transactions, so that is no difference.
+    fn difference(&self, height: u64, now: &Self) -> Option<Replaced> {
+        let transactions = now.transactions.filter(|list| list.count > 0);
+        let (field, (was, is)) = [
+            (BlockField::Id, changed(self.id, now.id)),
+            (BlockField::Parent, changed(self.parent, now.parent)),
+            (BlockField::Transactions, changed(self.transactions, transactions)),
+            (BlockField::Count, changed(self.count, now.count.filter(|count| *count > 0))),
+            (BlockField::State, changed(self.state.as_deref(), now.state.as_deref())),
+        ]
+        .into_iter()
+        .find_map(|(field, change)| Some((field, change?)))?;
+        Some(Replaced { height, field, was, is })
+    }
+}
+
+/// Both values as text, if both are known and differ.
+fn changed<T: PartialEq + ToString>(was: Option<T>, is: Option<T>) -> Option<(String, String)> {
+    let (was, is) = was.zip(is).filter(|(was, is)| was != is)?;
+    Some((shorten(&was.to_string()), shorten(&is.to_string())))
+}
+
+/// See [`ChainClient::replaced_block`](netsplit_chains::ChainClient::replaced_block).
+pub(super) async fn replaced_block(
+    client: &Inner,
+    up_to: u64,
+    with_states: bool,
+) -> Result<Option<Replaced>, ClientError> {
+    let up_to = up_to.min(client.node.heights().await?.last_final);
+    let known: Vec<(u64, Fields)> =
+        locked(&client.memory).blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
+    let compare = |(height, was): (u64, Fields)| async move {
+        let now = client.node.fields_again(height, &was, with_states).await?;
+        Ok::<_, ClientError>(was.difference(height, &now))
+    };
+    let mut differences = stream::iter(known).map(compare).buffered(AT_ONCE);
+    while let Some(difference) = differences.try_next().await? {
+        if difference.is_some() {
+            return Ok(difference);
+        }
+    }
+    Ok(None)
+}
+
+impl Node {
+    /// Reads each field by itself: a node may have pruned the state or the body of a block, and still show the rest.
+    async fn fields_again(&self, height: u64, was: &Fields, with_state: bool) -> Result<Fields, ClientError> {
+        let expressions = &self.chain.expressions;
+        let mut own = vec![("height", Value::from(height))];
+        if let Some(get) = &expressions.get {
+            let got = self.read(get, With { own: &own, ..With::default() }, values::present).await;
+            let Some(((), got)) = unless_pruned(got)? else { return Ok(Fields::default()) };
+            own.push(("it", got.value));
+        }
+        let with = With { own: &own, ..With::default() };
+        let list = expressions.transactions.as_ref().filter(|_| was.transactions.is_some());
+        let state = expressions.state.as_ref().filter(|_| with_state && was.state.is_some());
+        Ok(Fields {
+            id: self.field(Some(&expressions.id), with, values::id).await?,
+            parent: self.field(expressions.parent.as_ref().filter(|_| height > 1), with, values::id).await?,
+            count: self.field(expressions.count.as_ref(), with, values::number).await?,
+            transactions: self.field(list, with, values::ids).await?.map(|ids| Transactions::of(&ids)),
+            state: self.field(state, with, values::text).await?.map(Arc::from),
+        })
+    }
+
+    async fn field<T>(
+        &self,
+        expression: Option<&Expression>,
+        with: With<'_>,
+        convert: fn(&Value) -> Result<T, &'static str>,
+    ) -> Result<Option<T>, ClientError> {
+        let Some(expression) = expression else { return Ok(None) };
+        Ok(unless_pruned(self.read(expression, with, convert).await)?.map(|(value, _)| value))
+    }
+}
+
+/// APIs have no common error for pruned data, so any answer without a value counts as that. Silence does not.
+fn unless_pruned<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match read {
+        Ok(value) => Ok(Some(value)),
+        Err(error @ ClientError::Unreachable { .. }) => Err(error),
+        Err(error) => {
+            tracing::trace!(%error, "the node no longer shows a part of a block");
+            Ok(None)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(byte: u8) -> Id {
+        Id([byte; 32])
+    }
+
+    fn block() -> Fields {
+        Fields {
+            id: Some(id(7)),
+            parent: Some(id(6)),
+            count: Some(2),
+            transactions: Some(Transactions::of(&[id(1), id(2)])),
+            state: Some("old".into()),
+        }
+    }
+
+    fn changed_field(now: &Fields) -> Option<BlockField> {
+        block().difference(7, now).map(|replaced| replaced.field)
+    }
+
+    #[test]
+    fn each_field_of_a_block_is_compared() {
+        assert_eq!(changed_field(&block()), None);
+        let transactions = Some(Transactions::of(&[id(1), id(3)]));
+        for (now, field) in [
+            (Fields { id: Some(id(8)), state: Some("new".into()), ..block() }, BlockField::Id),
+            (Fields { parent: Some(id(5)), ..block() }, BlockField::Parent),
+            (Fields { transactions, ..block() }, BlockField::Transactions),
+            (Fields { count: Some(1), ..block() }, BlockField::Count),
+            (Fields { state: Some("new".into()), ..block() }, BlockField::State),
+        ] {
+            assert_eq!(changed_field(&now), Some(field));
+        }
+    }
+
+    #[test]
+    fn pruned_data_is_no_difference_and_hides_none() {
+        assert_eq!(changed_field(&Fields::default()), None);
+        let header =
+            Fields { count: Some(0), transactions: Some(Transactions::of(&[])), state: None, ..block() };
+        assert_eq!(changed_field(&header), None);
+        assert_eq!(changed_field(&Fields { id: Some(id(8)), ..header }), Some(BlockField::Id));
+    }
+
+    #[test]
+    fn a_node_that_does_not_answer_has_not_pruned() {
+        let refused =
+            ClientError::Refused { node: "a".to_owned(), call: "block.state", message: String::new() };
+        assert!(matches!(unless_pruned::<()>(Err(refused)), Ok(None)));
+        assert!(unless_pruned::<()>(Err(ClientError::unreachable("a", "block.state", "timeout"))).is_err());
+    }
+}
