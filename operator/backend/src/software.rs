@@ -1,6 +1,6 @@
 //! What a node runs: its program and image, their upgrade, and its single processes.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use netsplit_node_shim::{
     exits::{self, Exit},
@@ -43,6 +43,9 @@ pub struct Runs {
     pub image: String,
     /// Of the image, or else of the program's file: `sha256:...`.
     pub digest: String,
+    /// On one machine, the digests of its sidecars' programs and of the scripts that its commands name, by path.
+    #[serde(default)]
+    pub files: BTreeMap<String, String>,
     /// The variables and arguments that an upgrade has added.
     pub options: String,
     /// The id of that upgrade; 0 without one.
@@ -62,6 +65,17 @@ impl Runs {
         self.digest == other.digest
             && self.options == other.options
             && (self.image.is_empty() || self.program == other.program)
+            && other.changed_file(self).is_none()
+    }
+
+    /// The path of a sidecar's program or of a script that is not what the node ran `before`. A file that was not
+    /// there before counts only if an upgrade names it, since the node may have written it.
+    pub fn changed_file(&self, before: &Self) -> Option<&str> {
+        let (path, _) = self.files.iter().find(|(path, digest)| match before.files.get(*path) {
+            Some(known) => known != *digest,
+            None => self.options.contains(path.as_str()) && !before.files.values().any(|old| old == *digest),
+        })?;
+        Some(path)
     }
 
     /// Whether it is the same program or image under another name.
@@ -70,7 +84,7 @@ impl Runs {
             "" => Path::new(&self.program) != Path::new(&other.program),
             image => image != other.image && self.program == other.program,
         };
-        is_renamed && self.digest == other.digest
+        is_renamed && self.digest == other.digest && self.changed_file(other).is_none()
     }
 }
 
@@ -122,7 +136,7 @@ pub struct ProcessHold {
 
 impl ProcessHold {
     /// By process, the strongest hold on this node.
-    pub(crate) fn of_node(holds: &[Self], node: &str) -> std::collections::BTreeMap<String, Hold> {
+    pub(crate) fn of_node(holds: &[Self], node: &str) -> BTreeMap<String, Hold> {
         let mut own: Vec<&Self> = holds.iter().filter(|held| held.node == node).collect();
         own.sort_by_key(|held| held.hold);
         own.into_iter().map(|held| (held.process.clone(), held.hold)).collect()

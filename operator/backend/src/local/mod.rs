@@ -26,6 +26,7 @@ mod holds;
 mod limits;
 mod logs;
 mod memory;
+mod named_files;
 mod namespaces;
 mod network;
 mod parts;

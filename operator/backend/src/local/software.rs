@@ -8,7 +8,7 @@ use std::{
     io::{self, ErrorKind, Read as _},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
 
@@ -16,10 +16,13 @@ use netsplit_node_shim::{exits, launch::RECORDS, processes};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::client::{io_error, locked};
+use super::{
+    client::{io_error, locked},
+    named_files,
+};
 use crate::{
     backend::{BackendError, NodeState, NodeStatus},
-    software::{ProcessHold, ProcessStatus, Upgrade, decode_exits},
+    software::{ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits},
 };
 
 const UPGRADE_FILE: &str = "upgrade.json";
@@ -44,7 +47,26 @@ pub(super) struct Software {
 struct Placed {
     directory: PathBuf,
     program: String,
-    has_sidecars: bool,
+    /// The node's own command without an upgrade, and then those of its sidecars.
+    commands: Arc<[Vec<String>]>,
+}
+
+impl Placed {
+    fn has_sidecars(&self) -> bool {
+        self.commands.len() > 1
+    }
+
+    /// The programs and scripts that the node runs beside its own program.
+    fn other_files(&self, runs: &Runs) -> BTreeSet<PathBuf> {
+        let mut commands = self.commands.to_vec();
+        commands.push(vec![String::new(), runs.options.clone()]);
+        let search: Vec<PathBuf> =
+            std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
+        let mut files = named_files::find(&commands, &self.directory, &search);
+        // An upgrade replaces the program in the sidecars, too.
+        files.retain(|file| file != Path::new(&self.program) && file != Path::new(&runs.program));
+        files
+    }
 }
 
 #[derive(Debug, Default)]
@@ -56,8 +78,15 @@ struct Holds {
 #[derive(Debug, Default)]
 struct Digests {
     of_files: BTreeMap<Stamp, String>,
-    /// By node, with the id of its process: the file may be replaced while that runs.
-    of_nodes: BTreeMap<String, (u32, String)>,
+    of_nodes: BTreeMap<String, Started>,
+}
+
+/// The digests at the start of a node's process: the files may be replaced while it runs.
+#[derive(Debug, Clone)]
+struct Started {
+    pid: u32,
+    program: String,
+    files: BTreeMap<String, String>,
 }
 
 /// Changes with a file's contents.
@@ -75,9 +104,9 @@ impl Software {
         node: &str,
         directory: &Path,
         program: &str,
-        has_sidecars: bool,
+        commands: Arc<[Vec<String>]>,
     ) -> Result<Upgrade, BackendError> {
-        let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), has_sidecars };
+        let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
         // An earlier supervisor may have left some.
         write_holds(node, &placed, &locked(&self.holds))?;
         locked(&self.nodes).insert(node.to_owned(), placed);
@@ -132,14 +161,17 @@ impl Software {
         })
     }
 
-    /// Adds the digest of each node's program, its processes and their exits.
+    /// Adds the digests of each node's programs and scripts, its processes and their exits.
     pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
         let mut digests = self.digests.lock().await;
         for status in nodes {
             let placed = locked(&self.nodes).get(&status.name).cloned();
             let Some((placed, pid)) = placed.zip(status.pid) else { continue };
-            match digests.of(&status.name, pid, &placed.directory.join(&status.runs.program)).await {
-                Ok(digest) => status.runs.digest = digest,
+            match digests.of_node(&status.name, pid, &placed, &status.runs).await {
+                Ok(Started { program, files, .. }) => {
+                    status.runs.digest = program;
+                    status.runs.files = files;
+                }
                 // The launcher may not have written it yet.
                 Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
             }
@@ -147,7 +179,7 @@ impl Software {
                 Ok(text) => status.runs.exits = decode_exits(&text),
                 Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's exits"),
             }
-            if placed.has_sidecars && status.state == NodeState::Running {
+            if placed.has_sidecars() && status.state == NodeState::Running {
                 match processes::read_states(&placed.directory.join(RECORDS)) {
                     Ok(text) => status.runs.processes = ProcessStatus::all(&text, status.pid),
                     Err(error) => {
@@ -160,7 +192,7 @@ impl Software {
 }
 
 fn write_holds(node: &str, placed: &Placed, holds: &Holds) -> Result<(), BackendError> {
-    if !placed.has_sidecars {
+    if !placed.has_sidecars() {
         return Ok(());
     }
     let until = SystemTime::now() + holds.lease;
@@ -172,11 +204,30 @@ fn write_holds(node: &str, placed: &Placed, holds: &Holds) -> Result<(), Backend
 }
 
 impl Digests {
-    async fn of(&mut self, node: &str, pid: u32, program: &Path) -> io::Result<String> {
-        if let Some((_, digest)) = self.of_nodes.get(node).filter(|(known, _)| *known == pid) {
-            return Ok(digest.clone());
+    async fn of_node(&mut self, node: &str, pid: u32, placed: &Placed, runs: &Runs) -> io::Result<Started> {
+        if let Some(started) = self.of_nodes.get(node).filter(|started| started.pid == pid) {
+            return Ok(started.clone());
         }
-        let file = fs::File::open(program)?;
+        let program = self.of_file(&placed.directory.join(&runs.program)).await?;
+        let mut files = BTreeMap::new();
+        for path in placed.other_files(runs) {
+            match self.of_file(&path).await {
+                Ok(digest) => {
+                    files.insert(path.to_string_lossy().into_owned(), digest);
+                }
+                // A program may be executable without being readable.
+                Err(error) => {
+                    tracing::debug!(node, path = %path.display(), %error, "cannot read a file of the node");
+                }
+            }
+        }
+        let started = Started { pid, program, files };
+        self.of_nodes.insert(node.to_owned(), started.clone());
+        Ok(started)
+    }
+
+    async fn of_file(&mut self, path: &Path) -> io::Result<String> {
+        let file = fs::File::open(path)?;
         let about = file.metadata()?;
         let stamp =
             Stamp { device: about.dev(), inode: about.ino(), changed: (about.ctime(), about.ctime_nsec()) };
@@ -185,7 +236,6 @@ impl Digests {
             None => tokio::task::spawn_blocking(move || digest(file)).await??,
         };
         self.of_files.insert(stamp, digest.clone());
-        self.of_nodes.insert(node.to_owned(), (pid, digest.clone()));
         Ok(digest)
     }
 }
@@ -204,4 +254,32 @@ pub fn digest(mut file: fs::File) -> io::Result<String> {
         write!(text, "{byte:02x}").expect("writing to a String succeeds");
         text
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_files_of_a_node_are_read_when_its_process_starts() {
+        let folder = tempfile::tempdir().unwrap();
+        let [program, script, sidecar] =
+            ["node", "app.py", "sidecar"].map(|name| folder.path().join(name).display().to_string());
+        for file in [&program, &script, &sidecar] {
+            fs::write(file, "old").unwrap();
+        }
+        let commands = [vec![program.clone(), script.clone()], vec![sidecar.clone()]].into();
+        let runs = Runs { program: program.clone(), ..Runs::default() };
+        let placed = Placed { directory: folder.path().join("own"), program, commands };
+        let mut digests = Digests::default();
+        let first = digests.of_node("a", 7, &placed, &runs).await.unwrap().files;
+        assert_eq!(first.keys().collect::<Vec<_>>(), [&script, &sidecar]);
+
+        let new = folder.path().join("new");
+        fs::write(&new, "new").unwrap();
+        fs::rename(&new, &script).unwrap();
+        assert_eq!(digests.of_node("a", 7, &placed, &runs).await.unwrap().files, first);
+        let second = digests.of_node("a", 8, &placed, &runs).await.unwrap().files;
+        assert!(second[&script] != first[&script] && second[&sidecar] == first[&sidecar]);
+    }
 }

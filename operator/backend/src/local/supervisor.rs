@@ -250,8 +250,9 @@ impl LocalBackend {
         let is_changed = write_files(&directory, artifacts)?;
         let own = launch.as_ref().map_or(&command, |launch| &launch.command);
         let program = own.first().cloned().unwrap_or_default();
-        let has_sidecars = launch.as_ref().is_some_and(|launch| !launch.sidecars.is_empty());
-        let upgrade = self.software.place(name, &directory, &program, has_sidecars)?;
+        let sidecars = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| &sidecar.command);
+        let commands = [own].into_iter().chain(sidecars).cloned().collect();
+        let upgrade = self.software.place(name, &directory, &program, commands)?;
         let has_launcher = launch.is_some();
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {

@@ -78,7 +78,8 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus]) -> Result<Str
         let [new, old] = [runs, before].map(|it| if it.image.is_empty() { &it.program } else { &it.image });
         return Err(Proof::Violated(format!("{node} has no new version: {new} is the same as {old}")));
     }
-    Ok(format!("from {} to {}", describe(before), describe(runs)))
+    let file = runs.changed_file(before).map(|path| format!(", with a new {path}"));
+    Ok(format!("from {} to {}{}", describe(before), describe(runs), file.unwrap_or_default()))
 }
 
 /// `a-0, a-1: from ... to ...`, with each change once.
@@ -93,41 +94,52 @@ fn changes(nodes: &[String], each: impl Iterator<Item = String>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::Effect;
+    use netsplit_plan::{Effect, experiment::FaultObserved};
     use netsplit_spec::FaultKind;
 
     use super::*;
 
-    #[test]
-    fn only_a_new_process_that_runs_something_else_proves_an_upgrade() {
-        let runs = |digest: &str, upgrade| Runs {
+    fn runs(digest: &str, upgrade: u64) -> Runs {
+        Runs {
             program: "/bin/node".to_owned(),
             digest: digest.to_owned(),
+            files: [("/app.py".to_owned(), "old".to_owned())].into(),
             upgrade,
             ..Runs::default()
-        };
+        }
+    }
+
+    /// An upgrade that has ended `a-0` at 100 ms and has released it, and the id of its request.
+    fn released() -> (Fault, u64) {
         let kind = FaultKind::Upgrade { upgrade: vec!["a-0".to_owned()], to: Box::default(), in_turn: None };
-        let mut released = Fault::new("e", "up", Effect::of(&kind, None), None);
-        released.applied_at_ms = Some(0);
-        released.healed_at_ms = Some(1);
-        released.ran.insert("a-0".to_owned(), runs("old", 0));
-        let id = request(&released).unwrap().id;
+        let mut fault = Fault::new("e", "up", Effect::of(&kind, None), None);
+        fault.applied_at_ms = Some(100);
+        fault.healed_at_ms = Some(101);
+        fault.ran.insert("a-0".to_owned(), runs("old", 0));
+        let id = request(&fault).unwrap().id;
+        (fault, id)
+    }
+
+    fn see(fault: &mut Fault, runs: Runs) -> FaultObserved {
+        let status = NodeStatus {
+            name: "a-0".to_owned(),
+            state: NodeState::Running,
+            pid: None,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            restarts: 1,
+            paused: false,
+            held: None,
+            runs,
+        };
+        take(fault, &[status]);
+        fault.observed()
+    }
+
+    #[test]
+    fn only_a_new_process_that_runs_something_else_proves_an_upgrade() {
+        let (released, id) = released();
         let seen = |runs| {
-            let mut fault = released.clone();
-            let address = std::net::Ipv4Addr::LOCALHOST.into();
-            let name = "a-0".to_owned();
-            let status = NodeStatus {
-                name,
-                state: NodeState::Running,
-                pid: None,
-                address,
-                restarts: 1,
-                paused: false,
-                held: None,
-                runs,
-            };
-            take(&mut fault, &[status]);
-            let seen = fault.observed();
+            let seen = see(&mut released.clone(), runs);
             (seen.healed_at_ms.is_some(), seen.proven, seen.violations.concat())
         };
         assert_eq!(seen(runs("new", id)), (true, true, String::new()));
@@ -144,5 +156,21 @@ mod tests {
         assert!(seen(Runs { options: "--fast".to_owned(), ..runs("old", id) }).1);
         let copy = Runs { options: "--fast".to_owned(), program: "/new".to_owned(), ..runs("old", id) };
         assert_eq!(seen(copy).2, "a-0 has no new version: /new is the same as /bin/node");
+    }
+
+    #[test]
+    fn a_new_script_or_sidecar_proves_an_upgrade() {
+        let (released, id) = released();
+        let is_proven = |program: &str, options: &str, path: &str, digest: &str| {
+            let mut now =
+                Runs { program: program.to_owned(), options: options.to_owned(), ..runs("old", id) };
+            now.files.insert(path.to_owned(), digest.to_owned());
+            see(&mut released.clone(), now).proven
+        };
+        assert!(is_proven("/bin/node", "", "/app.py", "new"));
+        assert!(is_proven("/copy", "", "/app.py", "new"));
+        assert!(is_proven("/copy", "/v2/app.py", "/v2/app.py", "new"));
+        assert!(!is_proven("/copy", "/v2/app.py", "/v2/app.py", "old"), "both files are copies");
+        assert!(!is_proven("/bin/node", "", "/tmp/made.sh", "new"), "the node may have written it");
     }
 }
