@@ -318,6 +318,7 @@ impl Testnet {
                 image: ran.image.clone(),
                 digest: ran.digest.clone(),
                 exit: status.and_then(cause_of_exit).unwrap_or_default(),
+                files: status.into_iter().flat_map(|status| status.runs.files.clone()).collect(),
             }
         };
         let plan = &members.session.plan;

@@ -1,4 +1,4 @@
-//! Programs that were built anew while their nodes run.
+//! Programs and scripts that have changed while their nodes run.
 
 use std::{
     collections::BTreeSet,
@@ -17,32 +17,44 @@ use crate::{problem::Usage, targets::Found};
 
 /// After a new build, a verdict about the running nodes would be taken for one about that build.
 pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -> Result<()> {
-    let is_local =
-        |node: &&Node| node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
-    let mut nodes: Vec<&Node> = found.state.nodes.iter().filter(is_local).collect();
+    let nodes = &found.state.nodes;
     // Without expectations nothing is judged.
-    if experiment.expect.is_empty() || nodes.is_empty() {
+    if experiment.expect.is_empty() || nodes.iter().flat_map(files_of).next().is_none() {
         return Ok(());
     }
-    if experiment.upgrades().next().is_some() {
-        // A node is meant to be old if it is upgraded, or runs beside one that gets the new build.
-        let upgraded = Upgraded::by(experiment, &found.handle.current_spec().await?)?;
-        nodes.retain(|node| {
-            !upgraded.nodes.contains(&node.name) && !upgraded.programs.contains(Path::new(&node.program))
-        });
-    }
-    let programs: BTreeSet<_> = nodes.iter().map(|node| (&node.program, &node.digest)).collect();
-    for (program, running) in programs {
-        match File::open(program).and_then(digest) {
+    let upgraded = if experiment.upgrades().next().is_some() {
+        Upgraded::by(experiment, &found.handle.current_spec().await?)?
+    } else {
+        Upgraded::default()
+    };
+    for (file, running) in files_to_check(nodes, &upgraded) {
+        match File::open(file).and_then(digest) {
             Ok(on_disk) if on_disk == *running => {}
             Ok(_) => bail!(Usage(format!(
-                "{program} has changed since the nodes started, so the verdict would be about the old one: \
+                "{file} has changed since the nodes started, so the verdict would be about the old one: \
                  `netsplit stop` and `netsplit start` take the new one, and so does the fault `upgrade`"
             ))),
-            Err(error) => eprintln!("warning: cannot tell whether the nodes still run {program}: {error}"),
+            Err(error) => eprintln!("warning: cannot tell whether the nodes still run {file}: {error}"),
         }
     }
     Ok(())
+}
+
+/// The paths of a node's programs and scripts on this machine, with the digests that they had at its start.
+fn files_of(node: &Node) -> impl Iterator<Item = (&String, &String)> {
+    let is_local = node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
+    is_local.then_some((&node.program, &node.digest)).into_iter().chain(&node.files)
+}
+
+/// A file is meant to be old on a node that is upgraded, and on one that runs beside a node that gets its new build.
+fn files_to_check<'a>(nodes: &'a [Node], upgraded: &Upgraded) -> BTreeSet<(&'a String, &'a String)> {
+    let (restarted, kept): (Vec<&Node>, Vec<&Node>) =
+        nodes.iter().partition(|node| upgraded.nodes.contains(&node.name));
+    let is_started_anew = |file: &String| {
+        upgraded.programs.contains(Path::new(file))
+            || restarted.iter().any(|node| node.files.contains_key(file))
+    };
+    kept.into_iter().flat_map(files_of).filter(|(file, _)| !is_started_anew(file)).collect()
 }
 
 /// What the upgrades of an experiment are about.
@@ -77,5 +89,28 @@ impl Upgraded {
             }
         }
         Ok(upgraded)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_and_sidecars_are_checked_unless_an_upgrade_starts_them_anew() {
+        let node = |name: &str, files: &[&str]| Node {
+            name: name.to_owned(),
+            program: "/python".to_owned(),
+            digest: "old".to_owned(),
+            files: files.iter().map(|file| ((*file).to_owned(), "old".to_owned())).collect(),
+            ..Node::default()
+        };
+        let nodes = [node("a", &["/app.py"]), node("b", &["/app.py", "/sidecar"])];
+        let checked = |upgraded: &Upgraded| -> Vec<String> {
+            files_to_check(&nodes, upgraded).into_iter().map(|(file, _)| file.clone()).collect()
+        };
+        assert_eq!(checked(&Upgraded::default()), ["/app.py", "/python", "/sidecar"]);
+        let first = Upgraded { nodes: ["a".to_owned()].into(), programs: [PathBuf::from("/python")].into() };
+        assert_eq!(checked(&first), ["/sidecar"]);
     }
 }

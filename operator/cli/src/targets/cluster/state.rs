@@ -123,6 +123,8 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             image: runs.image.clone(),
             digest: runs.digest.clone(),
             exit: String::new(),
+            // The digest of an image covers them.
+            files: HashMap::new(),
         }
     };
     state.nodes = plan.nodes.iter().zip(reported).map(node).collect();
