@@ -82,14 +82,19 @@ impl History {
         // While a pod is held it may have its new image already.
         for status in nodes.iter().filter(|status| status.held.is_none() && !status.runs.digest.is_empty()) {
             let periods = self.0.entry(status.name.clone()).or_default();
+            let period = |version| Period { runs: status.runs.clone(), since_ms: now_ms, version };
             match periods.back_mut().filter(|last| last.runs.is_same(&status.runs)) {
-                None => {
-                    periods.push_back(Period { runs: status.runs.clone(), since_ms: now_ms, version: None });
-                }
-                Some(last) if last.version.is_none() && status.state == NodeState::Running => {
+                None => periods.push_back(period(None)),
+                Some(last) if status.state == NodeState::Running => {
                     let answered =
                         view(&status.name).filter(|view| view.answered_at_ms > Some(last.since_ms));
-                    last.version = answered.map(|view| view.version);
+                    let version = answered.map(|view| view.version);
+                    if last.version.is_none() {
+                        last.version = version;
+                    } else if version.is_some() && version != last.version {
+                        // The same start script now runs other code.
+                        periods.push_back(period(version));
+                    }
                 }
                 Some(_) => {}
             }
@@ -129,5 +134,33 @@ impl History {
         let mut all: Vec<Ran> = all.into_iter().map(|(_, ran)| ran).collect();
         all.sort_by_key(|ran| ran.from_ms);
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_reported_version_is_listed_even_if_the_files_are_the_same() {
+        let nodes = [NodeStatus {
+            name: "a".to_owned(),
+            state: NodeState::Running,
+            pid: None,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            restarts: 0,
+            paused: false,
+            held: None,
+            runs: Runs { digest: "same".to_owned(), ..Runs::default() },
+        }];
+        let mut history = History::default();
+        for (now_ms, version) in [(10, "1"), (20, "1"), (30, "1"), (40, "2"), (50, "2")] {
+            let view =
+                NodeView { version: version.to_owned(), answered_at_ms: Some(now_ms), ..NodeView::default() };
+            history.see(&nodes, |_| Some(view.clone()), now_ms);
+        }
+        let ran = history.since(["a"].into_iter(), 15);
+        let ran: Vec<(u64, &str)> = ran.iter().map(|ran| (ran.from_ms, ran.version.as_str())).collect();
+        assert_eq!(ran, [(0, "1"), (25, "2")]);
     }
 }

@@ -34,6 +34,10 @@ pub struct Fault {
     pub(super) earlier_faults: Option<Vec<String>>,
     /// For an upgrade: by node, what it ran before.
     pub(super) ran: BTreeMap<String, Runs>,
+    /// For an upgrade: by node, the version that it reported before, if that is known.
+    pub(super) versions: BTreeMap<String, String>,
+    /// For an upgrade: its nodes run again, and only the versions that they have yet to report can prove it.
+    pub(super) awaits_versions: bool,
     /// By node, how it has crashed when this fault asked it to end.
     pub(super) crashes: BTreeMap<String, String>,
     pub since_ms: u64,
@@ -69,6 +73,8 @@ impl Fault {
             measured: String::new(),
             earlier_faults: None,
             ran: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            awaits_versions: false,
             crashes: BTreeMap::new(),
             since_ms,
             until: lasts.map(|lasts| (Instant::now() + lasts, since_ms + lasts.as_millis() as u64)),
@@ -206,6 +212,7 @@ impl Fault {
         // Measurements after the heal prove only that the fault is gone.
         let proven = if is_healed { self.was_proven } else { self.is_proven() };
         let evidence = || if is_healed { self.proof.clone() } else { self.evidence_text() };
+        let is_over = self.is_open() || self.awaits_versions;
         FaultObserved {
             id: self.name.clone(),
             applied_at_ms: self.applied_at_ms,
@@ -213,8 +220,9 @@ impl Fault {
             doubt: (!proven && self.evidence.is_some()).then(evidence),
             violations: self.violations.clone(),
             // An upgrade lasts until its nodes run again.
-            healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || self.is_open()),
-            confirmed_open: self.is_open(),
+            healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || is_over),
+            confirmed_open: is_over,
+            is_proof_pending: self.awaits_versions,
         }
     }
 

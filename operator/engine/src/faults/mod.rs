@@ -429,7 +429,7 @@ impl FaultTable {
         match (nodes, settings) {
             (Ok(nodes), Ok(settings)) if entries.generation == generation => {
                 expired.extend(take_nodes(&mut entries, &nodes, views));
-                self.begin_after_shutdowns(&mut entries, &nodes).await;
+                self.begin_after_shutdowns(&mut entries, &nodes, views).await;
                 expired.extend(self.take_settings(&mut entries, &settings, &nodes, views));
                 self.settle_settings(&mut entries).await;
             }

@@ -37,7 +37,7 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
     let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
     let wanted = processes::holds(&entries.active);
     for fault in entries.active.iter_mut().chain(&mut entries.healed).filter(|fault| !fault.is_open()) {
-        upgrades::take(fault, nodes);
+        upgrades::take(fault, nodes, views);
         processes::take(fault, nodes, &wanted);
     }
     let mut expired = Vec::new();

@@ -1,6 +1,7 @@
 //! Faults that shut nodes down begin when those are down, so that a slow shutdown does not use up their time.
 
 use netsplit_backend::{NodeState, NodeStatus};
+use netsplit_observe::NodeView;
 use tokio::time::Instant;
 
 use super::{Entries, Fault, FaultTable, upgrades};
@@ -9,13 +10,19 @@ use crate::unix_ms;
 impl FaultTable {
     /// Begins each such fault whose nodes are all down. An upgrade is handed to the backend only now, so its `for`
     /// separates the last lines of the old version from those of the new one.
-    pub(super) async fn begin_after_shutdowns(&self, entries: &mut Entries, nodes: &[NodeStatus]) {
+    pub(super) async fn begin_after_shutdowns(
+        &self,
+        entries: &mut Entries,
+        nodes: &[NodeStatus],
+        views: &[NodeView],
+    ) {
         let mut has_begun = false;
         for fault in entries.active.iter_mut().filter(|fault| can_begin(fault, nodes)) {
-            if let Some(to) = upgrades::request(fault)
-                && let Err(error) = self.backend.upgrade(fault.nodes(), &to).await
-            {
-                fault.violate(format!("{:#}", anyhow::Error::from(error)));
+            if let Some(to) = upgrades::request(fault) {
+                fault.versions = upgrades::versions_before(fault.nodes(), &entries.healed, views);
+                if let Err(error) = self.backend.upgrade(fault.nodes(), &to).await {
+                    fault.violate(format!("{:#}", anyhow::Error::from(error)));
+                }
             }
             fault.begin(Instant::now(), unix_ms());
             has_begun = true;

@@ -1,6 +1,9 @@
 //! Upgrades: the request to the backend, and their proof by what the nodes run afterwards.
 
+use std::collections::BTreeMap;
+
 use netsplit_backend::{CutState, NodeState, NodeStatus, Proof, Runs, Upgrade};
+use netsplit_observe::NodeView;
 
 use super::{Fault, evidence::evidence};
 use crate::{software::describe, unix_ms};
@@ -18,8 +21,57 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     })
 }
 
-/// Judges an upgrade that is not over. It ends when its nodes run again, which may be long after their release.
-pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus]) {
+/// The version that a node has reported in answer to a request after this time.
+fn version_since<'a>(views: &'a [NodeView], node: &str, since_ms: Option<u64>) -> Option<&'a str> {
+    let view = views.iter().find(|view| view.name == node && view.answered_at_ms > since_ms)?;
+    Some(view.version.as_str()).filter(|version| !version.is_empty())
+}
+
+/// An answer from before a node's previous upgrade does not count: that upgrade's change would prove this one.
+pub(super) fn versions_before(
+    nodes: &[String],
+    healed: &[Fault],
+    views: &[NodeView],
+) -> BTreeMap<String, String> {
+    let version = |node: &String| {
+        let earlier =
+            healed.iter().filter(|fault| fault.effect.upgrade().is_some() && fault.nodes().contains(node));
+        let since_ms = earlier.filter_map(|fault| fault.applied_at_ms).max();
+        Some((node.clone(), version_since(views, node, since_ms)?.to_owned()))
+    };
+    nodes.iter().filter_map(version).collect()
+}
+
+/// What an upgrade has done to one node.
+enum Progress {
+    NotStarted(String),
+    /// Its new process has the same files as the old one, and has not reported its version yet.
+    AwaitsVersion(String),
+    Violated(String),
+    Changed(String),
+}
+
+impl Progress {
+    /// The node with the lowest rank decides for the whole fault.
+    fn rank(&self) -> u8 {
+        match self {
+            Self::Violated(_) => 0,
+            Self::NotStarted(_) => 1,
+            Self::AwaitsVersion(_) => 2,
+            Self::Changed(_) => 3,
+        }
+    }
+
+    fn text(&self) -> String {
+        let (Self::NotStarted(text) | Self::AwaitsVersion(text) | Self::Violated(text) | Self::Changed(text)) =
+            self;
+        text.clone()
+    }
+}
+
+/// Judges an upgrade that is not over. It ends when its nodes run again, which may be long after their release. Its
+/// proof comes later still if that takes their versions.
+pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], views: &[NodeView]) {
     let Some(Upgrade { id, .. }) = request(fault) else { return };
     if fault.applied_at_ms.is_none() {
         if fault.healed_at_ms.is_some() {
@@ -28,58 +80,79 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus]) {
         }
         return;
     }
-    let judged: Vec<Result<String, Proof>> =
-        fault.nodes().iter().map(|node| judge(fault, id, node, nodes)).collect();
-    let violated = judged.iter().find(|one| matches!(one, Err(Proof::Violated(_))));
-    let proof = violated
-        .or(judged.iter().find(|one| one.is_err()))
-        .cloned()
-        .and_then(Result::err)
-        .unwrap_or(Proof::Proven);
+    let judged: Vec<Progress> =
+        fault.nodes().iter().map(|node| judge(fault, id, node, nodes, views)).collect();
+    let least = judged.iter().min_by_key(|progress| progress.rank());
+    let proof = match least {
+        Some(Progress::Violated(text)) => Proof::Violated(text.clone()),
+        Some(Progress::NotStarted(text) | Progress::AwaitsVersion(text)) => Proof::Unproven(text.clone()),
+        Some(Progress::Changed(_)) | None => Proof::Proven,
+    };
     let is_over = fault.healed_at_ms.is_some()
-        && (proof.is_proven() || violated.is_some() || !fault.violations.is_empty());
+        && (!matches!(proof, Proof::Unproven(_)) || !fault.violations.is_empty());
     if proof.is_proven() {
-        fault.measured = changes(fault.nodes(), judged.into_iter().flatten());
+        fault.measured = changes(fault.nodes(), judged.iter().map(Progress::text));
     }
     let state = match fault.healed_at_ms {
         None => CutState::Active,
         Some(_) if is_over => CutState::Open,
         Some(_) => CutState::Healing,
     };
-    if is_over {
+    let have_started = matches!(least, Some(Progress::AwaitsVersion(_)));
+    // Time limits count from the start of the new processes, however late those answer.
+    if (is_over || have_started) && !fault.awaits_versions {
         fault.healed_at_ms = Some(unix_ms());
     }
+    fault.awaits_versions = !is_over && (have_started || fault.awaits_versions);
     fault.take(evidence(fault, state, proof));
 }
 
-/// What has changed for one node, in words.
-fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus]) -> Result<String, Proof> {
-    let status = nodes.iter().find(|status| status.name == node);
-    let NodeStatus { state, runs, .. } =
-        status.ok_or_else(|| Proof::Unproven(format!("{node} is not observed")))?;
+fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[NodeView]) -> Progress {
+    let Some(NodeStatus { state, runs, .. }) = nodes.iter().find(|status| status.name == node) else {
+        return Progress::NotStarted(format!("{node} is not observed"));
+    };
     let failure = match state {
         NodeState::Failed { reason } => Some(reason),
         _ => None,
     };
     if let Some(why) = runs.refusal.as_ref().or(failure) {
-        return Err(Proof::Violated(format!("{node} cannot start with it: {why}")));
+        return Progress::Violated(format!("{node} cannot start with it: {why}"));
     }
     if fault.healed_at_ms.is_none() || runs.upgrade != id || runs.digest.is_empty() {
-        return Err(Proof::Unproven(format!("{node} has not started with it yet ({state})")));
+        return Progress::NotStarted(format!("{node} has not started with it yet ({state})"));
     }
-    let before = fault.ran.get(node).filter(|before| !before.digest.is_empty());
-    let before: &Runs =
-        before.ok_or_else(|| Proof::Violated(format!("it is not known what {node} ran before")))?;
+    let Some(before) = fault.ran.get(node).filter(|before| !before.digest.is_empty()) else {
+        return Progress::Violated(format!("it is not known what {node} ran before"));
+    };
+    let change = format!("from {} to {}", describe(before), describe(runs));
+    let Some(sameness) = sameness(node, before, runs) else {
+        let file = runs.changed_file(before).map(|path| format!(", with a new {path}"));
+        return Progress::Changed(format!("{change}{}", file.unwrap_or_default()));
+    };
+    // The same start script may run other code, which only the node's own version shows.
+    let Some(old) = fault.versions.get(node) else { return Progress::Violated(sameness) };
+    // The old process had ended when the fault was applied, so a later answer comes from the new one.
+    match version_since(views, node, fault.applied_at_ms) {
+        None => {
+            Progress::AwaitsVersion(format!("{node} runs the same files, and has not reported its version"))
+        }
+        Some(new) if new == old => {
+            Progress::Violated(format!("{sameness}, and it still reports version {old}"))
+        }
+        Some(new) => Progress::Changed(format!("{change}, which reports version {new} instead of {old}")),
+    }
+}
+
+/// Why the node's files and options do not prove an upgrade; `None` if they do.
+fn sameness(node: &str, before: &Runs, runs: &Runs) -> Option<String> {
     if before.is_same(runs) {
-        return Err(Proof::Violated(format!("it had no effect: {node} ran {} before, too", describe(runs))));
+        return Some(format!("it had no effect: {node} ran {} before, too", describe(runs)));
     }
     // Another file is meant as another version: new options must not hide a build that was not replaced.
-    if runs.is_copy_of(before) {
+    runs.is_copy_of(before).then(|| {
         let [new, old] = [runs, before].map(|it| if it.image.is_empty() { &it.program } else { &it.image });
-        return Err(Proof::Violated(format!("{node} has no new version: {new} is the same as {old}")));
-    }
-    let file = runs.changed_file(before).map(|path| format!(", with a new {path}"));
-    Ok(format!("from {} to {}{}", describe(before), describe(runs), file.unwrap_or_default()))
+        format!("{node} has no new version: {new} is the same as {old}")
+    })
 }
 
 /// `a-0, a-1: from ... to ...`, with each change once.
@@ -121,6 +194,15 @@ mod tests {
     }
 
     fn see(fault: &mut Fault, runs: Runs) -> FaultObserved {
+        see_with(fault, runs, &[])
+    }
+
+    fn answer(version: &str, at_ms: u64) -> [NodeView; 1] {
+        let (name, version) = ("a-0".to_owned(), version.to_owned());
+        [NodeView { name, version, answered_at_ms: Some(at_ms), ..NodeView::default() }]
+    }
+
+    fn see_with(fault: &mut Fault, runs: Runs, views: &[NodeView]) -> FaultObserved {
         let status = NodeStatus {
             name: "a-0".to_owned(),
             state: NodeState::Running,
@@ -131,7 +213,7 @@ mod tests {
             held: None,
             runs,
         };
-        take(fault, &[status]);
+        take(fault, &[status], views);
         fault.observed()
     }
 
@@ -172,5 +254,29 @@ mod tests {
         assert!(is_proven("/copy", "/v2/app.py", "/v2/app.py", "new"));
         assert!(!is_proven("/copy", "/v2/app.py", "/v2/app.py", "old"), "both files are copies");
         assert!(!is_proven("/bin/node", "", "/tmp/made.sh", "new"), "the node may have written it");
+    }
+
+    #[test]
+    fn with_the_same_files_the_version_of_the_new_process_decides() {
+        let (mut fault, id) = released();
+        fault.versions = versions_before(fault.nodes(), &[], &answer("1", 90));
+        let copy = || Runs { program: "/v2/node".to_owned(), ..runs("old", id) };
+        let started = see_with(&mut fault, copy(), &answer("1", 90));
+        assert!(started.is_proof_pending && started.confirmed_open && !started.proven, "{started:?}");
+        assert!(started.violations.is_empty(), "that was the answer of the old process");
+
+        fault.healed_at_ms = Some(150);
+        let upgraded = see_with(&mut fault.clone(), copy(), &answer("2", 200));
+        assert!(upgraded.proven && upgraded.confirmed_open && !upgraded.is_proof_pending, "{upgraded:?}");
+        assert_eq!(upgraded.healed_at_ms, Some(150), "the answer does not move the heal");
+        let same = see_with(&mut fault, copy(), &answer("1", 200));
+        assert!(!same.proven && same.violations.concat().ends_with("still reports version 1"), "{same:?}");
+    }
+
+    #[test]
+    fn a_version_from_before_the_previous_upgrade_is_not_known() {
+        let earlier = [released().0];
+        let known = |at_ms| versions_before(earlier[0].nodes(), &earlier, &answer("1", at_ms)).len();
+        assert_eq!([90, 110].map(known), [0, 1]);
     }
 }

@@ -4,7 +4,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Action;
-use super::limits::{EARLY_MS, MEASUREMENT_AGE_MS, PROOF_MS, REPEAT_MS};
+use super::limits::{EARLY_MS, MEASUREMENT_AGE_MS, PENDING_MS, PROOF_MS, REPEAT_MS};
 use super::log::{Log, seconds};
 use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
@@ -14,6 +14,7 @@ use crate::faults::{Effect, Kind, PlannedFault, ProcessFault, Words};
 
 /// The state of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub struct FaultState {
     pub plan: PlannedFault,
     #[serde(rename = "asked_at_ms")]
@@ -53,6 +54,9 @@ pub struct FaultState {
     /// How much longer than usual it may take to apply, because of sidecars and the chain's grace period.
     #[serde(default, skip_serializing_if = "super::is_default")]
     extra_shutdown_ms: u64,
+    /// It is an upgrade that is healed, and waits for [its proof](FaultObserved::is_proof_pending).
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(crate) awaits_proof: bool,
 }
 
 /// The sentence, followed by what the fault's evidence lacks.
@@ -83,6 +87,7 @@ impl FaultState {
             unaffected: Vec::new(),
             unanswered: Vec::new(),
             is_covered: false,
+            awaits_proof: false,
         }
     }
 
@@ -293,7 +298,9 @@ impl FaultState {
     fn can_be_violated(&self) -> bool {
         match self.plan.effect {
             Effect::Clock(_) | Effect::Disk(_) => self.open_at_ms.is_none(),
-            Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => self.healed_at_ms.is_none(),
+            Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => {
+                self.healed_at_ms.is_none() || self.awaits_proof
+            }
         }
     }
 
@@ -328,7 +335,8 @@ impl FaultState {
             if seen.proven {
                 self.proven_at_ms.get_or_insert(at_ms);
             }
-            if self.proven_at_ms.is_none() {
+            self.awaits_proof = self.proven_at_ms.is_none() && seen.is_proof_pending;
+            if self.proven_at_ms.is_none() && !self.awaits_proof {
                 let text = format!("fault `{}` ended before it was proven", self.id());
                 return Some(not_proven(text, seen));
             }
@@ -350,6 +358,9 @@ impl FaultState {
                 }
             });
         }
+        if let Some(problem) = self.see_pending_proof(log, seen) {
+            return Some(problem);
+        }
         if self.open_at_ms.is_none() {
             let is_down = |node: &NodeIndex| up.get(*node).copied().flatten() == Some(false);
             let some_down = self.process().is_some_and(|process| process.nodes.iter().any(is_down));
@@ -363,6 +374,23 @@ impl FaultState {
                 return Some(Problem::new(Reason::HealNotProven, text));
             }
         }
+        None
+    }
+
+    /// A new process has as long to report its version as a node has to answer at the start of a run.
+    fn see_pending_proof(&mut self, log: &mut Log, seen: &FaultObserved) -> Option<Problem> {
+        if !self.awaits_proof || (seen.is_proof_pending && self.waited_ms <= PENDING_MS) {
+            return None;
+        }
+        self.awaits_proof = false;
+        if !seen.proven {
+            return Some(not_proven(
+                format!("fault `{}` was not proven after its nodes had started", self.id()),
+                seen,
+            ));
+        }
+        self.proven_at_ms = Some(log.now_ms);
+        log.note(TimelineKind::FaultProven, format!("{} proven: {}", self.id(), self.kind().words().proof));
         None
     }
 

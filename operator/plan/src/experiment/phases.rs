@@ -175,6 +175,9 @@ impl State {
 
     /// Whether the record has all that it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
+        if self.faults.iter().any(|fault| fault.awaits_proof) {
+            return false;
+        }
         if self.is_plain() {
             let may_answer = |fault: &FaultState| {
                 !fault.unanswered.is_empty()

@@ -31,6 +31,39 @@ fn only_the_proof_at_its_end_counts_for_an_upgrade() {
     ends(&run, Phase::Invalid, &Reason::FaultNotProven, "ended before it was proven");
 }
 
+/// The upgrade's node reports its version at this time, and that is another one or the same.
+fn reporting_at(at_ms: u64, is_new: bool) -> World {
+    let edit = move |now: u64, observed: &mut Observed| {
+        for fault in &mut observed.faults {
+            fault.is_proof_pending = fault.healed_at_ms.is_some() && now < at_ms;
+            fault.proven = now >= at_ms && is_new;
+            fault.violations.extend((now >= at_ms && !is_new).then(|| "the same version".to_owned()));
+        }
+    };
+    World { edit: Box::new(edit), ..World::default() }
+}
+
+#[test]
+fn a_run_waits_for_the_version_that_proves_an_upgrade() {
+    for expect in ["", "agreement", "{recover: {within: 5s}}"] {
+        let fields = format!("{UPGRADE}\n  expect: [{expect}]");
+        let passed = run(&mut reporting_at(25_000, true), &fields);
+        assert!(passed.verdict.phase == Phase::Passed && passed.ended_at >= 25_000, "{:#?}", passed.verdict);
+        let same = run(&mut reporting_at(25_000, false), &fields);
+        ends(&same, Phase::Invalid, &Reason::FaultViolated, "the same version");
+    }
+    let never = run(&mut reporting_at(u64::MAX, true), UPGRADE);
+    ends(&never, Phase::Invalid, &Reason::FaultNotProven, "after its nodes had started");
+}
+
+#[test]
+fn a_late_version_gives_a_node_no_more_time_to_recover() {
+    let mut world =
+        World { dead: Box::new(|now| (7_000..20_000).contains(&now)), ..reporting_at(19_000, true) };
+    let run = run(&mut world, &format!("{UPGRADE}\n  expect: [{{recover: {{within: 5s}}}}]"));
+    ends(&run, Phase::Failed, &Reason::NotRecovered, "no new final block within 5");
+}
+
 #[test]
 fn blocks_from_before_the_start_of_the_new_version_are_no_recovery() {
     let starts_late = |now: u64, observed: &mut Observed| {
