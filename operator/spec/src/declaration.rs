@@ -174,10 +174,10 @@ impl Declaration {
     pub fn place_of(&self, field: &str) -> String {
         let path = format!("spec.{field}");
         let line = self.origin.line(&path).filter(|line| *line > 0);
-        let file = match line {
-            Some(crate::overrides::LINE) => format!("{}: ", crate::overrides::SOURCE),
-            Some(line) => format!("{}:{line}: ", self.origin.file()),
-            None => String::new(),
+        let file = match (line, line.and_then(crate::overrides::option_at)) {
+            (_, Some(option)) => format!("{option}: "),
+            (Some(line), None) => format!("{}:{line}: ", self.origin.file()),
+            (None, None) => String::new(),
         };
         format!("{file}Chain/{}: {path}", self.name)
     }

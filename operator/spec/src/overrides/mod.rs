@@ -17,9 +17,9 @@ use crate::{
 };
 
 /// The line of all that `--set` has put into a tree. No file is that long.
-pub(crate) const LINE: u32 = u32::MAX;
+const LINE: u32 = u32::MAX;
 /// What a problem on that line names in place of a file.
-pub(crate) const SOURCE: &str = "--set";
+const SOURCE: &str = "--set";
 /// The line of the value that a sweep varies.
 const VARIED_LINE: u32 = LINE - 1;
 

@@ -114,6 +114,19 @@ fn a_problem_that_is_found_after_reading_names_the_source_of_its_value() {
 }
 
 #[test]
+fn the_place_of_a_chains_field_is_its_line_or_its_option() {
+    let chain = "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {name: mine}\nspec:\n  \
+                 command: node\n  height: get('/')\n  block: {id: get('/id')}\n";
+    let varied = "spec.ports.api=8000".parse::<Override>().unwrap().varied();
+    let all: Overrides = ["spec.command=other".parse().unwrap(), varied].into_iter().collect();
+    let documents = all.parse(chain, "c.yaml", &Files::new(), &[]).unwrap();
+    let Document::Chain(chain) = &documents[0] else { panic!() };
+    assert_eq!(chain.place_of("height"), "c.yaml:6: Chain/mine: spec.height");
+    assert_eq!(chain.place_of("command"), "--set: Chain/mine: spec.command");
+    assert_eq!(chain.place_of("ports.api"), "--vary: Chain/mine: spec.ports.api");
+}
+
+#[test]
 fn no_expectation_is_replaced_in_silence() {
     let problems = read(FILE, &["spec.expect[0].progress.within=5s"]).unwrap_err().to_string();
     assert!(problems.contains("has several expectations"), "{problems}");
