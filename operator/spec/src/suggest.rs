@@ -6,7 +6,7 @@ use crate::units::clip;
 const MAX_WORD: usize = 64;
 
 /// The candidate that is most similar to `word`, if one is similar enough.
-pub(crate) fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     if word.len() > MAX_WORD {
         return None;
     }

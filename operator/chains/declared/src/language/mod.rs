@@ -8,7 +8,6 @@ pub(crate) mod json;
 mod numbers;
 mod rewrite;
 mod signatures;
-mod suggest;
 mod templates;
 
 use std::sync::LazyLock;
@@ -69,6 +68,11 @@ fn explain(error: &Error) -> String {
     }
 }
 
+/// Returns ``, did you mean `length`?`` if a candidate is similar to `word`.
+fn did_you_mean<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<String> {
+    netsplit_spec::nearest(word, candidates).map(|near| format!(", did you mean `{near}`?"))
+}
+
 /// One field of a Chain that is an expression.
 pub(crate) struct Expression {
     /// Below `spec`: `block.id`.
@@ -120,7 +124,7 @@ impl Expression {
         if let Some(unknown) =
             compiled.undeclared_variables(false).into_iter().filter(|name| !is_known(name)).min()
         {
-            let hint = suggest::did_you_mean(&unknown, known.iter().copied().chain(calls::CALLS));
+            let hint = did_you_mean(&unknown, known.iter().copied().chain(calls::CALLS));
             let hint = hint.unwrap_or_else(|| {
                 format!(": there are {}, and the calls {}", known.join(", "), calls::CALLS.join(", "))
             });

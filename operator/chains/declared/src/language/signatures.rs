@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::suggest::did_you_mean;
+use super::did_you_mean;
 
 /// What kind of name is called.
 #[derive(Clone, Copy)]
