@@ -11,9 +11,22 @@ annotate() { # TEXT
     echo "::error title=netsplit::${1//%/%25}"
 }
 
+# Otherwise the next step would publish an earlier Passed as the result of this one. The folders are moved rather than
+# deleted: they may hold a user's files, and netsplit, which could tell those apart, may be missing.
+withdraw_reports() {
+    local folder aside=
+    for folder in "$REPORTS"/[0-9]*-*; do
+        [ -e "$folder/report.html" ] || [ -e "$folder/report.json" ] || [ -e "$folder/suite.json" ] || continue
+        [ -n "$aside" ] || aside=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/netsplit-earlier.XXXXXX") || return
+        mv -- "$folder" "$aside/" || return
+        echo "moved the earlier report $folder to $aside"
+    done
+}
+
 refuse() { # TEXT
     annotate "$1"
     echo "verdict=Error" >>"$GITHUB_OUTPUT"
+    withdraw_reports || annotate "cannot move the earlier reports out of $REPORTS: they are not about this run"
     exit 2
 }
 

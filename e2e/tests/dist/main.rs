@@ -65,6 +65,22 @@ exit "${2%.yaml}"
 "#;
 
 #[test]
+fn a_refused_action_leaves_no_earlier_report_to_publish() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    sh(
+        folder,
+        "mkdir -p out/{1-run,2-suite,3-mine}; touch out/{1-run/report.json,2-suite/suite.json,3-mine/notes}",
+    );
+    let line =
+        r#"GITHUB_OUTPUT=output RUNNER_TEMP=$PWD REPORTS=out EXPERIMENTS= "$CHECKOUT/scripts/action.sh""#;
+    let ended = attempt(folder, line);
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+    assert_eq!(sh(folder, "ls out"), "3-mine\n");
+    assert_eq!(sh(folder, "ls netsplit-earlier.*"), "1-run\n2-suite\n");
+}
+
+#[test]
 fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();
@@ -74,12 +90,13 @@ fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
     sh(folder, "tar -czf netsplit.tar.gz top");
 
+    // The refusals come first, because they move earlier reports away.
     for (archive, experiments, code, verdict) in [
-        ("net*.tar.gz", "0.yaml\r\n\n# none\n0.yaml --name $(other)", 0, "Passed"),
-        ("net*.tar.gz", "0.yaml\n137.yaml", 3, "Invalid"),
         ("net*.tar.gz", " \n", 2, "Error"),
         ("missing.tar.gz", "0.yaml", 2, "Error"),
         ("top/bin/netsplit", "0.yaml", 2, "Error"),
+        ("net*.tar.gz", "0.yaml\r\n\n# none\n0.yaml --name $(other)", 0, "Passed"),
+        ("net*.tar.gz", "0.yaml\n137.yaml", 3, "Invalid"),
         ("net*.tar.gz", "3.yaml\n1.yaml\n2.yaml\n0.yaml\nsuite/", 1, "Failed"),
     ] {
         let line = format!(
