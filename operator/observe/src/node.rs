@@ -218,6 +218,11 @@ impl NodeView {
         if self.has_lost_blocks { self.told_final_height.min(self.final_height) } else { self.final_height }
     }
 
+    /// How far its head is above its final height. `height` is the one after the head.
+    pub(crate) fn unfinal_blocks(&self) -> u64 {
+        self.height.saturating_sub(1).saturating_sub(self.told_final_height.max(self.final_height))
+    }
+
     pub(crate) fn is_mute(&self, now_ms: u64) -> bool {
         self.asked_at_ms > self.answered_at_ms
             && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)

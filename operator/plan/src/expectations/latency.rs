@@ -54,8 +54,9 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         return missed(Reason::LatencyTooHigh, detail);
     }
     for (_, share, limit) in limits.given() {
-        // A pause of one block time is no stall, however low the limit.
-        let avoided = window.avoided((limit.as_millis() as u64).max(2 * record.block_time_ms));
+        // The usual pause of the chain is no stall, however low the limit.
+        let stall_ms = record.usual_pause_ms() + record.block_time_ms;
+        let avoided = window.avoided((limit.as_millis() as u64).max(stall_ms));
         // After the hang, a transfer would still have had to become final.
         let spare_ms =
             (limit.as_millis() as u64).saturating_sub(window.latency_ms(share).unwrap_or(0.0) as u64);

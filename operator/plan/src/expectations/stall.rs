@@ -70,7 +70,7 @@ impl Seen {
     /// `so_far`: from the limit until now, or until the heal. It may be seen late, after a change of operator.
     fn see_others(&mut self, record: &Record<'_>, fault: usize, so_far: Span) {
         let step = Span::new(self.checked_ms.max(so_far.from_ms), so_far.to_ms);
-        if self.could_go_on(record) || step.lasts_ms() == 0 {
+        if step.lasts_ms() == 0 {
             return;
         }
         let held = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
@@ -206,6 +206,24 @@ impl Stall {
         seen.highest.filter(|highest| highest.height > held_back && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
 
+    /// A silence proves nothing if the chain is as silent without any fault.
+    fn too_short(&self, record: &Record<'_>, silent_ms: u64) -> Option<Problem> {
+        let usual_ms = record.usual_pause_ms();
+        // Pauses vary a little, and so do their measurements.
+        let needed_ms = usual_ms + record.block_time_ms / 2;
+        (silent_ms <= needed_ms).then(|| {
+            let text = format!(
+                "a silence of {} proves no stall, because the chain usually pauses for {} between two steps of finality: \
+                 `{}` must last longer than {}",
+                seconds(silent_ms),
+                seconds(usual_ms),
+                record.faults[self.fault].plan.id,
+                seconds(self.within_ms + needed_ms)
+            );
+            Problem::new(Reason::FaultTooShort, text)
+        })
+    }
+
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
@@ -240,7 +258,7 @@ impl Stall {
         if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms)) {
             return Some(Ruling::lacks(doubt));
         }
-        let had_stopped = seen.silent_before_ms > STOPPED_MS.max(STOPPED_BLOCKS * record.block_time_ms);
+        let had_stopped = seen.silent_before_ms > STOPPED_MS.max(record.silence_ms(STOPPED_BLOCKS));
         if had_stopped && self.last_ms.is_none() {
             let silent = seconds(seen.silent_before_ms);
             let text =
@@ -258,6 +276,11 @@ impl Stall {
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
         let silent_ms = heal_ms.saturating_sub(self.last_ms.unwrap_or(applied_ms));
+        // If other faults blocked the chain for a part of the time, only the rest shows what this one did.
+        let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
+        if let Some(doubt) = self.too_short(record, if was_blocked { seen.free_ms } else { silent_ms }) {
+            return Some(Ruling::lacks(doubt));
+        }
         let silent = seconds(silent_ms);
         let detail = if self.last_ms.is_some() {
             format!(

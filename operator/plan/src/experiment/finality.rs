@@ -2,9 +2,10 @@
 
 use super::{
     Phase, State, TimelineKind,
-    limits::{FRESH_MS, REPORT_GRACE_MS},
+    limits::REPORT_GRACE_MS,
     log::{Log, seconds},
     nodes::Fresh,
+    observed::{ConductObserved, Observed},
     span::{Pause, Span},
 };
 
@@ -23,6 +24,20 @@ impl State {
         }
     }
 
+    /// Follows the distance between the honest nodes' heads and their final heights.
+    pub(super) fn note_head(&mut self, now_ms: u64, observed: &Observed) {
+        let honest =
+            observed.nodes.iter().filter(|seen| seen.following && seen.conduct == ConductObserved::Honest);
+        let unfinal = honest.map(|seen| seen.unfinal_blocks).max().unwrap_or(0);
+        self.pace.see_head(now_ms, unfinal.saturating_sub(self.finality.depth.into()));
+    }
+
+    /// When the last fault ended, including faults from outside the run. `u64::MAX` while one of the run is in force.
+    fn calm_since_ms(&self) -> u64 {
+        let ends = self.faults().map(|fault| fault.open_at_ms.unwrap_or(u64::MAX));
+        ends.chain(self.others.last_end_ms()).max().unwrap_or(0)
+    }
+
     /// Follows the chain's highest final height.
     pub(super) fn note_finality(&mut self, log: &mut Log, fresh: &[Fresh]) {
         let mut blocks: Vec<&Fresh> = fresh.iter().collect();
@@ -39,6 +54,11 @@ impl State {
             let earliest_ms = block.earliest_ms.max(earliest_before_ms.unwrap_or(0));
             self.nodes.advanced_at_ms = Some(at_ms);
             self.nodes.advanced_earliest_ms = Some(earliest_ms).filter(|earliest_ms| *earliest_ms < at_ms);
+            // Until the baseline, streams may still deliver the chain's history.
+            if self.phase != Phase::Pending {
+                let calm_since_ms = self.calm_since_ms();
+                self.pace.see_block(block, self.block_time_ms, before_ms.unwrap_or(at_ms), calm_since_ms);
+            }
             if matches!(self.phase, Phase::Running | Phase::Recovering) {
                 let pause = Pause {
                     most: Span::new(earliest_before_ms.unwrap_or(at_ms), at_ms),
@@ -51,7 +71,7 @@ impl State {
                 log.note_at(at_ms, TimelineKind::FinalityResumed, text);
             }
         }
-        let quiet_ms = FRESH_MS.max(4 * self.block_time_ms) + REPORT_GRACE_MS / 2;
+        let quiet_ms = self.record(log.now_ms, false).fresh_ms() + REPORT_GRACE_MS / 2;
         let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(u64::MAX));
         if !self.silent && silent_ms > quiet_ms {
             self.silent = true;

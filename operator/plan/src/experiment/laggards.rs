@@ -102,7 +102,8 @@ impl Laggards {
     }
 }
 
-/// A node has stopped if it gains no block for longer than this.
+/// A node has stopped if it gains no block for longer than this. The time to finality is the usual pause, plus the depth
+/// for a mined chain, whose single pauses vary too much.
 fn patience_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
     CLOSING_MS.max(limit_ms).max(CLOSING_FINALITIES * record.finality_ms())
 }

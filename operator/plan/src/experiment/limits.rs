@@ -26,6 +26,18 @@ pub const BASELINE_WAIT_MS: u64 = 30_000;
 pub const BASELINE_AUDIT_MS: u64 = 5_000;
 /// The greatest age of each node's last block at the end of the baseline; at least 4 block times.
 pub const FRESH_MS: u64 = 2_000;
+/// Each limit that counts block times of silence also allows this many usual pauses of the chain.
+pub const SILENT_PAUSES: u64 = 2;
+/// A run waits at least this many usual pauses for a step of finality.
+pub const AWAITED_PAUSES: u64 = 3;
+/// Blocks that become final within this time, and within half a block time, are one step of finality.
+pub const STEP_SPREAD_MS: u64 = 250;
+/// The longest time in which the blocks of one epoch may arrive.
+pub const STEP_READ_MS: u64 = 10_000;
+/// The first step of a run was seen from its start if the chain was silent for this long before it.
+pub const WHOLE_STEP_MS: u64 = 2_000;
+/// If the head is further ahead of the final height, finality is stuck and not just waiting for the end of an epoch.
+pub const MAX_UNFINAL_BLOCKS: u64 = 512;
 /// A chain without a fault has stopped if it makes no block for this time, and for so many block times.
 pub const STOPPED_MS: u64 = 5_000;
 pub const STOPPED_BLOCKS: u64 = 10;

@@ -47,6 +47,7 @@ pub(crate) mod log;
 pub(crate) mod nodes;
 mod observed;
 mod others;
+mod pace;
 mod phases;
 pub(crate) mod pressure;
 mod proven_misses;
@@ -91,6 +92,7 @@ use load::LoadSeen;
 use log::{Log, Timeline, seconds};
 use nodes::{Books, Hold, NodeState, Nodes};
 use others::Others;
+use pace::Pace;
 use pressure::Pressure;
 use span::Span;
 use validity::Validity;
@@ -109,6 +111,8 @@ pub struct State {
     baseline_ms: u64,
     settle_ms: u64,
     block_time_ms: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pace: Pace,
     nodes: Nodes,
     faults: Vec<FaultState>,
     expect: Vec<Judge>,
@@ -200,6 +204,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         baseline_ms: experiment.baseline.as_millis() as u64,
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
+        pace: Pace::default(),
         nodes: Nodes::new(&experiment.nodes),
         faults: experiment
             .faults
@@ -390,6 +395,7 @@ impl State {
         }
         self.acceptance.see(observed.accepted.as_ref());
         let height_before = self.nodes.height;
+        self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {

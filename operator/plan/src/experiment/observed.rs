@@ -96,6 +96,9 @@ pub struct NodeObserved {
     pub is_mute: bool,
     /// Highest final height it reported, ever.
     pub final_height: u64,
+    /// How far its head is above its final height, by its last status.
+    #[serde(default)]
+    pub unfinal_blocks: u64,
     /// Newly final blocks since the last step, ascending. A block may be reported again.
     pub new_blocks: Vec<FinalBlock>,
     /// Its best branch above its final block. Only `converge` needs it.

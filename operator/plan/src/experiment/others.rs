@@ -69,6 +69,11 @@ impl Others {
             .map(|fault| format!("a fault from before this run is in force: {}", fault.description))
     }
 
+    /// The latest time at which one of them was in force.
+    pub fn last_end_ms(&self) -> Option<u64> {
+        self.0.iter().map(|other| other.span.to_ms).max()
+    }
+
     /// The first that was in force for a part of this time.
     pub fn during(&self, span: Span) -> Option<&str> {
         self.0.iter().find(|other| other.span.overlaps(span)).map(|other| other.description.as_str())

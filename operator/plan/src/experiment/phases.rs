@@ -4,7 +4,7 @@ use super::ending::End;
 use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
-use super::limits::{BASELINE_WAIT_MS, EXIT_GRACE_MS, FRESH_MS, PENDING_MS, PENDING_NOTE_MS};
+use super::limits::{EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
 use super::observed::{Observed, OtherFault};
 use super::others::Others;
@@ -84,16 +84,17 @@ impl State {
         if waited_ms < self.baseline_ms {
             return;
         }
-        let fresh_ms = FRESH_MS.max(4 * self.block_time_ms);
+        let record = self.record(now_ms, false);
+        let fresh_ms = record.fresh_ms();
         let stalled = self.nodes.list.iter().zip(&self.baseline_heights).find(|(node, height)| {
             let is_fresh = node.last_final_at_ms.is_some_and(|at| now_ms.saturating_sub(at) <= fresh_ms);
             node.up && node.is_honest() && (node.height <= **height || !is_fresh)
         });
         let none_runs = !self.nodes.list.iter().any(|node| node.up);
-        let most_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms);
-        let is_overdue = waited_ms > self.baseline_ms.saturating_add(most_ms);
-        if stalled.is_none() && !none_runs && (is_overdue || !self.awaits_earlier_transfers(now_ms, observed))
-        {
+        let is_overdue = record.has_waited_enough(waited_ms - self.baseline_ms, 20);
+        let wants_more =
+            self.pace.is_unknown(self.block_time_ms) || self.awaits_earlier_transfers(now_ms, observed);
+        if stalled.is_none() && !none_runs && (is_overdue || !wants_more) {
             // Faults are timed from the baseline's end, however long it took.
             self.zero_ms = Some(now_ms - self.baseline_ms);
             self.enter(log, Phase::Running, "every node finalizes blocks");
@@ -244,6 +245,7 @@ impl State {
             running_ms: self.zero_ms.unwrap_or(now_ms) + self.baseline_ms,
             at_end,
             block_time_ms: self.block_time_ms,
+            pace: &self.pace,
             finality: &self.finality,
             nodes: &self.nodes,
             faults: &self.faults,

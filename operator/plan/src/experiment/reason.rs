@@ -64,6 +64,7 @@ pub enum Reason {
     // Why an expectation could not be judged.
     RunEnded,
     AllNodesHeld,
+    FaultTooShort,
     NodeHeldAgain,
     OtherFault,
     NodeNotWatched,

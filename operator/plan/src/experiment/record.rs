@@ -10,11 +10,15 @@ use super::{
     faults::FaultState,
     gaps::Gaps,
     laggards::Laggards,
-    limits::{BUSY_MS, BUSY_PARTS, STEP_GAP_MS, UNWATCHED_MS},
+    limits::{
+        AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, BUSY_PARTS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS,
+        UNWATCHED_MS,
+    },
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
     others::Others,
+    pace::Pace,
     pressure::Pressure,
     reach,
     reason::{Problem, Reason},
@@ -35,6 +39,7 @@ pub(crate) struct Record<'a> {
     /// The run is over: judge now.
     pub at_end: bool,
     pub block_time_ms: u64,
+    pub pace: &'a Pace,
     pub finality: &'a Finality,
     pub nodes: &'a Nodes,
     pub faults: &'a [FaultState],
@@ -55,9 +60,31 @@ impl Record<'_> {
         Span::new(self.zero_ms, self.now_ms)
     }
 
+    /// The usual pause between two steps of finality.
+    pub fn usual_pause_ms(&self) -> u64 {
+        self.pace.usual_pause_ms(self.block_time_ms)
+    }
+
     /// How long a block usually takes to become final.
     pub fn finality_ms(&self) -> u64 {
-        self.block_time_ms * (u64::from(self.finality.depth) + 1)
+        self.usual_pause_ms() + self.block_time_ms * u64::from(self.finality.depth)
+    }
+
+    /// A silence of so many block times, or longer if the chain usually pauses for longer.
+    pub fn silence_ms(&self, blocks: u64) -> u64 {
+        (blocks * self.block_time_ms).max(SILENT_PAUSES * self.usual_pause_ms())
+    }
+
+    /// The greatest age of the last final block of a chain that makes progress.
+    pub fn fresh_ms(&self) -> u64 {
+        FRESH_MS.max(self.silence_ms(4))
+    }
+
+    /// Whether it is time to give up waiting for finality after `waited_ms`. The wait lasts at least so many block times.
+    pub fn has_waited_enough(&self, waited_ms: u64, blocks: u64) -> bool {
+        let least_ms = BASELINE_WAIT_MS.max(blocks * self.block_time_ms);
+        waited_ms > least_ms.max(AWAITED_PAUSES * self.usual_pause_ms())
+            && !self.pace.may_step(self.now_ms.saturating_sub(least_ms))
     }
 
     /// From the last step until now.

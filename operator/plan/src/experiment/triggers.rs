@@ -6,7 +6,7 @@ use super::{
     Outcome, State, TimelineKind,
     ending::End,
     faults::FaultState,
-    limits::{BASELINE_WAIT_MS, SLOW_SHUTDOWN_MS},
+    limits::SLOW_SHUTDOWN_MS,
     log::{Log, seconds},
     reason::{Problem, Reason},
 };
@@ -79,8 +79,9 @@ impl State {
         }
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let since_ms = self.nodes.advanced_at_ms.max(healed_ms).unwrap_or_default().max(zero_ms);
-        let limit_ms = BASELINE_WAIT_MS.max(20 * self.block_time_ms * (u64::from(self.finality.depth) + 1));
-        Some(now_ms.saturating_sub(since_ms)).filter(|silent_ms| *silent_ms > limit_ms)
+        let silent_ms = now_ms.saturating_sub(since_ms);
+        let blocks = 20 * (u64::from(self.finality.depth) + 1);
+        self.record(now_ms, false).has_waited_enough(silent_ms, blocks).then_some(silent_ms)
     }
 
     /// An expectation that the chain has missed until then outweighs the problem.

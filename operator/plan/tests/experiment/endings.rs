@@ -405,8 +405,9 @@ fn the_baseline_waits_for_a_slow_chain_and_faults_move_with_it() {
     let mut world = World { dead: between(0, 20_000), ..World::default() };
     let run = split_brain(&mut world);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:#?}", run.verdict);
-    assert_eq!(world.applied[0].0, 20_000);
-    assert_eq!(run.state.zero_ms(), Some(EPOCH + 15_000));
+    // The second block shows that a silence of 20 s is not the chain's usual pause.
+    assert_eq!(world.applied[0].0, 20_500);
+    assert_eq!(run.state.zero_ms(), Some(EPOCH + 15_500));
 }
 
 #[test]

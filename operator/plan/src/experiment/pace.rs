@@ -1,0 +1,178 @@
+//! The chain's own pace: the usual pause between two steps of finality.
+//!
+//! A step is a rise of the highest final height, by one block or by a whole epoch. The usual pause is the median of the
+//! latest pauses that no fault touched, so a single long pause does not change it. It is never below the block time.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    limits::{MAX_UNFINAL_BLOCKS, STEP_READ_MS, STEP_SPREAD_MS, WHOLE_STEP_MS},
+    nodes::Fresh,
+};
+
+const PAUSES_KEPT: usize = 15;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pace {
+    steps: u64,
+    latest: Step,
+    /// The latest pauses that no fault touched, oldest first.
+    pauses_ms: Vec<u64>,
+    /// The size of the first step, and the silence that was observed before it.
+    first_blocks: u64,
+    first_silence_ms: u64,
+    /// The distance between head and final height, without the depth of finality: the widest since the latest final
+    /// block, and the widest of the run.
+    unfinal: u64,
+    most_unfinal: u64,
+    head_advanced_at_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Step {
+    at_ms: u64,
+    blocks: u64,
+    is_timed: bool,
+}
+
+impl Pace {
+    /// `unfinal` is the distance between head and final height, without the depth of finality.
+    pub fn see_head(&mut self, now_ms: u64, unfinal: u64) {
+        if unfinal > self.unfinal {
+            self.unfinal = unfinal;
+            self.head_advanced_at_ms = Some(now_ms);
+        }
+        self.most_unfinal = self.most_unfinal.max(unfinal);
+    }
+
+    /// Takes in a block that raises the highest final height.
+    ///
+    /// The chain was silent before it since `silent_since_ms`, and no fault has been in force since `calm_since_ms`.
+    pub fn see_block(&mut self, block: &Fresh, block_time_ms: u64, silent_since_ms: u64, calm_since_ms: u64) {
+        let pause_ms = block.at_ms.saturating_sub(self.latest.at_ms);
+        if self.steps == 0 || pause_ms >= self.step_lasts_ms(block_time_ms) {
+            let is_timed = block.earliest_ms == block.at_ms;
+            if self.steps == 0 && silent_since_ms >= calm_since_ms {
+                self.first_silence_ms = block.earliest_ms.saturating_sub(silent_since_ms);
+            }
+            if is_timed && self.latest.is_timed && self.latest.at_ms >= calm_since_ms {
+                if self.pauses_ms.len() == PAUSES_KEPT {
+                    self.pauses_ms.remove(0);
+                }
+                self.pauses_ms.push(pause_ms);
+            }
+            self.steps += 1;
+            self.latest = Step { at_ms: block.at_ms, blocks: 0, is_timed };
+        }
+        self.latest.blocks += 1;
+        self.unfinal = 0;
+        if self.steps == 1 {
+            self.first_blocks = self.latest.blocks;
+        }
+    }
+
+    /// For how long after its start further blocks belong to the latest step.
+    ///
+    /// The blocks of an epoch are read in several pieces. A chain that is merely faster than its block time looks
+    /// similar, but has no blocks that wait for finality.
+    fn step_lasts_ms(&self, block_time_ms: u64) -> u64 {
+        let Step { blocks, .. } = self.latest;
+        let is_epoch = blocks > 1 && blocks <= self.most_unfinal.saturating_mul(2);
+        let reading_ms = if is_epoch { (blocks * block_time_ms / 2).min(STEP_READ_MS) } else { 0 };
+        (block_time_ms / 2).min(STEP_SPREAD_MS).max(reading_ms)
+    }
+
+    /// The usual pause. It is an estimate until two steps have been seen without a fault between them.
+    pub fn usual_pause_ms(&self, block_time_ms: u64) -> u64 {
+        let mut pauses_ms = self.pauses_ms.clone();
+        pauses_ms.sort_unstable();
+        let median_ms = pauses_ms.get(pauses_ms.len() / 2).copied();
+        median_ms.unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
+    }
+
+    fn estimate_ms(&self, block_time_ms: u64) -> u64 {
+        // The distance may be several epochs, so the size of a whole step is the better estimate.
+        let distance = if self.has_whole_step() || self.is_stuck() { 0 } else { self.most_unfinal };
+        (self.first_blocks.max(distance) * block_time_ms).max(self.first_silence_ms)
+    }
+
+    /// A run that starts in the middle of a step sees only the rest of it.
+    fn has_whole_step(&self) -> bool {
+        self.first_silence_ms >= WHOLE_STEP_MS
+    }
+
+    /// The head is too far ahead for an epoch to explain it.
+    fn is_stuck(&self) -> bool {
+        self.most_unfinal > MAX_UNFINAL_BLOCKS
+    }
+
+    /// Whether only a second step can show how often the chain finalizes blocks.
+    pub fn is_unknown(&self, block_time_ms: u64) -> bool {
+        let is_doubtful = if self.has_whole_step() {
+            // A silence that the step's size does not explain may have been a slow start.
+            self.first_silence_ms > 2 * self.first_blocks * block_time_ms
+        } else {
+            self.first_blocks.max(self.most_unfinal) > 1
+        };
+        self.steps < 2 && is_doubtful
+    }
+
+    /// Whether a step may still come: the pace is not measured yet, and the head has advanced since this time.
+    pub fn may_step(&self, since_ms: u64) -> bool {
+        self.steps < 2 && !self.is_stuck() && self.head_advanced_at_ms >= Some(since_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BLOCK_MS: u64 = 200;
+
+    /// Each batch is a time and a number of blocks. The run began at 0, and the last fault ended at `calm_since_ms`.
+    fn pace(unfinal: u64, calm_since_ms: u64, batches: &[(u64, u64)]) -> Pace {
+        let mut pace = Pace::default();
+        pace.see_head(0, unfinal);
+        for &(at_ms, blocks) in batches {
+            let block = Fresh { node: 0, height: 0, earliest_ms: at_ms, at_ms };
+            (0..blocks).for_each(|_| pace.see_block(&block, BLOCK_MS, 0, calm_since_ms));
+        }
+        pace
+    }
+
+    fn usual_ms(unfinal: u64, batches: &[(u64, u64)]) -> u64 {
+        pace(unfinal, 0, batches).usual_pause_ms(BLOCK_MS)
+    }
+
+    #[test]
+    fn the_usual_pause_is_the_median_and_at_least_the_block_time() {
+        assert_eq!(usual_ms(0, &[(300, 1), (600, 1), (9_000, 1), (9_300, 1)]), 300);
+        assert_eq!(usual_ms(0, &[(100, 1), (8_100, 1)]), 8_000);
+        let quick: Vec<(u64, u64)> = (0..500).map(|n| (n * 10, 3)).collect();
+        assert_eq!(usual_ms(0, &quick), BLOCK_MS);
+    }
+
+    #[test]
+    fn an_epoch_that_is_read_in_pieces_is_one_step() {
+        let pieces = [(3_000, 32), (3_600, 32), (4_200, 16), (19_000, 32), (19_600, 32), (20_200, 16)];
+        assert_eq!(usual_ms(78, &pieces), 16_000);
+    }
+
+    #[test]
+    fn a_pause_that_a_fault_has_touched_does_not_count() {
+        assert_eq!(pace(0, 5_000, &[(100, 1), (8_100, 1)]).usual_pause_ms(BLOCK_MS), BLOCK_MS);
+    }
+
+    #[test]
+    fn before_the_second_step_the_pause_is_estimated() {
+        assert_eq!(usual_ms(70, &[]), 70 * BLOCK_MS);
+        assert_eq!(usual_ms(70, &[(3_000, 32)]), 32 * BLOCK_MS);
+        assert_eq!(usual_ms(0, &[(7_000, 1)]), 7_000);
+        assert_eq!(usual_ms(MAX_UNFINAL_BLOCKS + 1, &[]), BLOCK_MS);
+        assert!(pace(0, 0, &[(100, 27)]).is_unknown(BLOCK_MS), "the run may have missed a part of this step");
+        assert!(pace(0, 0, &[(7_000, 1)]).is_unknown(BLOCK_MS), "the chain may have been slow to start");
+        assert!(
+            !pace(0, 0, &[(3_000, 27)]).is_unknown(BLOCK_MS) && !pace(0, 0, &[(100, 1)]).is_unknown(BLOCK_MS)
+        );
+    }
+}

@@ -1,0 +1,59 @@
+//! A chain that finalizes an epoch at a time.
+
+use std::cell::RefCell;
+
+use netsplit_plan::experiment::{FinalBlock, Observed, Phase, Reason};
+
+use crate::world::{EPOCH, Run, World, experiment};
+
+const SPLIT: &str = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]";
+
+/// The head advances every 500 ms. Its blocks become final every `epoch_ms`, unless a split has stopped the head.
+fn run(epoch_ms: u64, fields: &str) -> Run {
+    let unfinal: RefCell<[Vec<FinalBlock>; 6]> = RefCell::default();
+    let edit = move |now: u64, observed: &mut Observed| {
+        let is_split = observed.faults.iter().any(|fault| fault.healed_at_ms.is_none());
+        for (node, unfinal) in observed.nodes.iter_mut().zip(unfinal.borrow_mut().iter_mut()) {
+            unfinal.append(&mut node.new_blocks);
+            if now.is_multiple_of(epoch_ms) && !is_split {
+                let finalize = |block| FinalBlock { at_ms: EPOCH + now, ..block };
+                node.new_blocks = unfinal.drain(..).map(finalize).collect();
+            }
+            node.unfinal_blocks = unfinal.len() as u64;
+        }
+    };
+    World { edit: Box::new(edit), thorough: false, ..World::default() }.run(&experiment(fields), &|_| false)
+}
+
+#[test]
+fn a_chain_with_long_epochs_passes_its_baseline() {
+    let Run { verdict, .. } = run(48_000, "expect: [agreement]");
+    assert_eq!(verdict.phase, Phase::Passed, "{verdict:#?}");
+}
+
+#[test]
+fn a_baseline_ends_if_the_head_advances_and_nothing_becomes_final() {
+    let edit = |now, observed: &mut Observed| {
+        for node in &mut observed.nodes {
+            node.new_blocks.clear();
+            node.unfinal_blocks = now / 100;
+        }
+    };
+    let mut world = World { edit: Box::new(edit), thorough: false, ..World::default() };
+    let run = world.run(&experiment("expect: [agreement]"), &|_| false);
+    assert_eq!((run.verdict.reason_codes, run.ended_at), (vec![Reason::NoProgressInBaseline], 51_300));
+}
+
+#[test]
+fn a_stall_must_be_longer_than_the_usual_pause() {
+    let stall = |lasts: &str| {
+        let fields = format!(
+            "faults: [{{name: split, at: 5s, for: {lasts}, {SPLIT}}}]\n  expect: [{{stall: {{within: 1s}}}}]"
+        );
+        run(16_000, &fields).verdict
+    };
+    let short = stall("7s");
+    assert_eq!((short.phase, short.reason_codes), (Phase::Invalid, vec![Reason::FaultTooShort]));
+    assert!(short.reasons[0].contains("`split` must last longer than 17."), "{:?}", short.reasons);
+    assert_eq!(stall("18s").phase, Phase::Passed);
+}
