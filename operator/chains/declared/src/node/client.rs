@@ -27,8 +27,22 @@ use crate::locked;
 
 /// How long an answer may be an error or useless before that counts: a node may tell a height before it can show
 /// the block, or change its branch between two calls.
-pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+const PATIENCE: Duration = Duration::from_secs(1);
+/// The same for the state of a block: a node may report a height before it has executed that block.
+const STATE_PATIENCE: Duration = Duration::from_secs(5);
+/// The shortest and the longest pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(25);
+const AGAIN_AT_LATEST: Duration = Duration::from_millis(200);
+
+/// Whether the node shows a block, but not the state after it.
+pub(super) fn lacks_state(error: &ClientError) -> bool {
+    error.call() == "block.state" && !matches!(error, ClientError::Unreachable { .. })
+}
+
+/// How long this error may last before it counts.
+pub(super) fn patience_for(error: &ClientError) -> Duration {
+    if lacks_state(error) { STATE_PATIENCE } else { PATIENCE }
+}
 
 #[derive(Clone)]
 pub(crate) struct Client(Arc<Inner>);
@@ -84,10 +98,10 @@ impl Patience<'_> {
             return Err(error);
         }
         let waited = self.first_failure.get_or_insert_with(Instant::now).elapsed();
-        if waited > PATIENCE {
+        if waited > patience_for(&error) {
             return Err(error);
         }
-        sleep(AGAIN.max(waited / 2)).await;
+        sleep((waited / 2).clamp(AGAIN, AGAIN_AT_LATEST)).await;
         Ok(())
     }
 }
@@ -102,7 +116,11 @@ impl Inner {
     pub async fn heights(&self) -> Result<Heights, ClientError> {
         let heights = self.node.heights().await;
         // A node that was killed in the middle of an answer has withheld nothing.
-        let heights = heights.inspect_err(|_| locked(&self.memory).withholds_since = None)?;
+        let heights = heights.inspect_err(|_| {
+            let mut memory = locked(&self.memory);
+            memory.withholds_since = None;
+            memory.last_executed = None;
+        })?;
         if !self.has_begun.load(Ordering::Relaxed) {
             if locked(&self.node.chain.prepared_height).is_none_or(|prepared| heights.newest < prepared) {
                 return Ok(Heights { newest: 0, last_final: 0 });
@@ -139,7 +157,10 @@ impl Inner {
             Some(branches) => Some(branches.lock().await),
             None => None,
         };
-        let heights = self.heights().await?;
+        let mut heights = self.heights().await?;
+        // A block counts as final once its state is there. Otherwise the stream would seem to lag behind the node.
+        let last_executed = locked(&self.memory).last_executed;
+        heights.last_final = heights.last_final.min(last_executed.unwrap_or(u64::MAX));
         if let Some(branches) = &mut branches {
             branches.update(node, heights).await?;
             state.final_id = branches.id_at(heights.last_final);

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{
     READ_LIMIT,
     blocks::{BARE, Block, Heights},
-    client::{Inner, PATIENCE},
+    client::{Inner, lacks_state, patience_for},
     history::Fields,
 };
 use crate::locked;
@@ -39,6 +39,8 @@ pub(super) struct Memory {
     pub blocks: BTreeMap<u64, Fields>,
     /// Since when the node tells its height, but does not show a final block below it.
     pub withholds_since: Option<Instant>,
+    /// The height of the last block with a state, while the next one has none yet.
+    pub last_executed: Option<u64>,
 }
 
 /// One request a poll, however many blocks the node makes.
@@ -109,7 +111,8 @@ impl Follower {
 
     /// A node that hides its final blocks would seem to stand still, and to agree.
     fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
-        if locked(&self.client.memory).withholds_since.is_none_or(|since| since.elapsed() <= PATIENCE) {
+        let patience = patience_for(&error);
+        if locked(&self.client.memory).withholds_since.is_none_or(|since| since.elapsed() <= patience) {
             return Ok(error);
         }
         if matches!(error, ClientError::Unusable { .. }) {
@@ -125,13 +128,20 @@ impl Follower {
         let asked_at = Instant::now();
         let heights = client.heights().await?;
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let first = self.next;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
+        let awaits_state = read.as_ref().is_err_and(lacks_state);
+        // Each block has its own time for its state, since a node's execution may be behind all the time.
+        let read = if awaits_state && self.next > first { Ok(()) } else { read };
         {
             // A node that is merely slow is not watched meanwhile, which has its own consequences.
             let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
             let mut memory = locked(&client.memory);
             // Counted from the failure: the node may have been paused since it was asked.
             memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or_else(Instant::now));
+            if self.query.state_roots {
+                memory.last_executed = awaits_state.then_some(self.next - 1);
+            }
         }
         read?;
         if self.next > heights.last_final {
@@ -158,12 +168,23 @@ impl Follower {
         let client = Arc::clone(&self.client);
         let query = self.query;
         let heights = stream::iter(self.next..=last_final.min(self.next + PIECE - 1));
-        let blocks = heights.map(|height| client.node.block(height, query)).buffered(AT_ONCE);
-        for mut block in blocks.try_collect::<Vec<Block>>().await? {
+        let mut blocks = heights.map(|height| client.node.block(height, query)).buffered(AT_ONCE);
+        let mut read = Vec::new();
+        let ended = loop {
+            match blocks.next().await {
+                Some(Ok(block)) => read.push(block),
+                // The blocks before it are complete.
+                Some(Err(error)) if lacks_state(&error) => break Err(error),
+                Some(Err(error)) => return Err(error),
+                None => break Ok(()),
+            }
+        };
+        drop(blocks);
+        for mut block in read {
             block.seen.final_at_ms = final_at_ms;
             self.take(block).await?;
         }
-        Ok(())
+        ended
     }
 
     fn id_at(&self, height: u64) -> Option<Id> {
@@ -227,3 +248,6 @@ impl Follower {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

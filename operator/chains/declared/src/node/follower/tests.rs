@@ -1,0 +1,88 @@
+use std::io;
+
+use async_trait::async_trait;
+use netsplit_chains::{ChainClient as _, Connector, Network, StartAt};
+use netsplit_spec::Document;
+use serde_json::{Value as Json, json};
+
+use super::*;
+use crate::{
+    Declared, Rpc,
+    node::{Client, Node},
+};
+
+const BLOCK_MS: u64 = 200;
+const SPEC: &str = r"
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: slow}
+spec:
+  command: node
+  height: rpc('height')
+  block:
+    id: rpc('id', at=height)
+    state: rpc('state', at=height)
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: slow}
+spec:
+  chain: {name: slow}
+  consensus: {bft: {blockTime: 200ms}}
+  nodes: [{name: n, role: validator, count: 2}]
+";
+
+/// A node that shows the state of each block some time after its height.
+struct SlowNode {
+    started: Instant,
+    execution_ms: u64,
+}
+
+#[async_trait]
+impl Rpc for SlowNode {
+    fn check(&self, _: &str, _: &Json) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn call(&self, _: usize, method: &str, params: &Json) -> Result<Json, ClientError> {
+        let age_ms = self.started.elapsed().as_millis() as u64;
+        let Some(height) = params["at"].as_u64() else { return Ok(json!(age_ms / BLOCK_MS)) };
+        if method == "state" && age_ms < height * BLOCK_MS + self.execution_ms {
+            let message = "no results for this height yet".to_owned();
+            return Err(ClientError::Refused { node: "n-0".to_owned(), call: "state", message });
+        }
+        Ok(json!(format!("{method}-{height}")))
+    }
+}
+
+fn client(execution_ms: u64) -> Client {
+    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(SPEC, "slow.yaml").unwrap().pop() else {
+        unreachable!("the last document is the testnet")
+    };
+    let chain = Declared::new(&netsplit_plan::plan_testnet(&testnet), None).unwrap();
+    let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
+    let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
+    let rpc: Arc<dyn Rpc> = Arc::new(SlowNode { started: Instant::now(), execution_ms });
+    Client::with_branches(Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc))))
+}
+
+const QUERY: BlocksQuery =
+    BlocksQuery { from: StartAt::Height(1), transaction_ids: false, state_roots: true };
+
+#[tokio::test(start_paused = true)]
+async fn a_block_is_final_once_its_state_has_come() {
+    let client = client(3_000);
+    let mut blocks = client.blocks(QUERY).await.unwrap();
+    for height in 1..=60 {
+        let block = blocks.next().await.unwrap().unwrap();
+        assert_eq!(block.state_root.as_deref(), Some(format!("state-{height}").as_str()));
+    }
+    let reported = client.status().await.unwrap().final_height;
+    assert!((60..=62).contains(&reported), "the head is at 75, and the status has {reported}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_state_that_does_not_come_is_an_unusable_answer() {
+    let error = client(6_000).blocks(QUERY).await.unwrap().next().await.unwrap().unwrap_err();
+    assert!(matches!(error, ClientError::Unusable { call: "block.state", .. }), "{error}");
+}
