@@ -11,7 +11,7 @@ use std::{
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{pauses::Pauses, ruling::Ruling};
+use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Branches, NodeObserved, Observed, Reason,
     evidence::Need,
@@ -30,7 +30,7 @@ pub(super) struct Converge {
     seen: Branches,
     #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
-    /// The nodes that have converged in time, and how long each took.
+    /// The nodes that have converged, in time or not, and how long each took.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     took_ms: BTreeMap<NodeIndex, u64>,
     /// Earlier releases stored this instead of `pauses`: until when other faults held any node.
@@ -71,7 +71,7 @@ impl Converge {
         let free = self.free_nodes(record, healed_ms);
         let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
         let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
-        for time_ms in times.into_iter().filter(|time_ms| *time_ms <= self.within_ms) {
+        for time_ms in times {
             let group = having_had(&free, time_ms);
             if self.do_agree(record, observed, &group) {
                 for (node, _) in free.iter().filter(|(_, used_ms)| **used_ms == time_ms) {
@@ -117,14 +117,15 @@ impl Converge {
             return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
         }
         let free = self.free_nodes(record, healed_ms);
-        let is_late = |(node, used_ms): &(&NodeIndex, &u64)| {
-            **used_ms > self.within_ms && !self.took_ms.contains_key(node)
-        };
-        if let Some((node, used_ms)) = free.iter().find(is_late) {
+        let took = |(node, used_ms): (&NodeIndex, &u64)| (*node, *self.took_ms.get(node).unwrap_or(used_ms));
+        let late = free.iter().map(took).filter(|(_, used_ms)| *used_ms > self.within_ms);
+        if let Some((node, used_ms)) = late.min_by_key(|(node, _)| self.took_ms.contains_key(node)) {
             let window =
-                Span::new(self.pauses.window(*node, healed_ms, self.within_ms).from_ms, record.now_ms);
-            let after = format!("{} after {}", seconds(*used_ms), self.pauses.origin(*node, since_heal));
-            return Some(self.missed(record, &having_had(&free, *used_ms), window, &after));
+                Span::new(self.pauses.window(node, healed_ms, self.within_ms).from_ms, record.now_ms);
+            let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
+            let goes_on = free.keys().any(|node| !self.took_ms.contains_key(node));
+            let delay = self.delay(record, window, used_ms, goes_on);
+            return Some(self.missed(record, &having_had(&free, used_ms), delay, &after));
         }
         if free.len() < record.honest().count() {
             return None;
@@ -135,7 +136,8 @@ impl Converge {
         if all_free.lasts_ms() > self.within_ms {
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
-            return Some(self.missed(record, &all, all_free, &after));
+            let delay = self.delay(record, all_free, all_free.lasts_ms(), self.seen.agreed <= self.target);
+            return Some(self.missed(record, &all, delay, &after));
         }
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
         let is_met = self.seen.agreed > self.target && record.honest().all(|(_, node)| node.is_watched());
@@ -151,11 +153,17 @@ impl Converge {
         Some(Ruling::passed(evidence, detail, Some(*took_ms)))
     }
 
+    fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {
+        Delay::new(record, window, used_ms - self.within_ms).awaiting_chain(record, self.within_ms, goes_on)
+    }
+
     /// The nodes of `group` have not agreed in time.
-    fn missed(&self, record: &Record<'_>, group: &[NodeIndex], window: Span, after: &str) -> Ruling {
+    fn missed(&self, record: &Record<'_>, group: &[NodeIndex], delay: Delay, after: &str) -> Ruling {
         let nodes = || group.iter().map(|node| &record.nodes.list[*node]);
         let detail = match nodes().find(|node| !node.is_watched()) {
-            Some(node) if !node.is_known_down() => return Ruling::lacks(record.not_watched(&[node], window)),
+            Some(node) if !node.is_known_down() => {
+                return Ruling::lacks(record.not_watched(&[node], delay.window));
+            }
             Some(node) => format!("{} does not run", node.name),
             None if self.seen.agreed > self.target => self.agreement(after),
             None if group.len() < record.honest().count() => {
@@ -164,7 +172,7 @@ impl Converge {
             }
             None => format!("{}, and on none above {}", self.agreement(after), self.target),
         };
-        Ruling::overdue(record, window, self.within_ms, Reason::NotConverged, detail)
+        Ruling::late(record, delay, Reason::NotConverged, detail)
     }
 
     fn agreement(&self, after: &str) -> String {

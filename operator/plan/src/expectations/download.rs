@@ -3,7 +3,7 @@
 use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
+use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{Downloaded, Reason, Speeds, evidence::Need, record::Record};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,8 @@ pub(super) fn text(wanted: netsplit_spec::Download) -> String {
 
 impl Download {
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
-        let missed = |reason, detail| Ruling::missed(record, record.so_far(), reason, detail, None);
+        let missed =
+            |reason, detail| Ruling::late(record, Delay::unknown(record, record.so_far()), reason, detail);
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
             Downloaded::Late(detail) => missed(Reason::NotDownloaded, detail),

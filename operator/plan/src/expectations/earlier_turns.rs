@@ -67,6 +67,10 @@ impl EarlierTurns {
         self.undecided.iter_mut().map(|turn| &mut turn.judge).filter(|judge| judge.result.is_none())
     }
 
+    pub fn are_watching(&self) -> bool {
+        self.undecided.iter().any(|turn| turn.judge.is_watching())
+    }
+
     pub fn are_decided(&self) -> bool {
         self.undecided.is_empty()
     }

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, time::Duration};
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{pauses::Pauses, ruling::Ruling};
+use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
     Observed, Reason, evidence::Need, is_default, log::seconds, record::Record, span::Span,
 };
@@ -56,7 +56,8 @@ impl HonestPeer {
         }
     }
 
-    pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
+    /// `watch` is present if an overload has explained an earlier time without a peer.
+    pub fn judge(&self, record: &Record<'_>, watch: Option<&Watch>) -> Option<Ruling> {
         let longest_ms = self.longest_ms?;
         let lacking = self.nodes.iter().filter_map(|&(node, since_ms)| {
             let window = Span::new(since_ms?, record.now_ms);
@@ -64,6 +65,9 @@ impl HonestPeer {
         });
         let Some((node, window, lacked_ms)) = lacking.min_by_key(|(.., lacked_ms)| Reverse(*lacked_ms))
         else {
+            if let Some(watch) = watch {
+                return Some(watch.excused());
+            }
             // Only while a new operator caught up can that have gone unjudged.
             if longest_ms > self.within_ms {
                 let detail =
@@ -82,7 +86,12 @@ impl HonestPeer {
             return Some(Ruling::lacks(record.not_watched(&[node], window)));
         }
         let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
-        Some(Ruling::missed(record, window, Reason::NoHonestPeer, detail, Some(lacked_ms)))
+        let delay = Delay::new(record, window, lacked_ms - self.within_ms).awaiting_chain(
+            record,
+            self.within_ms,
+            true,
+        );
+        Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(lacked_ms)))
     }
 
     /// The run goes on until each node has a peer, or its time is over.

@@ -2,8 +2,8 @@
 
 use netsplit_spec::{LatencyLimits, units::format_duration};
 
-use super::ruling::Ruling;
-use crate::experiment::{Reason, evidence::Need, record::Record};
+use super::{delay::Delay, ruling::Ruling};
+use crate::experiment::{Reason, evidence::Need, load::Window, record::Record};
 
 pub(super) fn text(limits: &LatencyLimits) -> String {
     let one = |(name, _, limit)| format!("{name} {}", format_duration(limit));
@@ -17,6 +17,25 @@ pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
     record.load.is_settled(largest.as_millis() as u64)
 }
 
+/// The delay of the quantile that has missed its limit by most. It goes on while the transfers that are not final are
+/// enough to miss a limit.
+fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay {
+    let all = (window.measured() + window.never_final()).max(1) as f64;
+    let (mut by_ms, mut largest_ms, mut goes_on) = (0, 0, false);
+    for (_, share, limit) in limits.given() {
+        let limit_ms = limit.as_millis() as u64;
+        let allowed = (1.0 - share) * all;
+        // An overload slows down only the transfers of its own time, and those that were on their way.
+        let excess = (window.slower_than(limit_ms) as f64 - allowed).max(0.0);
+        let sending_ms = excess / all * window.span.lasts_ms() as f64;
+        let worst_ms = window.latency_ms(share).unwrap_or(0.0).max(sending_ms) as u64;
+        by_ms = worst_ms.saturating_sub(limit_ms).max(by_ms);
+        largest_ms = limit_ms.max(largest_ms);
+        goes_on |= window.unfinished() as f64 > allowed;
+    }
+    Delay::new(record, window.span, by_ms).awaiting_chain(record, largest_ms, goes_on)
+}
+
 pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Ruling> {
     if !record.at_end {
         return None;
@@ -25,7 +44,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         Ok(window) => window,
         Err(lack) => return Some(Ruling::lacks(lack)),
     };
-    let missed = |reason, detail| Some(Ruling::missed(record, window.span, reason, detail, None));
+    let missed = |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), reason, detail));
     if window.measured() == 0 && window.offered <= window.refused_under_faults {
         return Some(Ruling::invalid(
             Reason::LoadNotSent,

@@ -5,6 +5,7 @@ mod agreement;
 mod anonymity;
 mod checks;
 mod converge;
+mod delay;
 mod download;
 mod earlier_turns;
 mod forks;
@@ -17,6 +18,7 @@ mod ruling;
 mod stall;
 mod throughput;
 mod validity;
+mod watch;
 
 use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
@@ -27,12 +29,15 @@ pub(crate) use self::{
     validity::states_text,
 };
 use self::{
-    anonymity::Anonymity, converge::Converge, download::Download, earlier_turns::EarlierTurns, forks::Forks,
-    honest_peer::HonestPeer, progress::Progress, recover::Recover, ruling::Ruling, stall::Stall,
+    anonymity::Anonymity, converge::Converge, delay::Delay, download::Download, earlier_turns::EarlierTurns,
+    forks::Forks, honest_peer::HonestPeer, progress::Progress, recover::Recover, ruling::Ruling,
+    stall::Stall, watch::Watch,
 };
 use crate::experiment::{
-    ExpectationResult, Observed, Outcome, Problem, Reason,
+    ExpectationResult, Observed, Outcome, Problem, Reason, TimelineKind,
     agreement::Conflict,
+    laggards::Stopped,
+    log::{Log, seconds},
     nodes::{Fresh, Nodes},
     record::Record,
     span::Pause,
@@ -49,6 +54,9 @@ pub(crate) struct Judge {
     missed_at_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     earlier: EarlierTurns,
+    /// Present from a miss that an overload explains until the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    watch: Option<Watch>,
 }
 
 /// Times are milliseconds; `fault` is an index into the list of faults.
@@ -105,7 +113,7 @@ impl Judge {
                 (throughput::text(at_least), Rule::Throughput { at_least })
             }
         };
-        Self { text, rule, result: None, missed_at_ms: None, earlier: EarlierTurns::default() }
+        Self { text, rule, result: None, missed_at_ms: None, earlier: EarlierTurns::default(), watch: None }
     }
 
     /// Also judges the turns of the fault before the one that the expectation is about.
@@ -113,9 +121,10 @@ impl Judge {
         self.earlier = EarlierTurns::before(expectation, fault_ids, nodes);
     }
 
-    /// `NotJudged` if the run ended first.
+    /// `NotJudged` if the run ended first, or Invalid if it ended during a watch.
     pub fn result(&self) -> ExpectationResult {
-        self.result.clone().unwrap_or_else(|| ExpectationResult {
+        let excused = || self.watch.as_ref().map(|watch| watch.excused().of(&self.text));
+        self.result.clone().or_else(excused).unwrap_or_else(|| ExpectationResult {
             text: self.text.clone(),
             outcome: Outcome::NotJudged,
             reason: Some(Reason::RunEnded),
@@ -186,11 +195,33 @@ impl Judge {
         if !self.earlier.are_decided() {
             return false;
         }
-        let ruling = match &self.rule {
+        self.decide(self.ruling(record), record);
+        if let Some(result) = &mut self.result {
+            self.earlier.add_to(record, result);
+        }
+        self.result.is_some()
+    }
+
+    /// What the record shows now. A pass can still be replaced at the end, if a node has stopped following the chain.
+    fn ruling(&self, record: &Record<'_>) -> Option<Ruling> {
+        match &self.result {
+            None => self.ruling_of_rule(record).map(|ruling| {
+                let may_be_replaced = ruling.is_met() && record.at_end;
+                may_be_replaced.then(|| self.stopped_nodes(record)).flatten().unwrap_or(ruling)
+            }),
+            Some(result) if result.outcome == Outcome::Passed => {
+                self.stopped_nodes(record).or_else(|| self.watch.as_ref().map(Watch::excused))
+            }
+            Some(_) => None,
+        }
+    }
+
+    fn ruling_of_rule(&self, record: &Record<'_>) -> Option<Ruling> {
+        match &self.rule {
             Rule::Stall(stall) => stall.judge(record),
             Rule::Recover(recover) => recover.judge(record),
             Rule::Progress(progress) => progress.judge(record),
-            Rule::HonestPeer(rule) => rule.judge(record),
+            Rule::HonestPeer(rule) => rule.judge(record, self.watch.as_ref()),
             Rule::Anonymity(rule) => rule.judge(record),
             Rule::Converge(rule) => rule.judge(record),
             Rule::Forks(rule) => rule.judge(record),
@@ -200,17 +231,40 @@ impl Judge {
             Rule::Validity => validity::judge(record),
             Rule::Latency(limits) => latency::judge(record, limits),
             Rule::Throughput { at_least } => throughput::judge(record, *at_least),
-        };
-        self.decide(ruling, record.now_ms);
-        if let Some(result) = &mut self.result {
-            self.earlier.add_to(record, result);
         }
-        self.result.is_some()
     }
 
-    fn decide(&mut self, ruling: Option<Ruling>, now_ms: u64) {
-        self.missed_at_ms = ruling.as_ref().and_then(|ruling| ruling.missed_at_ms(now_ms));
-        self.result = ruling.map(|ruling| ruling.of(&self.text));
+    /// Makes the ruling the result, unless the run can still watch whether the chain comes back.
+    fn decide(&mut self, ruling: Option<Ruling>, record: &Record<'_>) {
+        let reviewed = ruling.map(|ruling| Watch::review(&mut self.watch, ruling, record));
+        if let Some(ruling) = reviewed.filter(|ruling| record.at_end || !ruling.is_open()) {
+            self.missed_at_ms = ruling.missed_at_ms(record.now_ms);
+            self.result = Some(ruling.of(&self.text));
+            self.watch = None;
+        }
+    }
+
+    /// Whether a run that could end now has to keep watching for this expectation. It decides nothing.
+    pub fn keeps_watching(&mut self, record: &Record<'_>) -> bool {
+        self.ruling(record).is_some_and(|ruling| Watch::review(&mut self.watch, ruling, record).is_open())
+    }
+
+    pub fn is_watching(&self) -> bool {
+        self.watch.is_some() || (self.result.is_none() && self.earlier.are_watching())
+    }
+
+    /// At each step after the baseline, also if the expectation is met. `step_ms` is the observed time since the last one.
+    pub fn see_watch(&mut self, log: &mut Log, record: &Record<'_>, observed: &Observed, step_ms: u64) {
+        self.earlier.judges().for_each(|judge| judge.see_watch(log, record, observed, step_ms));
+        let Some(watch) = &mut self.watch else { return };
+        watch.see(record, observed, step_ms);
+        if let Some(length) = watch.announce().map(seconds) {
+            let text = format!(
+                "{}: missed on a busy host; watching for {length} whether the chain comes back",
+                self.text
+            );
+            log.note(TimelineKind::Note, text);
+        }
     }
 
     /// Its limit, if it fails when a node stops following the chain.
@@ -223,24 +277,28 @@ impl Judge {
         }
     }
 
-    /// Replaces a pass if a node has stopped following the chain. Returns whether it did.
-    pub fn miss_for_stopped_nodes(&mut self, record: &Record<'_>) -> bool {
-        let limit_ms = self.limit_for_nodes_ms().filter(|_| self.result().outcome == Outcome::Passed);
-        let Some((detail, window)) = limit_ms.and_then(|limit_ms| record.laggards.stopped(record, limit_ms))
-        else {
-            return false;
-        };
+    fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {
+        let limit_ms = self.limit_for_nodes_ms()?;
+        let Stopped { nodes, text, window, by_ms } = record.laggards.stopped(record, limit_ms)?;
         let is_recover = matches!(self.rule, Rule::Recover(_));
         let reason = if is_recover { Reason::NotRecovered } else { Reason::NoBlockFinalized };
-        self.decide(Some(Ruling::overdue(record, window, window.lasts_ms(), reason, detail)), record.now_ms);
-        true
+        let delay = Delay { awaited: nodes, limit_ms, ..Delay::new(record, window, by_ms) };
+        Some(Ruling::late(record, delay, reason, text))
+    }
+
+    /// Replaces a pass if a node has stopped following the chain. Returns whether it did.
+    pub fn miss_for_stopped_nodes(&mut self, record: &Record<'_>) -> bool {
+        let miss = self.result.as_ref().and_then(|_| self.ruling(record));
+        let is_replaced = miss.is_some();
+        self.decide(miss, record);
+        is_replaced
     }
 
     /// For a run that ends early: fails an expectation that waits for the end, but was missed by this time.
     pub fn fail_if_missed_by(&mut self, record: &Record<'_>, by_ms: u64) {
         if let Rule::Progress(progress) = &self.rule {
             let is_in_time = |ruling: &Ruling| ruling.missed_at_ms(record.now_ms) <= Some(by_ms);
-            self.decide(progress.failure_so_far(record).filter(is_in_time), record.now_ms);
+            self.decide(progress.failure_so_far(record).filter(is_in_time), record);
         }
     }
 

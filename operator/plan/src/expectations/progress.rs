@@ -5,7 +5,7 @@ use std::{cmp::Reverse, time::Duration};
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
+use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
     Reason,
     evidence::Need,
@@ -88,7 +88,7 @@ impl Progress {
         self.worst_miss(record, open).filter(Ruling::has_failed)
     }
 
-    /// The longest pause above the limit that has no excuse, or else the longest that has one.
+    /// The longest pause above the limit that has no excuse, or else one that may lose its excuse, or else the longest.
     fn worst_miss(&self, record: &Record<'_>, open: Option<Pause>) -> Option<Ruling> {
         let (longest_ms, ended_ms) = self.longest;
         let mut misses = self.misses.clone();
@@ -99,11 +99,11 @@ impl Progress {
         misses.extend(open);
         misses.retain(|pause| pause.most.lasts_ms() > self.within_ms);
         misses.sort_by_key(|miss| Reverse(miss.least_ms));
-        let rulings = misses.into_iter().map(|pause| self.missed(record, pause));
-        rulings.min_by_key(|ruling| !ruling.has_failed())
+        let rulings = misses.into_iter().map(|pause| self.missed(record, pause, Some(pause) == open));
+        rulings.min_by_key(|ruling| (!ruling.has_failed(), !ruling.is_open()))
     }
 
-    fn missed(&self, record: &Record<'_>, Pause { most: pause, least_ms }: Pause) -> Ruling {
+    fn missed(&self, record: &Record<'_>, Pause { most: pause, least_ms }: Pause, goes_on: bool) -> Ruling {
         if least_ms <= self.within_ms {
             let detail = format!("no block has a known time {}", record.during(pause));
             return Ruling::invalid(Reason::NodeNotWatched, detail);
@@ -114,7 +114,10 @@ impl Progress {
             return Ruling::lacks(record.not_watched(&[node], pause));
         }
         let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
-        Ruling::missed(record, pause, Reason::NoBlockFinalized, detail, Some(pause.lasts_ms()))
-            .missed_at(pause.to_ms.saturating_sub(least_ms - self.within_ms))
+        let by_ms = least_ms - self.within_ms;
+        let window = Span::new(pause.from_ms, pause.to_ms.saturating_sub(by_ms));
+        let delay = Delay { until_ms: pause.to_ms, ..Delay::new(record, window, by_ms) };
+        let delay = delay.awaiting_chain(record, self.within_ms, goes_on);
+        Ruling::late(record, delay, Reason::NoBlockFinalized, detail).measured(Some(pause.lasts_ms()))
     }
 }

@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, time::Duration};
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{pauses::Pauses, ruling::Ruling};
+use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Reason,
     evidence::Need,
     is_default,
-    limits::{REPORT_GRACE_MS, UNWATCHED_MS},
+    limits::{CLOSING_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
     record::Record,
@@ -194,10 +194,22 @@ impl Recover {
             let names = listed(sure.iter().filter(|one| one.back_ms.is_none()).map(name));
             format!("no new final block within {} of {since} on {names}", seconds(self.within_ms))
         };
-        Some(
-            Ruling::overdue(record, worst.window, self.within_ms, Reason::NotRecovered, detail)
-                .measured(worst.took_ms),
-        )
+        let delay = self.delay(record, worst, healed_ms);
+        Some(Ruling::late(record, delay, Reason::NotRecovered, detail).measured(worst.took_ms))
+    }
+
+    /// The delay of the slowest node. It goes on while any node is not back, even one that still has time.
+    fn delay(&self, record: &Record<'_>, worst: &Comeback, healed_ms: u64) -> Delay {
+        let so_far_ms = self.pauses.counted_ms(worst.node, Span::new(healed_ms, record.now_ms));
+        let by_ms = worst.took_ms.unwrap_or(so_far_ms).saturating_sub(self.within_ms);
+        let awaited = || record.honest().filter(|(index, _)| self.back_ms[*index].is_none());
+        let lately_ms = record.now_ms.saturating_sub(CLOSING_MS);
+        Delay {
+            awaited: awaited().map(|(index, _)| index).collect(),
+            limit_ms: self.within_ms,
+            is_catching_up: awaited().all(|(_, node)| node.last_final_at_ms > Some(lately_ms)),
+            ..Delay::new(record, worst.window, by_ms)
+        }
     }
 }
 

@@ -1,11 +1,10 @@
 //! The judgement of one expectation. Its fields are private, so that one is met only with [`Evidence`].
 
+use super::{delay::Delay, watch::OpenMiss};
 use crate::experiment::{
     ExpectationResult, Outcome, Problem, Reason,
     evidence::{Evidence, Need},
-    limits::BUSY_PARTS,
     record::Record,
-    span::Span,
 };
 
 pub(super) struct Ruling {
@@ -16,6 +15,8 @@ pub(super) struct Ruling {
     measured_ms: Option<u64>,
     /// When the expectation was missed, if that was before this ruling.
     missed_at_ms: Option<u64>,
+    /// Present if it is Invalid only until a watch has shown whether the chain comes back.
+    open: Option<OpenMiss>,
 }
 
 impl Ruling {
@@ -26,6 +27,7 @@ impl Ruling {
             detail: detail.into(),
             measured_ms,
             missed_at_ms: None,
+            open: None,
         }
     }
 
@@ -48,6 +50,7 @@ impl Ruling {
             detail: detail.into(),
             measured_ms: None,
             missed_at_ms: None,
+            open: None,
         }
     }
 
@@ -57,24 +60,24 @@ impl Ruling {
 
     /// Failed on any host.
     pub fn broken(reason: Reason, detail: String) -> Self {
-        Self { outcome: Outcome::Failed, reason: Some(reason), detail, measured_ms: None, missed_at_ms: None }
+        Self {
+            outcome: Outcome::Failed,
+            reason: Some(reason),
+            detail,
+            measured_ms: None,
+            missed_at_ms: None,
+            open: None,
+        }
     }
 
-    /// Failed, or Invalid if the record has an excuse for the window.
-    pub fn missed(
-        record: &Record<'_>,
-        window: Span,
-        reason: Reason,
-        detail: String,
-        measured_ms: Option<u64>,
-    ) -> Self {
-        Self::unless(record.excuse(window), reason, detail).measured(measured_ms).missed_at(window.to_ms)
-    }
-
-    /// As [`missed`](Self::missed), for something that had `limit_ms` of the window to happen.
-    pub fn overdue(record: &Record<'_>, window: Span, limit_ms: u64, reason: Reason, detail: String) -> Self {
-        Self::unless(record.excuse_lasting(window, limit_ms / BUSY_PARTS), reason, detail)
-            .missed_at(window.to_ms)
+    /// A missed time limit: Failed, or Invalid if the record has an excuse for the delay.
+    pub fn late(record: &Record<'_>, delay: Delay, reason: Reason, detail: String) -> Self {
+        let excuse = delay.excuse(record);
+        let miss = Problem::new(reason.clone(), detail.clone());
+        let ruling = Self::unless(excuse.clone(), reason, detail).missed_at(delay.window.to_ms);
+        let overload =
+            excuse.filter(|excuse| excuse.reason == Reason::HostOverloaded && !delay.awaited.is_empty());
+        Self { open: overload.map(|overload| OpenMiss { delay, miss, overload }), ..ruling }
     }
 
     /// Failed, or Invalid with this excuse.
@@ -96,6 +99,18 @@ impl Ruling {
     /// When the expectation was missed, or found to lack evidence. `None` if it is met.
     pub fn missed_at_ms(&self, now_ms: u64) -> Option<u64> {
         (self.outcome != Outcome::Passed).then(|| self.missed_at_ms.unwrap_or(now_ms))
+    }
+
+    pub fn open_miss(&self) -> Option<&OpenMiss> {
+        self.open.as_ref()
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    pub fn is_met(&self) -> bool {
+        self.outcome == Outcome::Passed
     }
 
     pub fn has_failed(&self) -> bool {

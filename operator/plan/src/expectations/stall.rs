@@ -251,7 +251,8 @@ impl Stall {
                 }
                 reported_ms?;
             }
-            return Some(Ruling::missed(record, window, Reason::NotStalled, detail(offence), measured_ms));
+            let ruling = Ruling::unless(record.excuse(window), Reason::NotStalled, detail(offence));
+            return Some(ruling.measured(measured_ms).missed_at(window.to_ms));
         }
         let heal_ms = reported_ms?;
         let seen = self.seen.as_ref()?;

@@ -1,6 +1,6 @@
 //! `throughput`: the chain finalizes at least so many of the load's transfers a second.
 
-use super::ruling::Ruling;
+use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{Reason, evidence::Need, log::seconds, record::Record};
 
 /// A chain keeps up with a load if it finalizes this share of it: some transfers are always on their way.
@@ -29,6 +29,10 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     } else if offered < at_least && rate >= KEEPS_UP * offered {
         Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"))
     } else {
-        Ruling::missed(record, window.span, Reason::ThroughputTooLow, detail, None)
+        // At the expected rate, the missing transfers would take this long.
+        let by_ms = ((1.0 - rate / at_least) * window.span.lasts_ms() as f64) as u64;
+        let stands_still = record.nodes.advanced_at_ms < record.closing.began_ms;
+        let delay = Delay::new(record, window.span, by_ms).awaiting_chain(record, 0, stands_still);
+        Ruling::late(record, delay, Reason::ThroughputTooLow, detail)
     })
 }

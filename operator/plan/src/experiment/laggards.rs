@@ -31,6 +31,15 @@ struct Laggard {
     still_ms: u64,
 }
 
+/// The nodes that have stopped following the chain.
+pub(crate) struct Stopped {
+    pub nodes: Vec<NodeIndex>,
+    pub text: String,
+    /// The time in which all of them stood still, and by how much that is longer than allowed.
+    pub window: Span,
+    pub by_ms: u64,
+}
+
 impl Laggards {
     /// The nodes that are behind after this step, which `watched_ms` have preceded.
     pub fn next(&self, record: &Record<'_>, observed: &Observed, watched_ms: u64) -> Self {
@@ -72,8 +81,8 @@ impl Laggards {
         self.0.values().any(|laggard| laggard.still_ms <= patience_ms(record, limit_ms))
     }
 
-    /// Describes the nodes that have stopped, for an expectation with this limit, and the time in which they stood still.
-    pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<(String, Span)> {
+    /// The nodes that have stopped, for an expectation with this limit.
+    pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
         let stopped =
             || self.0.iter().filter(|(_, laggard)| laggard.still_ms > patience_ms(record, limit_ms));
         let still_ms = stopped().map(|(_, laggard)| laggard.still_ms).min()?;
@@ -85,7 +94,12 @@ impl Laggards {
             seconds(still_ms),
             record.closing.final_height
         );
-        Some((text, Span::new(record.now_ms.saturating_sub(still_ms), record.now_ms)))
+        Some(Stopped {
+            nodes: stopped().map(|(node, _)| *node).collect(),
+            text,
+            window: Span::new(record.now_ms.saturating_sub(still_ms), record.now_ms),
+            by_ms: still_ms - patience_ms(record, limit_ms),
+        })
     }
 
     pub fn lack(&self, record: &Record<'_>) -> Option<Problem> {
@@ -97,7 +111,7 @@ impl Laggards {
                 record.closing.final_height
             )
         };
-        let text = self.stopped(record, 0).map_or_else(behind, |(text, _)| text);
+        let text = self.stopped(record, 0).map_or_else(behind, |stopped| stopped.text);
         Some(Problem::new(Reason::BlocksNotCompared, text))
     }
 }

@@ -78,13 +78,15 @@ pub const LAG_MS: f64 = 250.0;
 /// Shares of the time above which CPU pressure and steal count; they must last for [`BUSY_MS`].
 pub const CPU_PRESSURE: f64 = 0.8;
 pub const STEAL: f64 = 0.2;
-/// High pressure or steal excuses a missed expectation if it lasted so long in its window. Of a window
-/// that is shorter than twice that, it must cover half.
+/// High pressure or steal is an overload once it has lasted so long.
 pub const BUSY_MS: u64 = 500;
-/// Of the time to recover or to converge, they must also cover one part in so many. Nodes that start and catch up
-/// keep any host busy for a moment, which does not explain half a minute without a block. Even a host that stood
-/// still for that part would lose less time than [`STEAL`] allows.
-pub const BUSY_PARTS: u64 = 10;
+/// An overload explains a delay of up to this many times its own length, because a node that has missed a timeout
+/// usually waits twice as long before its next attempt.
+pub const DELAY_PER_OVERLOAD: u64 = 2;
+/// After a miss that an overload explains, the run keeps watching for this many times the limit, within these bounds.
+pub const WATCH_LIMITS: u64 = 3;
+pub const WATCH_LEAST_MS: u64 = 30_000;
+pub const WATCH_MOST_MS: u64 = 600_000;
 
 /// A node may refuse transactions for so long after a fault: it may still be starting, or have a full mempool.
 pub const REFUSAL_GRACE_MS: u64 = 5_000;

@@ -309,6 +309,16 @@ impl Window {
         self.lost + self.refused
     }
 
+    /// The transfers that nodes have accepted, and that are not final.
+    pub fn unfinished(&self) -> u64 {
+        self.lost + self.waiting
+    }
+
+    /// The transfers that took longer than this, or never became final.
+    pub fn slower_than(&self, limit_ms: u64) -> u64 {
+        self.spread.above_ms(limit_ms).total() + self.never_final()
+    }
+
     /// The transfers whose latencies count.
     pub fn measured(&self) -> u64 {
         self.spread.total()

@@ -10,8 +10,8 @@
 //! - Links that differ from the testnet's `links`, and packets that the emulation lost or let pass unshaped,
 //!   are Invalid.
 //! - A run that the machine spoils, such as by a full disk, is Invalid, at once.
-//! - An expectation missed while the host was overloaded ([`limits`]) or no operator watched is Invalid,
-//!   otherwise Failed. An overload does not excuse a forbidden line, a script's exit code or a metric.
+//! - A missed expectation is Failed, unless no operator watched, or an overloaded host ([`limits`]) explains the
+//!   delay and the chain comes back. An overload does not excuse a forbidden line, a script's exit code or a metric.
 //! - A node need not make progress while a fault holds it or cuts it off, and is judged afterwards.
 //! - An honest node that exits without a fault fails the run, unless exits are allowed. So does one that takes
 //!   final blocks back while it runs.
@@ -40,7 +40,7 @@ mod falls;
 pub(crate) mod faults;
 mod finality;
 mod gaps;
-mod laggards;
+pub(crate) mod laggards;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
@@ -68,9 +68,9 @@ pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
-    Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, Downloaded, Fall, FaultObserved,
-    FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault, Replaced,
-    SendErrors, Speeds,
+    Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, CpuWait, Downloaded, Fall,
+    FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault,
+    Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -334,6 +334,11 @@ impl State {
         (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.is_plain()
     }
 
+    /// Whether the run keeps watching after a miss on an overloaded host, and needs [`NodeObserved::cpu_wait`].
+    pub fn is_watching(&self) -> bool {
+        self.ending.is_none() && self.expect.iter().any(Judge::is_watching)
+    }
+
     /// Whether some node has reported a block to this run.
     pub fn has_blocks(&self) -> bool {
         self.nodes.height > 0
@@ -409,6 +414,7 @@ impl State {
             self.load.see_silence(silent_ms, observed.load.as_ref(), self.closing.began_ms.is_some());
             self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
+            self.see_watches(log, observed, watched_ms);
         }
         invalid.extend(self.without_effect());
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));

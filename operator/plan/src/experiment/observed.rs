@@ -94,6 +94,9 @@ pub struct NodeObserved {
     /// It is called, and has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     #[serde(default)]
     pub is_mute: bool,
+    /// What was measured since the last step. Only needed while [`State::is_watching`](super::State::is_watching).
+    #[serde(default)]
+    pub cpu_wait: CpuWait,
     /// Highest final height it reported, ever.
     pub final_height: u64,
     /// How far its head is above its final height, by its last status.
@@ -120,6 +123,14 @@ pub struct NodeObserved {
     /// Its votes, if it is among [`Observed::validators`].
     #[serde(default)]
     pub power: u64,
+}
+
+/// How long a node's processes have waited for a processor. Both are 0 where that cannot be measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CpuWait {
+    pub measured_ms: u64,
+    /// The part of `measured_ms` in which they waited.
+    pub waited_ms: u64,
 }
 
 /// A block that is not final yet.

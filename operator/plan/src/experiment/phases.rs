@@ -166,7 +166,7 @@ impl State {
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided {
             self.closing.begin(log.now_ms, &self.nodes);
-            if self.can_conclude(log.now_ms) {
+            if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
                 self.judge(log, true);
                 self.fail_for_stopped_nodes(log);
                 self.conclude(log);
@@ -213,14 +213,26 @@ impl State {
 
     /// Also takes back a `recover` that was met before the node stopped.
     fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
-        let mut judges = std::mem::take(&mut self.expect);
-        let record = self.record(log.now_ms, true);
-        for judge in &mut judges {
-            if judge.miss_for_stopped_nodes(&record) {
+        self.with_all_judges(log.now_ms, true, |judge, record| {
+            if judge.miss_for_stopped_nodes(record) {
                 note_result(log, judge);
             }
+        });
+    }
+
+    /// Whether the end has to wait, because an overload explains a miss that still goes on.
+    fn keeps_watching(&mut self, now_ms: u64) -> bool {
+        let mut keeps_watching = false;
+        self.with_all_judges(now_ms, true, |judge, record| keeps_watching |= judge.keeps_watching(record));
+        keeps_watching
+    }
+
+    pub(super) fn see_watches(&mut self, log: &mut Log, observed: &Observed, watched_ms: u64) {
+        if self.is_watching() {
+            self.with_all_judges(log.now_ms, false, |judge, record| {
+                judge.see_watch(log, record, observed, watched_ms);
+            });
         }
-        self.expect = judges;
     }
 
     /// Hands the record to each expectation that is not decided.
@@ -230,9 +242,19 @@ impl State {
         at_end: bool,
         mut each: impl FnMut(&mut Judge, &Record<'_>),
     ) {
+        self.with_all_judges(now_ms, at_end, |judge, record| {
+            if judge.result.is_none() {
+                each(judge, record);
+            }
+        });
+    }
+
+    fn with_all_judges(&mut self, now_ms: u64, at_end: bool, mut each: impl FnMut(&mut Judge, &Record<'_>)) {
         let mut judges = std::mem::take(&mut self.expect);
         let record = self.record(now_ms, at_end);
-        judges.iter_mut().filter(|judge| judge.result.is_none()).for_each(|judge| each(judge, &record));
+        for judge in &mut judges {
+            each(judge, &record);
+        }
         self.expect = judges;
     }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::limits::{BUSY_MS, CPU_PRESSURE, LAG_MS, STEAL, STEP_GAP_MS};
 use super::observed::HostPressure;
+use super::span::Span;
 
 /// Further intervals are merged into the last one, which then covers too much: the error is towards Invalid.
 const MAX_INTERVALS: usize = 256;
@@ -29,7 +30,19 @@ impl Busy {
         self.to_ms.saturating_sub(self.from_ms).saturating_sub(self.idle_ms)
     }
 
-    /// Whether it excuses a miss by itself.
+    fn span(&self) -> Span {
+        Span::new(self.from_ms, self.to_ms)
+    }
+
+    /// How much of it can lie in this time.
+    fn within_ms(&self, span: Span) -> u64 {
+        self.to_ms.min(span.to_ms).saturating_sub(self.from_ms.max(span.from_ms)).min(self.lasted_ms())
+    }
+
+    fn describe(&self) -> String {
+        format!("host overloaded: {}", self.text)
+    }
+
     fn is_overload(&self) -> bool {
         self.kind == Kind::Late || self.lasted_ms() >= BUSY_MS
     }
@@ -37,9 +50,9 @@ impl Busy {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Kind {
-    /// Threads or the observer itself were delayed: excuses however short it was.
+    /// Threads or the observer itself were delayed: an overload, however short it was.
     Late,
-    /// CPUs were short: excuses once it lasts.
+    /// CPUs were short: an overload once it lasts.
     Short,
 }
 
@@ -66,16 +79,31 @@ impl Pressure {
         text
     }
 
-    /// The overload that excuses a miss between these two times.
+    fn overloads(&self, span: Span) -> impl Iterator<Item = &Busy> {
+        self.busy.iter().filter(move |busy| busy.is_overload() && busy.span().overlaps(span))
+    }
+
+    /// Describes the first overload in this time.
+    pub fn overload_in(&self, span: Span) -> Option<String> {
+        self.overloads(span).next().map(Busy::describe)
+    }
+
+    /// For how long the host was overloaded in this time.
+    pub fn overloaded_ms(&self, span: Span) -> u64 {
+        // A lag is reported by one step, which may be much shorter than the lag itself.
+        let least_ms = |busy: &Busy| if busy.kind == Kind::Late { LAG_MS as u64 } else { 0 };
+        self.overloads(span).map(|busy| busy.within_ms(span).max(least_ms(busy))).sum()
+    }
+
+    /// The overload that may have disturbed something between these two times. This is for what has no delay to
+    /// explain, such as a block during a stall or a fork of miners.
     pub fn excuse(&self, from_ms: u64, to_ms: u64) -> Option<String> {
         self.excuse_lasting(from_ms, to_ms, BUSY_MS)
     }
 
     /// The same, where CPUs must have been short for `least_ms` in all.
     pub fn excuse_lasting(&self, from_ms: u64, to_ms: u64, least_ms: u64) -> Option<String> {
-        let overlap = |busy: &Busy| {
-            busy.to_ms.min(to_ms).saturating_sub(busy.from_ms.max(from_ms)).min(busy.lasted_ms())
-        };
+        let overlap = |busy: &Busy| busy.within_ms(Span::new(from_ms, to_ms));
         let overlaps = |busy: &&Busy| busy.from_ms <= to_ms && busy.to_ms >= from_ms;
         let late = self.busy.iter().filter(overlaps).find(|busy| busy.kind == Kind::Late);
         let short = || {
@@ -85,7 +113,7 @@ impl Pressure {
             let covers_half = 2 * total >= to_ms.saturating_sub(from_ms);
             periods().find(|busy| total >= least_ms || (covers_half && busy.is_overload()))
         };
-        late.or_else(short).map(|busy| format!("host overloaded: {}", busy.text))
+        late.or_else(short).map(Busy::describe)
     }
 }
 

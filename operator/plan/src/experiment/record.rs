@@ -10,10 +10,7 @@ use super::{
     faults::FaultState,
     gaps::Gaps,
     laggards::Laggards,
-    limits::{
-        AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, BUSY_PARTS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS,
-        UNWATCHED_MS,
-    },
+    limits::{AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS, UNWATCHED_MS},
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
@@ -166,14 +163,9 @@ impl Record<'_> {
         reach::go_on(&self.nodes.list, self.finality, effects).into_iter().map(|goes_on| !goes_on).collect()
     }
 
-    /// Why a miss in this time says nothing about the chain.
+    /// What may have disturbed the run in this time. A missed time limit has a stricter rule, in `expectations::delay`.
     pub fn excuse(&self, window: Span) -> Option<Problem> {
         self.excuse_lasting(window, BUSY_MS)
-    }
-
-    /// The same for something that had all of this time to happen, and did not.
-    pub fn excuse_of_delay(&self, window: Span) -> Option<Problem> {
-        self.excuse_lasting(window, window.lasts_ms() / BUSY_PARTS)
     }
 
     /// The same for a miss that CPUs explain only if they were short for `busy_ms`, and for [`BUSY_MS`].

@@ -161,17 +161,17 @@ fn an_overloaded_host_excuses_a_fork_of_miners_only() {
 }
 
 #[test]
-fn a_busy_moment_does_not_excuse_half_a_minute_without_a_block() {
+fn an_overload_excuses_a_delay_of_at_most_twice_its_length() {
     let fields = format!("faults: [{{at: 5s, for: 5s, {SPLIT}}}]\n  expect: [{{recover: {{within: 30s}}}}]");
     let busy_for = |lasts_ms: u64| {
         let host = move |now| HostPressure {
             cpu_pressure: (12_000..12_000 + lasts_ms).contains(&now).then_some(1.0),
             ..HostPressure::default()
         };
-        verdict(World { recovers_after: None, host: Box::new(host), ..World::default() }, &fields)
+        verdict(World { recovers_after: Some(36_000), host: Box::new(host), ..World::default() }, &fields)
     };
-    ends(&busy_for(2_900), Phase::Failed, &Reason::NotRecovered, "no new final block");
-    ends(&busy_for(3_000), Phase::Invalid, &Reason::HostOverloaded, "no new final block");
+    ends(&busy_for(2_500), Phase::Failed, &Reason::NotRecovered, "no new final block");
+    ends(&busy_for(3_500), Phase::Invalid, &Reason::HostOverloaded, "only 36.");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod forks;
 mod laggards;
 mod links;
 mod node_faults;
+mod overload;
 mod pace;
 mod preview;
 mod proven_misses;

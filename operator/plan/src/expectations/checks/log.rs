@@ -80,6 +80,20 @@ impl Log {
         })
     }
 
+    /// After the deadline: whether a node still has no such line, in a log that is known to be whole.
+    pub fn is_still_missed(&mut self, record: &Record<'_>, news: &[Checked]) -> bool {
+        let after = self.seen.and_then(|seen| seen.after);
+        for news in news {
+            let Checked::Log(read) = news else { continue };
+            let times = after.map_or(Some(0..u64::MAX), |fault| times_after(record, fault, read.node));
+            let counts = |line: &LogLine| times.as_ref().is_some_and(|times| times.contains(&line.at_ms));
+            if read.lost.is_some() || read.first.iter().chain(&read.last).any(counts) {
+                self.silent.retain(|node| *node != read.node);
+            }
+        }
+        !self.silent.is_empty()
+    }
+
     /// That no line has matched says something only of logs that were read whole.
     fn conclude(&self, step: &Step<'_>, reads: &[&LogRead]) -> Option<Finding> {
         let record = step.record;

@@ -11,9 +11,9 @@ use netsplit_spec::checks::{ValidCheck, When};
 use serde::{Deserialize, Serialize};
 
 use self::{durability::Durability, log::Log, metric::Metric, query::Query, script::Script};
-use super::ruling::Ruling;
+use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Observed, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record, span::Span,
+    Checked, Observed, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record, span::Span,
 };
 
 /// So many characters of a pattern, an expression or a command name a check.
@@ -28,6 +28,9 @@ pub(crate) struct Check {
     finding: Option<Finding>,
     /// An earlier caller has seen a part of the run.
     is_resumed: bool,
+    /// After its time limit, it was met or could not be observed any more.
+    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
+    is_delay_over: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +82,7 @@ impl Finding {
 /// One step, as a check sees it.
 struct Step<'a> {
     record: &'a Record<'a>,
-    news: &'a [crate::experiment::Checked],
+    news: &'a [Checked],
     due_ms: Option<u64>,
     is_resumed: bool,
 }
@@ -117,7 +120,7 @@ impl Check {
             ValidCheck::Script(wanted) => Kind::Script(Script::new(wanted)),
             ValidCheck::Durability => Kind::Durability(Durability),
         };
-        Self { index, kind, due_ms: None, finding: None, is_resumed: false }
+        Self { index, kind, due_ms: None, finding: None, is_resumed: false, is_delay_over: false }
     }
 
     pub fn turn(&self) -> Turn {
@@ -132,7 +135,28 @@ impl Check {
 
     /// Its index, while the caller has to work for it.
     pub fn due(&self) -> Option<usize> {
-        (self.due_ms.is_some() && self.finding.is_none()).then_some(self.index)
+        (self.due_ms.is_some() && (self.finding.is_none() || self.is_overdue())).then_some(self.index)
+    }
+
+    /// It has missed its time limit, and may still be met late. The work goes on until the miss is judged.
+    fn is_overdue(&self) -> bool {
+        let can_be_late = match &self.kind {
+            Kind::Log(log) => log.has_deadline(),
+            Kind::Query(_) => true,
+            Kind::Metric(_) | Kind::Script(_) | Kind::Durability(_) => false,
+        };
+        can_be_late && !self.is_delay_over && matches!(self.finding, Some(Finding::Missed { .. }))
+    }
+
+    /// `news` is absent if the work has broken off.
+    fn see_delay(&mut self, record: &Record<'_>, news: Option<&[Checked]>) {
+        let goes_on = news.is_some_and(|news| match &mut self.kind {
+            // A new operator has not read the earlier lines.
+            Kind::Log(log) => !self.is_resumed && log.is_still_missed(record, news),
+            Kind::Query(query) => query.is_still_missed(record, news),
+            Kind::Metric(_) | Kind::Script(_) | Kind::Durability(_) => false,
+        });
+        self.is_delay_over = !goes_on;
     }
 
     /// Makes it due if it is its turn, or its time.
@@ -166,10 +190,13 @@ impl Check {
     }
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
+        let news = observed.checks.get(&self.index);
+        if self.is_overdue() {
+            self.see_delay(record, news.map(Vec::as_slice));
+        }
         if self.finding.is_some() {
             return;
         }
-        let news = observed.checks.get(&self.index);
         if news.is_none() && self.due_ms.is_some() {
             self.finding =
                 Some(Finding::lacks(Reason::RunBrokeOff, "the work for this check has broken off"));
@@ -200,7 +227,13 @@ impl Check {
                     .missed_at(window.to_ms)
             }
             Finding::Missed { problem, window } => {
-                Ruling::missed(record, window, problem.reason, problem.text, None)
+                let delay = if matches!(self.kind, Kind::Script(_)) {
+                    Delay::unknown(record, window)
+                } else {
+                    let delay = Delay::new(record, window, record.now_ms.saturating_sub(window.to_ms));
+                    delay.awaiting_chain(record, window.lasts_ms(), self.is_overdue())
+                };
+                Ruling::late(record, delay, problem.reason, problem.text)
             }
             Finding::Broken(problem) => Ruling::broken(problem.reason, problem.text),
             Finding::Lacks(problem) => Ruling::lacks(problem),

@@ -47,6 +47,16 @@ impl Query {
         None
     }
 
+    /// After the limit: whether each new round misses it, too.
+    pub fn is_still_missed(&self, record: &Record<'_>, news: &[Checked]) -> bool {
+        news.iter().all(|news| match news {
+            Checked::Round(round) => {
+                matches!(self.of_round(record, round, Span::default()), Finding::Missed { .. })
+            }
+            _ => true,
+        })
+    }
+
     fn of_round(&self, record: &Record<'_>, round: &Round, window: Span) -> Finding {
         let names = self.of.iter().map(|node| record.nodes.name(*node));
         let answers: Vec<(&str, &Answer)> = names.zip(&round.answers).collect();

@@ -1,0 +1,154 @@
+//! The second half of the rule for time limits: overload can make a chain late, but cannot stop it for good.
+//!
+//! When an overload explains a [`Delay`] that still goes on, the run keeps watching. The miss is Invalid if the chain
+//! comes back, or if its nodes could not work. Otherwise it is Failed. It never becomes a pass.
+
+use std::collections::BTreeMap;
+
+use netsplit_spec::NodeIndex;
+use serde::{Deserialize, Serialize};
+
+use super::{delay::Delay, ruling::Ruling};
+use crate::experiment::{
+    CpuWait, Observed, Problem,
+    limits::{WATCH_LEAST_MS, WATCH_LIMITS, WATCH_MOST_MS},
+    log::seconds,
+    record::Record,
+};
+
+/// A miss that an overload explains so far, and that still goes on.
+pub(super) struct OpenMiss {
+    pub delay: Delay,
+    pub miss: Problem,
+    pub overload: Problem,
+}
+
+impl OpenMiss {
+    fn excused(&self) -> Problem {
+        self.miss.clone().unless(Some(self.overload.clone()))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Watch {
+    /// The result if the chain comes back, or if the run ends first.
+    excused: Problem,
+    missed_at_ms: u64,
+    length_ms: u64,
+    /// For how long the awaited nodes have been observed while no fault affected them.
+    elapsed_ms: u64,
+    awaited: Vec<NodeIndex>,
+    conditions: BTreeMap<NodeIndex, Conditions>,
+    is_announced: bool,
+}
+
+/// How one node has fared in the elapsed time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Conditions {
+    cpu: CpuWait,
+    unanswered_ms: u64,
+}
+
+impl Watch {
+    fn new(open: &OpenMiss) -> Self {
+        Self {
+            excused: open.excused(),
+            missed_at_ms: open.delay.window.to_ms,
+            length_ms: (WATCH_LIMITS * open.delay.limit_ms).clamp(WATCH_LEAST_MS, WATCH_MOST_MS),
+            elapsed_ms: 0,
+            awaited: Vec::new(),
+            conditions: BTreeMap::new(),
+            is_announced: false,
+        }
+    }
+
+    /// Applies an expectation's watch to its latest ruling, and begins one if that ruling is open.
+    ///
+    /// The run has to keep watching while the returned ruling [is open](Ruling::is_open).
+    pub fn review(slot: &mut Option<Self>, ruling: Ruling, record: &Record<'_>) -> Ruling {
+        let Some(open) = ruling.open_miss() else {
+            return match slot {
+                None => ruling,
+                Some(watch) if ruling.is_met() => watch.excused(),
+                Some(watch) => ruling.missed_at(watch.missed_at_ms),
+            };
+        };
+        let watch = slot.get_or_insert_with(|| Self::new(open));
+        // This miss began after the watched one, so the chain came back in between.
+        if open.delay.window.from_ms > watch.missed_at_ms {
+            return watch.excused();
+        }
+        watch.excused = open.excused();
+        watch.awaited.clone_from(&open.delay.awaited);
+        let ruling = if watch.elapsed_ms < watch.length_ms { ruling } else { watch.conclude(open, record) };
+        ruling.missed_at(watch.missed_at_ms)
+    }
+
+    pub fn excused(&self) -> Ruling {
+        Ruling::lacks(self.excused.clone()).missed_at(self.missed_at_ms)
+    }
+
+    /// To be called at each step, which `step_ms` of observed time have preceded.
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed, step_ms: u64) {
+        let affected = record.affected();
+        if self.awaited.iter().any(|node| affected[*node]) {
+            // The nodes get the whole time after that fault, to recover from it too.
+            self.elapsed_ms = 0;
+            self.conditions.clear();
+            return;
+        }
+        self.elapsed_ms += step_ms;
+        for (index, node) in record.honest() {
+            let seen = observed.nodes.iter().find(|seen| seen.name == node.name);
+            let conditions = self.conditions.entry(index).or_default();
+            if !node.is_watched() || seen.is_none_or(|seen| seen.is_mute) {
+                conditions.unanswered_ms += step_ms;
+            }
+            let cpu = seen.map(|seen| seen.cpu_wait).unwrap_or_default();
+            conditions.cpu.measured_ms += cpu.measured_ms;
+            conditions.cpu.waited_ms += cpu.waited_ms;
+        }
+    }
+
+    /// The length of the watch, at the first call only.
+    pub fn announce(&mut self) -> Option<u64> {
+        (!std::mem::replace(&mut self.is_announced, true)).then_some(self.length_ms)
+    }
+
+    /// The chain has not come back.
+    fn conclude(&self, open: &OpenMiss, record: &Record<'_>) -> Ruling {
+        let elapsed = seconds(self.elapsed_ms);
+        let mut running = self.awaited.iter().filter(|node| !record.nodes.list[**node].is_known_down());
+        let hindrance = running.find_map(|node| self.hindrance(*node, record));
+        let hindrance = hindrance
+            .or_else(|| open.delay.is_catching_up.then(|| "the late nodes are still catching up".to_owned()));
+        if let Some(hindrance) = hindrance {
+            let Problem { reason, text } = &self.excused;
+            return Ruling::invalid(
+                reason.clone(),
+                format!("{text}; netsplit watched for {elapsed} more, but {hindrance}"),
+            );
+        }
+        let detail = format!(
+            "{}; the host was busy, but the chain did not come back in {elapsed} more, although its nodes answered and were not starved",
+            open.miss.text
+        );
+        Ruling::broken(open.miss.reason.clone(), detail)
+    }
+
+    /// Why the node may have been unable to work during the watch.
+    fn hindrance(&self, node: NodeIndex, record: &Record<'_>) -> Option<String> {
+        let name = record.nodes.name(node);
+        let Conditions { cpu, unanswered_ms } = self.conditions.get(&node).copied().unwrap_or_default();
+        if 2 * unanswered_ms > self.elapsed_ms {
+            Some(format!("{name} did not answer for {}", seconds(unanswered_ms)))
+        } else if 2 * cpu.measured_ms < self.elapsed_ms {
+            Some(format!("it cannot measure whether {name} was starved"))
+        } else if 2 * cpu.waited_ms > cpu.measured_ms {
+            let percent = 100 * cpu.waited_ms / cpu.measured_ms.max(1);
+            Some(format!("{name} was starved: it waited for a processor {percent} % of that time"))
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Missed time limits on an overloaded host.
+
+use netsplit_plan::experiment::{
+    Answer, Checked, CpuWait, HostPressure, LoadObserved, LogLine, LogRead, Observed, Outcome, Phase, Reason,
+    Round,
+};
+
+use crate::world::{EPOCH, Run, STEP, World, experiment};
+
+/// It is healed at 7.2 s.
+const KILL: &str = "{name: kill, at: 5s, for: 2s, kill: [full-0]}";
+const RECOVER: &str = "recover: {within: 5s, after: kill}";
+const NEVER: u64 = u64::MAX;
+
+/// The host is overloaded all the time, and each node waits for a processor for this part of each step.
+fn overloaded(waited_ms: u64, edit: impl Fn(u64, &mut Observed) + 'static) -> World {
+    let edit = move |now, observed: &mut Observed| {
+        for node in &mut observed.nodes {
+            node.cpu_wait = CpuWait { measured_ms: STEP, waited_ms };
+        }
+        edit(now, observed);
+    };
+    let host = Box::new(|_| HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() });
+    World { host, edit: Box::new(edit), thorough: false, ..World::default() }
+}
+
+fn run(mut world: World, faults: &str, expect: &str) -> Run {
+    world.run(&experiment(&format!("faults: [{faults}]\n  expect: [{{{expect}}}]")), &|_| false)
+}
+
+/// full-0 gets no block after its restart.
+fn hang(world: World) -> Run {
+    run(World { lost_node: Some(4), ..world }, KILL, RECOVER)
+}
+
+#[track_caller]
+fn is_excused(run: &Run, words: &str) {
+    let verdict = &run.verdict;
+    assert_eq!(
+        (verdict.phase, &verdict.reason_codes[0]),
+        (Phase::Invalid, &Reason::HostOverloaded),
+        "{verdict:#?}"
+    );
+    assert!(verdict.reasons[0].contains(words), "{verdict:#?}");
+}
+
+#[test]
+fn a_node_that_never_comes_back_fails_after_the_watch() {
+    let Run { verdict, ended_at, .. } = hang(World { thorough: true, ..overloaded(50, |_, _| ()) });
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
+    assert!((43_000..44_000).contains(&ended_at), "{ended_at}");
+}
+
+#[test]
+fn a_quiet_host_needs_no_watch() {
+    assert!(hang(World::default()).ended_at < 14_000);
+}
+
+#[test]
+fn a_node_that_could_not_work_is_not_blamed() {
+    is_excused(&hang(overloaded(51, |_, _| ())), "full-0 was starved");
+    is_excused(
+        &hang(overloaded(0, |now, seen| seen.nodes[4].is_mute = now > 20_000)),
+        "full-0 did not answer",
+    );
+    let unmeasured = overloaded(0, |_, seen| seen.nodes[4].cpu_wait = CpuWait::default());
+    is_excused(&hang(unmeasured), "cannot measure");
+}
+
+#[test]
+fn a_node_that_is_late_does_not_hide_one_that_hangs() {
+    let world = World { dead: Box::new(|now| (7_000..12_500).contains(&now)), ..overloaded(0, |_, _| ()) };
+    assert_eq!(hang(world).verdict.phase, Phase::Failed);
+}
+
+#[test]
+fn the_watch_does_not_count_the_time_of_a_later_fault() {
+    let faults = format!("{KILL}, {{at: 15s, for: 40s, pause: [validator-0, validator-1]}}");
+    let world = World { dead: Box::new(|now| (7_000..56_000).contains(&now)), ..overloaded(0, |_, _| ()) };
+    is_excused(&run(world, &faults, RECOVER), "finalized a new block only");
+}
+
+#[test]
+fn a_run_that_ends_during_the_watch_keeps_the_excused_miss() {
+    let Run { verdict, .. } = hang(World { abort_at: Some(20_000), ..overloaded(0, |_, _| ()) });
+    assert_eq!((verdict.phase, verdict.expectations[0].outcome), (Phase::Aborted, Outcome::Invalid));
+}
+
+/// Gets the time and whether the chain has come back.
+type Defect = fn(u64, bool, &mut Observed);
+
+fn no_blocks(now: u64, is_back: bool, observed: &mut Observed) {
+    if now > 6_000 && !is_back {
+        observed.nodes.iter_mut().for_each(|node| node.new_blocks.clear());
+    }
+}
+
+fn one_node_stops(_: u64, is_back: bool, observed: &mut Observed) {
+    if !is_back {
+        observed.audit.iter_mut().for_each(|audit| audit[5].final_height = 20);
+    }
+}
+
+fn no_common_block(_: u64, is_back: bool, observed: &mut Observed) {
+    observed.branches.agreed = is_back.into();
+}
+
+fn no_peer(_: u64, is_back: bool, observed: &mut Observed) {
+    observed.nodes[5].has_honest_peer = is_back;
+}
+
+fn no_line(now: u64, is_back: bool, observed: &mut Observed) {
+    let last = is_back.then(|| LogLine { at_ms: EPOCH + now, text: "ready".to_owned() });
+    observed
+        .checks
+        .insert(0, vec![Checked::Log(LogRead { node: 5, last, is_whole: true, ..LogRead::default() })]);
+}
+
+fn no_truth(now: u64, is_back: bool, observed: &mut Observed) {
+    let round = Round { at_ms: EPOCH + now, answers: vec![Answer::Truth(is_back); 6] };
+    observed.checks.insert(0, vec![Checked::Round(round)]);
+}
+
+/// Ten transfers are sent at 6 s.
+fn no_transfer(now: u64, is_back: bool, observed: &mut Observed) {
+    let mut load = LoadObserved::default();
+    if now > 6_000 {
+        load.offered = 10;
+        let (spread, until) = if is_back { (&mut load.latencies, 25_000) } else { (&mut load.waiting, now) };
+        spread.record((until - 6_000) * 1_000, 10);
+    }
+    observed.load = Some(load);
+}
+
+#[test]
+fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
+    let limits: [(&str, Defect, Reason); 8] = [
+        (RECOVER, no_blocks, Reason::NotRecovered),
+        (RECOVER, one_node_stops, Reason::NotRecovered),
+        ("progress: {within: 2s}", no_blocks, Reason::NoBlockFinalized),
+        ("converge: {within: 2s}", no_common_block, Reason::NotConverged),
+        ("honestPeer: {of: [full-1], within: 2s}", no_peer, Reason::NoHonestPeer),
+        ("log: {seen: ready, within: 8s, of: [full-1]}", no_line, Reason::LineNotLogged),
+        ("query: {holds: a, within: 2s}", no_truth, Reason::QueryFalse),
+        ("latency: {p50: 1s}", no_transfer, Reason::NoTransferFinalized),
+    ];
+    for (expect, defect, reason) in limits {
+        let until = |back_ms: u64| {
+            run(overloaded(0, move |now, seen| defect(now, now >= back_ms, seen)), KILL, expect)
+        };
+        is_excused(&until(25_000), "host overloaded");
+        let verdict = until(NEVER).verdict;
+        assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Failed, &reason), "{verdict:#?}");
+        assert!(verdict.reasons[0].contains("did not come back"), "{verdict:#?}");
+    }
+}
