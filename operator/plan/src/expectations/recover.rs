@@ -169,7 +169,16 @@ impl Recover {
         let had_gap = |one: &Comeback| {
             record.gaps.nodes(Span::new(healed_ms, one.window.to_ms)).any(|other| other == one.node)
         };
-        let is_unsure = |one: &Comeback| had_gap(one) || (one.back_ms.is_none() && is_disconnected(one));
+        // A gap hides when a node got its block. It cannot hide that the node still has none long afterwards.
+        let has_caught_up = |one: &Comeback| {
+            record.now_ms >= one.window.to_ms + UNWATCHED_MS
+                && node(one).backlog.is_none()
+                && record.gaps.nodes(record.lately()).all(|other| other != one.node)
+        };
+        let is_unsure = |one: &Comeback| match one.back_ms {
+            Some(_) => had_gap(one),
+            None => is_disconnected(one) || (had_gap(one) && !has_caught_up(one)),
+        };
         let (unsure, sure): (Vec<Comeback>, Vec<Comeback>) = due.iter().copied().partition(is_unsure);
         let Some(worst) = sure.iter().max_by_key(|one| one.took_ms.unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);

@@ -340,3 +340,11 @@ fn a_run_whose_load_gets_nothing_accepted_does_not_pass() {
     assert_eq!(with(|now| now / 1_000).phase, Phase::Passed);
     assert_eq!(with(|now| now / 12_000).phase, Phase::Passed, "the run waits for a load that starts late");
 }
+
+#[test]
+fn a_node_that_is_slow_to_answer_and_never_gets_a_block_misses_its_recovery() {
+    let following = Box::new(|node, now| node != 4 || !(7_000..11_000).contains(&now));
+    let world = World { following, lost_node: Some(4), ..World::default() };
+    let fields = "faults: [{at: 5s, for: 2s, kill: [full-0]}]\n  expect: [{recover: {within: 5s}}]";
+    ends(&verdict(world, fields), Phase::Failed, &Reason::NotRecovered, "on full-0");
+}
