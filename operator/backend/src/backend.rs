@@ -15,7 +15,7 @@ pub use netsplit_links::{
     CutState, ProbeTotals, Proof,
     shape::{Counters, FASTEST_MEASURED, LinkState, Share},
 };
-use netsplit_node_shim::launch;
+use netsplit_node_shim::{cpu_wait::CpuWait, launch};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -425,6 +425,12 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// The resident bytes of those nodes that run, by name; `None` if this backend does not see their processes.
     async fn memory(&self, _nodes: &[NodeStatus]) -> Option<BTreeMap<String, u64>> {
         None
+    }
+
+    /// Running totals of how long each node has waited for a processor, by name. Only the difference between two calls
+    /// means something. The totals of a node that cannot be measured are absent, or do not grow.
+    async fn cpu_waits(&self) -> Result<BTreeMap<String, CpuWait>, BackendError> {
+        Ok(BTreeMap::new())
     }
 
     /// Opens a TCP connection to a node's port. Cuts do not affect it.

@@ -21,6 +21,7 @@ pub use backend::{
 pub use checks::{LogAsks, LogSink, ScriptExit, ScriptRequest, ScriptSink};
 pub use desired::{Desired, Ends, Observed, Parts};
 pub use netsplit_node_shim::{
+    cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     launch::Sidecar,
 };

@@ -14,6 +14,7 @@ pub mod changes;
 mod checks;
 mod collectors;
 pub mod cost;
+mod cpu_waits;
 mod download;
 pub mod exits;
 pub mod experiment;

@@ -10,6 +10,7 @@
 //! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
 
 pub mod control;
+pub mod cpu_wait;
 pub mod exits;
 pub mod kernel;
 pub mod launch;

@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_node_shim::launch;
+use netsplit_node_shim::{cpu_wait::Meter, launch};
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
@@ -97,6 +97,8 @@ fn run() -> Result<u8, Failure> {
         .map_err(Failure::system("receive signals"))?;
     // The shim reaps the node's orphans, also where it is not process 1.
     prctl::set_child_subreaper(true).map_err(Failure::system("become the reaper of the node's orphans"))?;
+    let folder = socket.parent().unwrap_or(&socket).to_owned();
+    let mut meter = Some(Meter::default());
     let mut socket = Socket::open(&socket)?;
     let mut node = Node::new(program, Instant::now());
     loop {
@@ -111,6 +113,11 @@ fn run() -> Result<u8, Failure> {
         socket.serve(|request| node.handle(request, Instant::now()))?;
         if let Some(code) = node.tend(Instant::now())? {
             return Ok(code);
+        }
+        // The agent's requests wake this loop every second. Without the measurement, the node can still run.
+        if let Some(Err(error)) = meter.as_mut().map(|meter| meter.publish(&folder, Instant::now())) {
+            say(format_args!("cannot report how long the node waits for a processor: {error}"));
+            meter = None;
         }
         wait(&signals, &socket, node.wakes())?;
     }

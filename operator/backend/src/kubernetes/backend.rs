@@ -278,6 +278,10 @@ impl Backend for KubernetesBackend {
         Ok(pods.into_iter().map(merge).collect())
     }
 
+    async fn cpu_waits(&self) -> Result<BTreeMap<String, crate::CpuWait>, BackendError> {
+        self.links.as_ref().map_or_else(|| Ok(BTreeMap::new()), |links| links.cpu_waits())
+    }
+
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {
         let config = self.config();
         config.known(node)?;

@@ -253,6 +253,11 @@ impl TestnetLinks {
         self.with(|testnet| testnet.observed_nodes(Instant::now()))
     }
 
+    /// How long each node has waited for a processor, as far as its shim measures that.
+    pub fn cpu_waits(&self) -> Result<BTreeMap<String, crate::CpuWait>, BackendError> {
+        self.with(|testnet| testnet.cpu_waits())
+    }
+
     /// The settings that nodes have reported recently.
     pub fn settings(&self) -> Result<SettingsSeen, BackendError> {
         self.with(|testnet| testnet.settings(Instant::now()))

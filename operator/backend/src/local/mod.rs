@@ -19,8 +19,10 @@
 
 mod agents;
 mod client;
+mod cpu_waits;
 mod doctor;
 mod exits;
+mod families;
 mod follow;
 mod holds;
 mod limits;

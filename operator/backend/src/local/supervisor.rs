@@ -30,6 +30,7 @@ use tokio::{
 use super::{
     LAUNCH_COMMAND, SANDBOX_COMMAND, chain,
     client::{Client, io_error, locked, unexpected},
+    cpu_waits::Meters,
     network::{MAX_NODES, Network},
     rpc::Channel,
     settings::AllSettings,
@@ -117,6 +118,7 @@ pub struct LocalBackend {
     software: Software,
     applier: Applier,
     is_hurried: AtomicBool,
+    meters: Meters,
 }
 
 impl LocalBackend {
@@ -175,6 +177,7 @@ impl LocalBackend {
             software: Software::default(),
             applier: Applier::new(),
             is_hurried: AtomicBool::new(false),
+            meters: Meters::default(),
         })
     }
 
@@ -454,6 +457,10 @@ impl Backend for LocalBackend {
     async fn memory(&self, nodes: &[NodeStatus]) -> Option<std::collections::BTreeMap<String, u64>> {
         let nodes = nodes.to_vec();
         tokio::task::spawn_blocking(move || super::memory::of(&nodes)).await.ok()
+    }
+
+    async fn cpu_waits(&self) -> Result<std::collections::BTreeMap<String, crate::CpuWait>, BackendError> {
+        self.meters.sample(self.nodes().await?).await
     }
 
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {

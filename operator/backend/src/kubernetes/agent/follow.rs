@@ -359,6 +359,7 @@ impl Follower {
         message.processes = self.shim.processes();
         // After the status, so that a node is never reported down without the exits that led to it.
         message.exits = self.shim.exits();
+        message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
         message.setting = self.setting.seen().map(wire::setting::seen);
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {

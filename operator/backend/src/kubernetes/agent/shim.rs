@@ -9,7 +9,7 @@ use std::{
 };
 
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{MAX_LINE, Request, State, Status, exits, processes, upgrade};
+use netsplit_node_shim::{MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -139,6 +139,13 @@ impl NodeShim {
     pub(super) fn exits(&self) -> String {
         let read = exits::read(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's exits")).unwrap_or_default()
+    }
+
+    /// How long the node has waited for a processor, if the shim measures that.
+    pub(super) fn cpu_wait(&self) -> Option<cpu_wait::CpuWait> {
+        let read = cpu_wait::read(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's wait for a processor"))
+            .unwrap_or_default()
     }
 
     /// Applies the hold that a table has for the node, unless a newer table was applied.

@@ -25,6 +25,7 @@ use netsplit_links::{
     pod::{Report, ShapedReport, Version},
     tracker::Tracker,
 };
+use netsplit_node_shim::cpu_wait::CpuWait;
 use netsplit_proto::agent as wire;
 use tokio::sync::watch;
 
@@ -123,6 +124,8 @@ struct Agent {
     /// The last reports of its launcher.
     processes: String,
     exits: String,
+    /// The last totals of its shim.
+    cpu_wait: Option<CpuWait>,
     /// The setting that its node reported last.
     setting: Option<SettingSeen>,
     /// When the agent reported last.
@@ -217,6 +220,13 @@ impl TestnetState {
     /// Whether every part of a table is known.
     fn is_known(&self) -> bool {
         self.opened && self.shaped.is_some() && self.holds.is_some() && self.settings.is_some()
+    }
+
+    pub(super) fn cpu_waits(&self) -> BTreeMap<String, CpuWait> {
+        self.nodes
+            .iter()
+            .filter_map(|(name, node)| Some((name.clone(), node.agent.as_ref()?.cpu_wait?)))
+            .collect()
     }
 
     /// The node whose pod has this name.
@@ -317,6 +327,7 @@ impl TestnetState {
             shim,
             processes: String::new(),
             exits,
+            cpu_wait: None,
             setting: None,
             reported_at: now,
             deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
@@ -355,6 +366,7 @@ impl TestnetState {
         let shim = message.node;
         agent.processes.clone_from(&message.processes);
         agent.exits.clone_from(&message.exits);
+        agent.cpu_wait = message.cpu_wait.map(convert::node::read_cpu_wait);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
         let mut report = convert::read_report(message);
         let shaped = report.shaped.take();

@@ -150,6 +150,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         setting: None,
         processes: String::new(),
         exits: String::new(),
+        cpu_wait: None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_node_shim::{State, Status};
+use netsplit_node_shim::{State, Status, cpu_wait::CpuWait};
 use netsplit_proto::agent::{self as wire, node_hold::What, node_report};
 
 use super::WireError;
@@ -79,6 +79,14 @@ pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireErro
         restarts: message.restarts,
         upgrade: message.upgrade,
     })
+}
+
+pub(crate) fn cpu_wait(CpuWait { measured_ms, waited_ms }: CpuWait) -> wire::CpuWait {
+    wire::CpuWait { measured_ms, waited_ms }
+}
+
+pub(crate) fn read_cpu_wait(wire::CpuWait { measured_ms, waited_ms }: wire::CpuWait) -> CpuWait {
+    CpuWait { measured_ms, waited_ms }
 }
 
 #[cfg(test)]

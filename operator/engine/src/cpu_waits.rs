@@ -1,0 +1,74 @@
+//! Measures how long nodes wait for a processor, while a run keeps watching after a miss on an overloaded host.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use netsplit_backend::{Backend, CpuWait};
+use netsplit_plan::experiment::{self, Observed, State};
+use tokio::{sync::mpsc, time::sleep};
+
+use crate::collectors::{Collector, Look};
+
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// By the name of the node.
+type Totals = BTreeMap<String, CpuWait>;
+
+#[derive(Default)]
+pub(crate) struct CpuWaits {
+    /// Dropping it ends the measurement.
+    samples: Option<mpsc::Receiver<Totals>>,
+    before: Totals,
+}
+
+impl Collector for CpuWaits {
+    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+        if !state.is_watching() {
+            *self = Self::default();
+            return;
+        }
+        let samples = self.samples.get_or_insert_with(|| start(Arc::clone(&look.session.backend)));
+        let Ok(totals) = samples.try_recv() else { return };
+        for seen in &mut observed.nodes {
+            seen.cpu_wait = growth(self.before.get(&seen.name), totals.get(&seen.name)).unwrap_or_default();
+        }
+        self.before = totals;
+    }
+}
+
+/// `None` if a sample is missing, or if the totals have started from zero again.
+fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<experiment::CpuWait> {
+    let (before, now) = before.zip(now)?;
+    Some(experiment::CpuWait {
+        measured_ms: now.measured_ms.checked_sub(before.measured_ms)?,
+        waited_ms: now.waited_ms.checked_sub(before.waited_ms)?,
+    })
+}
+
+fn start(backend: Arc<dyn Backend>) -> mpsc::Receiver<Totals> {
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        while let Ok(permit) = sender.reserve().await {
+            match backend.cpu_waits().await {
+                Ok(totals) => permit.send(totals),
+                Err(error) => tracing::warn!(%error, "cannot measure whether nodes are starved"),
+            }
+            sleep(PAUSE).await;
+        }
+    });
+    receiver
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_growth_between_two_samples_of_one_meter_counts() {
+        let earlier = CpuWait { measured_ms: 5_000, waited_ms: 4_000 };
+        let later = CpuWait { measured_ms: 6_000, waited_ms: 4_100 };
+        let expected = experiment::CpuWait { measured_ms: 1_000, waited_ms: 100 };
+        assert_eq!(growth(Some(&earlier), Some(&later)), Some(expected));
+        assert_eq!(growth(None, Some(&later)), None);
+        assert_eq!(growth(Some(&later), Some(&earlier)), None);
+    }
+}

@@ -1,0 +1,129 @@
+//! How long a node's processes wait for a processor, by the scheduler's statistics of each thread.
+//!
+//! The waits of all threads are added up, and capped at the time that has passed. That overestimates the wait of a node
+//! whose threads wait at the same time, so an error is towards a node that counts as starved. A thread that begins and
+//! ends between two samples is not seen.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use nix::unistd::Pid;
+
+use crate::{kernel, processes};
+
+/// Where a shim leaves its totals for the agent, which cannot see the processes of the node's container.
+const FILE: &str = "cpu-wait";
+/// The least time between two samples of a shim.
+const PUBLISH_EVERY: Duration = Duration::from_secs(2);
+
+/// Running totals. They start from zero again with a new [`Meter`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CpuWait {
+    pub measured_ms: u64,
+    /// The part of `measured_ms` in which the processes were ready to run, but had no processor.
+    pub waited_ms: u64,
+}
+
+/// The nanoseconds that each thread has waited since its start, by thread id.
+type Threads = BTreeMap<u32, u64>;
+
+/// Measures one node.
+#[derive(Debug, Default)]
+pub struct Meter {
+    /// When the last sample was taken, and its threads. They are empty if none could be read.
+    last: Option<(Instant, Threads)>,
+    totals: CpuWait,
+}
+
+impl Meter {
+    /// Reads the threads of these processes, and returns the new totals. It blocks while it reads `/proc`.
+    pub fn sample(&mut self, pids: impl Iterator<Item = u32>, now: Instant) -> CpuWait {
+        self.add(pids.flat_map(threads).collect(), now)
+    }
+
+    fn add(&mut self, threads: Threads, now: Instant) -> CpuWait {
+        if let Some((then, before)) = &self.last
+            && !before.is_empty()
+            && !threads.is_empty()
+        {
+            let waited = |(id, ns): (&u32, &u64)| ns.saturating_sub(before.get(id).copied().unwrap_or(0));
+            let waited = Duration::from_nanos(threads.iter().map(waited).sum());
+            let passed = now.saturating_duration_since(*then);
+            self.totals.measured_ms += passed.as_millis() as u64;
+            self.totals.waited_ms += waited.min(passed).as_millis() as u64;
+        }
+        self.last = Some((now, threads));
+        self.totals
+    }
+
+    /// For a shim: measures all processes below this one, and writes the totals into the folder, unless it has just done so.
+    pub fn publish(&mut self, folder: &Path, now: Instant) -> io::Result<()> {
+        if self.last.as_ref().is_some_and(|(then, _)| now < *then + PUBLISH_EVERY) {
+            return Ok(());
+        }
+        let below = kernel::ProcessTable::read().families([Pid::this()]).into_iter().skip(1);
+        let CpuWait { measured_ms, waited_ms } =
+            self.sample(below.map(|pid| pid.as_raw().cast_unsigned()), now);
+        processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))
+    }
+}
+
+/// The totals that a shim has published. A shim of an earlier release publishes none.
+pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
+    let text = processes::read(folder, FILE)?;
+    let parse = |(measured, waited): (&str, &str)| {
+        Some(CpuWait { measured_ms: measured.parse().ok()?, waited_ms: waited.parse().ok()? })
+    };
+    Ok(text.split_once(' ').and_then(parse))
+}
+
+/// Leaves out the threads that end meanwhile, and all of them if the kernel keeps no statistics.
+fn threads(pid: u32) -> impl Iterator<Item = (u32, u64)> {
+    fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
+        let id = entry.file_name().to_str()?.parse().ok()?;
+        Some((id, waited_ns(&fs::read_to_string(entry.path().join("schedstat")).ok()?)?))
+    })
+}
+
+/// The second of `RUN_NS WAIT_NS TIMESLICES`. A kernel that does not count reports no time slices.
+fn waited_ns(schedstat: &str) -> Option<u64> {
+    let [_, waited, slices] = schedstat.split_whitespace().collect::<Vec<_>>()[..] else { return None };
+    waited.parse().ok().filter(|_| slices != "0")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kernel_without_statistics_gives_no_measurement() {
+        assert_eq!(["230987 6328891 3\n", "0 0 0\n", ""].map(waited_ns), [Some(6_328_891), None, None]);
+    }
+
+    #[test]
+    fn the_waits_of_threads_add_up_to_at_most_the_time_that_has_passed() {
+        let (mut meter, start) = (Meter::default(), Instant::now());
+        let mut add = |second: u64, waits_ms: &[(u32, u64)]| {
+            let threads = waits_ms.iter().map(|(id, ms)| (*id, ms * 1_000_000)).collect();
+            let totals = meter.add(threads, start + Duration::from_secs(second));
+            (totals.measured_ms, totals.waited_ms)
+        };
+        assert_eq!(add(0, &[(1, 9_000), (2, 9_000)]), (0, 0), "earlier waits do not count");
+        assert_eq!(add(1, &[(1, 9_100), (3, 200)]), (1_000, 300), "one thread has ended, and one is new");
+        assert_eq!(add(2, &[(1, 10_000), (3, 1_100)]), (2_000, 1_300));
+        assert_eq!(add(3, &[]), (2_000, 1_300), "a node without a process is not measured");
+    }
+
+    #[test]
+    fn the_agent_reads_what_the_shim_has_published() {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(read(folder.path()).unwrap(), None);
+        let totals = CpuWait { measured_ms: 900, waited_ms: 40 };
+        Meter { last: None, totals }.publish(folder.path(), Instant::now()).unwrap();
+        assert_eq!(read(folder.path()).unwrap(), Some(totals));
+    }
+}
