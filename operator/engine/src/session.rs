@@ -380,7 +380,9 @@ impl Session {
         }
         observed.guesses = self.extras.spies.as_ref().map(|spies| spies.guesses()).unwrap_or_default();
         let links = self.faults.links_seen();
-        observed.link_problem = self.identities.exchanged(views).or(links.review.base_problem);
+        let exchanged = self.identities.exchanged(views);
+        observed.link_lateness = links.review.base_lateness.filter(|_| exchanged.is_none());
+        observed.link_problem = exchanged.or(links.review.base_problem);
         observed.emulation_faults = links.emulation_faults;
         observed.abort = match state.phase {
             Phase::Running => None,

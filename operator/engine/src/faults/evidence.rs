@@ -93,7 +93,10 @@ impl FaultTable {
     pub(super) fn cannot_measure(&self, error: &BackendError) {
         if self.book().has_base() {
             let problem = Some(format!("links cannot be measured: {error}"));
-            self.links_seen.send_modify(|seen| seen.review.base_problem = problem);
+            self.links_seen.send_modify(|seen| {
+                seen.review.base_problem = problem;
+                seen.review.base_lateness = None;
+            });
         }
     }
 

@@ -7,6 +7,7 @@ use netsplit_links::PeerPorts;
 use netsplit_plan::{
     LinkFault,
     expected::{self, Shares},
+    experiment::{Lateness, limits::LATE_LINK_PARTS},
 };
 use netsplit_spec::{NodeIndex, format_bits, units::format_measured_bits};
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ const MAX_NAMED: usize = 20;
 pub struct Review {
     /// How a link without faults differs from its configuration.
     pub base_problem: Option<String>,
+    /// Present if all links without faults that differ are only slightly late.
+    pub base_lateness: Option<Lateness>,
     pub measured: usize,
     /// Measured links that do not contradict their configuration.
     pub as_configured: usize,
@@ -92,11 +95,47 @@ impl LinkBook {
             if review.off.len() < MAX_NAMED {
                 review.off.push(OffLink { from: pair.0, to: pair.1, problem });
             }
-            if review.base_problem.is_none() && !touched.contains(&pair) {
-                review.base_problem = self.contradiction(pair, active, link, chance);
+            let is_wrong = review.base_problem.is_some() && review.base_lateness.is_none();
+            if !is_wrong
+                && !touched.contains(&pair)
+                && let Some(problem) = self.contradiction(pair, active, link, chance)
+            {
+                review.base_problem.get_or_insert(problem);
+                let so_far = review.base_lateness.unwrap_or(Lateness::OfAgent);
+                review.base_lateness = self.lateness(pair, link, chance).map(|lateness| lateness.max(so_far));
             }
         }
         review
+    }
+
+    /// For a link without faults that differs from its configuration: `Some` if it is only slightly late.
+    fn lateness(&self, pair: Pair, link: &LinkEvidence, chance: f64) -> Option<Lateness> {
+        let (from, to) = pair;
+        let (latency, jitter) = (self.expected.latency(&[], from, to), self.expected.jitter(&[], from, to));
+        let tolerance = expected::tolerance(latency);
+        let most = self.block_time / LATE_LINK_PARTS;
+        // A wrong table of the agent would make packets late, too, so it is compared with the spec directly.
+        let set = self.base.link(from, to);
+        let has_settings = set.latency.unwrap_or_default().abs_diff(latency) <= tolerance
+            && set.jitter.unwrap_or_default().abs_diff(jitter) <= tolerance;
+        let duration = |us: i64| u64::try_from(us).ok().map(Duration::from_micros);
+        let measured = duration(link.latency_us?)?;
+        let own = duration(link.latency_us? - link.late_us)?;
+        // A busy host also makes the delays uneven.
+        let least_spread = *expected::spread_bounds(jitter, latency).start();
+        let has_spread = self.off_jitter(pair, &[], link).is_none()
+            || link
+                .spread_us
+                .and_then(duration)
+                .is_some_and(|spread| (least_spread..jitter + most).contains(&spread));
+        let is_only_late = has_settings
+            && has_spread
+            && own + tolerance >= latency
+            && measured < latency + most
+            && self.off_shares(pair, &[], link, chance).is_none()
+            && self.off_rate(pair, &[], link).is_none();
+        let is_of_agent = own <= latency + tolerance && measured > latency + tolerance;
+        is_only_late.then_some(if is_of_agent { Lateness::OfAgent } else { Lateness::Unexplained })
     }
 
     fn pair(&self, link: &LinkEvidence) -> Option<Pair> {

@@ -32,6 +32,7 @@ pub struct LinkBook {
     base_rows: Arc<[LinkRequest]>,
     expected: Expected,
     seed: u64,
+    block_time: Duration,
     /// Faults can be set in its nodes.
     pub(crate) has_admin: bool,
 }
@@ -76,6 +77,7 @@ impl LinkBook {
             base_rows,
             expected,
             seed: testnet.seed(),
+            block_time: testnet.consensus.block_time(),
             has_admin: testnet.capabilities().has(netsplit_spec::Feature::Admin),
         }
     }

@@ -1,4 +1,5 @@
 use netsplit_backend::{Counters, FASTEST_MEASURED, Proof};
+use netsplit_plan::experiment::Lateness;
 use netsplit_spec::BaseLinks;
 
 use super::*;
@@ -311,4 +312,23 @@ fn each_direction_between_two_regions_has_its_own_latency() {
     assert_eq!(book.review(&[], &[], &seen(30, 70)).base_problem, None);
     let swapped = book.review(&[], &[], &seen(70, 30)).base_problem;
     assert_eq!(swapped.as_deref(), Some("packets from v-0 to v-1 take 70.00 ms, not 30.00 ms"));
+}
+
+/// The block time is 1 s.
+#[test]
+fn a_link_is_only_late_if_nothing_else_is_wrong_with_any_link() {
+    let right = book(Some(latency(20)));
+    let lateness = |book: &LinkBook, links| book.review(&[], &[], &evidence(links)).base_lateness;
+    let late = |ms| seen("a", "b", ms, 100);
+    assert_eq!(lateness(&right, vec![LinkEvidence { late_us: 6_000, ..late(26) }]), Some(Lateness::OfAgent));
+    let unexplained = Some(Lateness::Unexplained);
+    assert_eq!(
+        [20, 24, 119, 120, 15].map(|ms| lateness(&right, vec![late(ms)])),
+        [None, unexplained, unexplained, None, None]
+    );
+    let lossy = seen("b", "c", 24, 50);
+    assert_eq!(lateness(&right, vec![late(24), lossy.clone()]), None);
+    assert_eq!(lateness(&right, vec![lossy, late(24)]), None);
+    let wrong_table = LinkBook { base: book(Some(latency(24))).base, ..right };
+    assert_eq!(lateness(&wrong_table, vec![late(24)]), None);
 }

@@ -254,7 +254,9 @@ impl State {
                 reason_codes.push(reason);
             }
         }
-        if let Some(Problem { reason, text }) = self.busy_host_remark(log.now_ms) {
+        let remark =
+            if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
+        if let Some(Problem { reason, text }) = remark {
             reasons.push(text);
             reason_codes.push(reason);
         }

@@ -80,6 +80,11 @@ pub const CPU_PRESSURE: f64 = 0.8;
 pub const STEAL: f64 = 0.2;
 /// High pressure or steal is an overload once it has lasted so long.
 pub const BUSY_MS: u64 = 500;
+/// A CPU pressure or a scheduling lag above these explains a link that is slightly late.
+pub const CONTENDED_PRESSURE: f64 = 0.2;
+pub const CONTENDED_LAG_MS: f64 = 2.0;
+/// A link is slightly late if its additional delay is less than the block time divided by this.
+pub const LATE_LINK_PARTS: u32 = 10;
 /// An overload explains a delay of up to this many times its own length, because a node that has missed a timeout
 /// usually waits twice as long before its next attempt.
 pub const DELAY_PER_OVERLOAD: u64 = 2;

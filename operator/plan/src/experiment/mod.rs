@@ -8,7 +8,7 @@
 //! - A fault that was not applied, not proven or not healed within [`limits::PROOF_MS`], that was violated or
 //!   that ended early is Invalid, at once; so is a chain that made no progress before the first fault.
 //! - Links that differ from the testnet's `links`, and packets that the emulation lost or let pass unshaped,
-//!   are Invalid.
+//!   are Invalid. A link that a busy host makes slightly late counts as an overload instead.
 //! - A run that the machine spoils, such as by a full disk, is Invalid, at once.
 //! - A missed expectation is Failed, unless no operator watched, or an overloaded host ([`limits`]) explains the
 //!   delay and the chain comes back. An overload does not excuse a forbidden line, a script's exit code or a metric.
@@ -41,6 +41,7 @@ pub(crate) mod faults;
 mod finality;
 mod gaps;
 pub(crate) mod laggards;
+mod late_links;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
@@ -69,8 +70,8 @@ pub use faults::FaultState;
 pub use load::Spread;
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, CpuWait, Downloaded, Fall,
-    FaultObserved, FinalBlock, Guesses, HostPressure, LoadObserved, NodeObserved, Observed, OtherFault,
-    Replaced, SendErrors, Speeds,
+    FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
+    OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -87,6 +88,7 @@ use ending::{Ending, Troubles};
 use falls::Falls;
 use gaps::{Gap, Gaps};
 use laggards::Laggards;
+use late_links::LateLinks;
 use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
 use log::{Log, Timeline, seconds};
@@ -124,6 +126,8 @@ pub struct State {
     /// How long some link has differed from the testnet's `links`.
     #[serde(default)]
     links_off_ms: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    late_links: LateLinks,
     /// Errors of the link emulation from before this run; `None` until the first observation of them.
     #[serde(default)]
     earlier_emulation_faults: Option<Vec<String>>,
@@ -216,6 +220,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
         pressure: Pressure::default(),
         links_off_ms: 0,
+        late_links: LateLinks::default(),
         earlier_emulation_faults: None,
         silent: false,
         notes: experiment.picks.iter().map(|pick| picked(pick, &experiment.nodes)).collect(),
@@ -387,7 +392,7 @@ impl State {
             self.others.see(log, self.started_ms, &observed.other_faults);
             self.others.see_restarts(log, &self.nodes, &observed.nodes);
             invalid.extend(self.see_emulation(observed));
-            invalid.extend(self.see_links(watched_ms, observed));
+            invalid.extend(self.see_links(log, watched_ms, observed));
         }
         let books =
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
@@ -494,9 +499,16 @@ impl State {
         Some(Problem::new(Reason::LinkEmulationFailed, text))
     }
 
-    /// A link that has differed from the testnet's `links` for more than [`PROOF_MS`].
-    fn see_links(&mut self, watched_ms: u64, observed: &Observed) -> Option<Problem> {
-        let Some(problem) = &observed.link_problem else {
+    /// A link that has differed from the testnet's `links` for more than [`PROOF_MS`], unless a busy host made it late.
+    fn see_links(&mut self, log: &mut Log, watched_ms: u64, observed: &Observed) -> Option<Problem> {
+        self.late_links.see(watched_ms, observed);
+        let step = Span::new(log.now_ms - watched_ms, log.now_ms);
+        if let Some(problem) = observed.link_problem.as_ref().filter(|_| self.late_links.is_overload())
+            && let Some(text) = self.pressure.record_late_link(step, problem)
+        {
+            log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));
+        }
+        let Some(problem) = observed.link_problem.as_ref().filter(|_| !self.late_links.is_explained()) else {
             self.links_off_ms = 0;
             return None;
         };

@@ -22,6 +22,9 @@ pub struct Observed {
     /// A link without a fault that differs from the testnet's `links`, as one sentence.
     #[serde(default)]
     pub link_problem: Option<String>,
+    /// Present if all such links have the right settings, and are only slightly late.
+    #[serde(default)]
+    pub link_lateness: Option<Lateness>,
     /// Every error of the link emulation so far, one sentence each; `None` before the first measurement.
     #[serde(default)]
     pub emulation_faults: Option<Vec<String>>,
@@ -123,6 +126,15 @@ pub struct NodeObserved {
     /// Its votes, if it is among [`Observed::validators`].
     #[serde(default)]
     pub power: u64,
+}
+
+/// What is known about the cause of a late link, from the most to the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Lateness {
+    /// The link agent has measured that it releases the packets late.
+    OfAgent,
+    /// Packets arrive late. A busy host can delay them outside the agent, too.
+    Unexplained,
 }
 
 /// How long a node's processes have waited for a processor. Both are 0 where that cannot be measured.

@@ -62,6 +62,18 @@ impl Pressure {
     /// CPUs.
     pub fn record(&mut self, from_ms: u64, to_ms: u64, host: &HostPressure) -> Option<String> {
         let (kind, text) = classify(to_ms.saturating_sub(from_ms), host)?;
+        self.add(Span::new(from_ms, to_ms), kind, text)
+    }
+
+    /// Counts a step with late links as busy, unless [`Self::record`] has done so already.
+    pub fn record_late_link(&mut self, step: Span, problem: &str) -> Option<String> {
+        if self.busy.last().is_some_and(|last| last.to_ms >= step.to_ms) {
+            return None;
+        }
+        self.add(step, Kind::Short, format!("a link is late: {problem}"))
+    }
+
+    fn add(&mut self, Span { from_ms, to_ms }: Span, kind: Kind, text: String) -> Option<String> {
         let full = self.busy.len() >= MAX_INTERVALS;
         if let Some(last) = self.busy.last_mut() {
             let gap_ms = from_ms.saturating_sub(last.to_ms);

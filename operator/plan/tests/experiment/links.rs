@@ -1,7 +1,7 @@
 //! Links that are not as the testnet or a fault configures them.
 
 use crate::world::{World, after, experiment, split_brain};
-use netsplit_plan::experiment::{Phase, Verdict};
+use netsplit_plan::experiment::{HostPressure, Lateness, Observed, Phase, Reason, Verdict};
 
 fn invalid(mut world: World, reason: &str) {
     let Verdict { phase, reasons, .. } = split_brain(&mut world).verdict;
@@ -52,4 +52,24 @@ fn the_time_for_a_proof_grows_with_the_number_of_changed_links() {
     };
     assert_eq!(run(11_000).phase, Phase::Passed);
     assert_eq!(run(13_000).phase, Phase::Invalid);
+}
+
+fn with_late_links(lateness: Lateness, cpu_pressure: f64, world: World) -> (Phase, Vec<Reason>) {
+    let host =
+        Box::new(move |_| HostPressure { cpu_pressure: Some(cpu_pressure), ..HostPressure::default() });
+    let edit = Box::new(move |_, observed: &mut Observed| observed.link_lateness = Some(lateness));
+    let verdict = split_brain(&mut World { links_off: after(0), host, edit, ..world }).verdict;
+    (verdict.phase, verdict.reason_codes)
+}
+
+#[test]
+fn a_link_that_a_busy_host_makes_late_counts_as_an_overload() {
+    let w = World::default;
+    let remarked = (Phase::Passed, vec![Reason::HostOverloaded]);
+    assert_eq!(with_late_links(Lateness::OfAgent, 0.0, w()), remarked);
+    assert_eq!(with_late_links(Lateness::Unexplained, 0.5, w()), remarked);
+    let wrong = (Phase::Invalid, vec![Reason::LinkNotAsConfigured]);
+    assert_eq!(with_late_links(Lateness::Unexplained, 0.1, w()), wrong);
+    let late = World { recovers_after: Some(5_500), ..w() };
+    assert_eq!(with_late_links(Lateness::OfAgent, 0.0, late), (Phase::Invalid, vec![Reason::HostOverloaded]));
 }
