@@ -43,7 +43,7 @@ pub enum Busy {
     Wrong(String),
 }
 
-/// Runs a split-brain experiment, which its chain would pass on an idle machine.
+/// Runs an experiment with one fault, which its chain would pass on an idle machine.
 pub fn busy_run(lab: &Lab, experiment: &str) -> Busy {
     let (code, outcome) = lab.experiment(experiment);
     let proven = outcome.faults.first().is_some_and(|fault| fault.proven);

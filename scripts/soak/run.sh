@@ -13,6 +13,7 @@ all=(sim judge examples statistics upgrades explore dist install machines kubern
 
 # Runs parts of the program netsplit-soak. It is built together with the programs, so that it shares their dependencies.
 on_real_testnets() { # PART[,PART...]
+    [[ ,$1, != *,busy,* ]] || scripts/setup.sh chains
     scripts/release.sh "$cargo" build --release --locked --bins --package netsplit --package netsplit-node --package netsplit-e2e
     "$bin/netsplit-soak" --duration "${SOAK:-1h}" ${SEED:+--seed "$SEED"} --only "$1"
 }

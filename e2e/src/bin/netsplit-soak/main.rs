@@ -30,6 +30,8 @@ use crate::{
 
 /// Shorter runs end before there is anything to judge.
 const SHORTEST: Duration = Duration::from_mins(2);
+/// The final audit of a declared chain reads all of its blocks again, so its testnet is replaced after so many runs.
+const RUNS_A_DECLARED_TESTNET: u32 = 5;
 /// The default lease of a fault on one machine.
 const LEASE: Duration = Duration::from_secs(15);
 
@@ -49,7 +51,7 @@ struct Cli {
     /// Only these parts
     #[arg(long, value_delimiter = ',', value_name = "PARTS")]
     only: Vec<Part>,
-    /// Runs of the other parts [default: 50 beside busy loops and 100 of the others in an hour, at least 5]
+    /// Runs of the other parts [default: 50 of each experiment beside busy loops and 100 of the others in an hour, at least 5]
     #[arg(long, value_name = "N")]
     runs: Option<u32>,
     /// Write all measurements of the hour into this file, as CSV
@@ -64,7 +66,7 @@ struct Cli {
 enum Part {
     /// Load, kills and cuts
     Hour,
-    /// A split brain beside two busy loops, again and again
+    /// Splits and kills beside two busy loops, again and again
     Busy,
     /// Shaped links with nothing wrong, again and again
     Clean,
@@ -120,9 +122,35 @@ fn soak(cli: &Cli) -> Result<bool> {
 /// Passed, or Invalid because the host was overloaded: never Failed.
 fn busy(runs: u32) -> Result<Runs> {
     let testnet = Testnet::new("busy");
-    let experiment = Experiment::halves("busy").expect_all_within("5s");
+    let etcd = Testnet { chain: "{name: etcd}", validators: 3, ..Testnet::new("busy") };
+    let split = Experiment::halves("busy").expect_all_within("5s");
+    let kill = |recovery: &str| {
+        let fault = "kill: [validator-0]".to_owned();
+        let experiment =
+            Experiment { name: "kill".to_owned(), fault, lasts: 2, ..Experiment::halves("busy") };
+        experiment.expect(&format!("recover: {{within: {recovery}}}")).expect("agreement: {}")
+    };
     let name = "a busy machine is never a failing chain";
-    again_and_again(name, &testnet, &experiment, "beside two busy loops", runs, true)
+    let trial = |testnet: &Testnet, experiment: &Experiment, what: &str, runs: u32| {
+        let how = format!("of {what} beside two busy loops");
+        let mut result = again_and_again(name, testnet, experiment, &how, runs, true)?;
+        result.check.detail = format!("{what}: {}", result.check.detail);
+        anyhow::Ok(result)
+    };
+    let mut trials =
+        vec![trial(&testnet, &split, "a split", runs)?, trial(&testnet, &kill("5s"), "a kill", runs)?];
+    for done in (0..runs).step_by(RUNS_A_DECLARED_TESTNET as usize) {
+        // etcd may need several elections.
+        trials.push(trial(&etcd, &kill("15s"), "a kill of etcd", RUNS_A_DECLARED_TESTNET.min(runs - done))?);
+    }
+    let wrong: Vec<&str> =
+        trials.iter().filter(|trial| !trial.check.held).map(|trial| trial.check.detail.as_str()).collect();
+    let detail = if wrong.is_empty() { format!("{runs} runs of each experiment") } else { wrong.join("; ") };
+    Ok(Runs {
+        passed: trials.iter().map(|trial| trial.passed).sum(),
+        host_overloaded: trials.iter().map(|trial| trial.host_overloaded).sum(),
+        check: Check { name, held: wrong.is_empty(), detail },
+    })
 }
 
 /// Links that do what is configured must be measured so each time, whatever their jitter and losses.
