@@ -1,52 +1,47 @@
 //! A chain of five nodes. A block is made while a quorum of validators runs on one side of every split, and the
 //! nodes on that side get it.
 
-use crate::world::{BLOCK_MS, Defect, NODES, QUORUM, STEP_MS, VALIDATORS, What, World};
+use std::ops::Range;
+
+use netsplit_chains::Id;
+
+use crate::{
+    history::{Fate, History, Transfer},
+    world::{BLOCK_MS, Defect, Ending, Exit, Load, NODES, Process, QUORUM, STEP_MS, VALIDATORS, What, World},
+};
 
 /// Of the blocks that were final before the run.
 pub const FIRST_HEIGHT: u64 = 20;
 
-/// What has really happened.
-#[derive(Debug, Default)]
-pub struct History {
-    pub end_ms: u64,
-    /// By node: its final blocks of the run, as (height, time).
-    pub finals: [Vec<(u64, u64)>; NODES],
-    /// By fault.
-    pub applied_ms: Vec<Option<u64>>,
-    pub healed_ms: Vec<Option<u64>>,
-    pub crashed_ms: Option<u64>,
-    /// When the first block that differs was made, and its height.
-    pub fork: Option<(u64, u64)>,
-    pub has_leaked: bool,
-    /// In the order in which nodes first took them.
-    pub transfers: Vec<Transfer>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct Transfer {
-    pub account: u8,
-    pub nonce: u64,
-    /// Who took it, and when.
-    pub node: usize,
-    pub taken_ms: u64,
-    /// Of its block.
-    pub height: Option<u64>,
-}
-
 #[derive(Clone, Copy, Default)]
 pub struct Node {
+    /// Of its highest final block.
     pub height: u64,
+    /// Of its highest block, final or not.
+    pub head: u64,
+    /// A fault has ended its process.
     pub is_killed: bool,
     pub is_crashed: bool,
     pub is_paused: bool,
     pub restarts: u32,
     started_ms: u64,
+    /// How its process has ended, if it is down after a shutdown.
+    shutdown: Option<Ending>,
+    /// Its blocks above this height are a branch of its own.
+    strays_above: Option<u64>,
 }
 
 impl Node {
     pub fn is_up(self) -> bool {
         !self.is_killed && !self.is_crashed
+    }
+
+    pub fn answers(self) -> bool {
+        self.is_up() && !self.is_paused
+    }
+
+    pub fn ending(self) -> Option<Ending> {
+        (!self.is_up()).then_some(self.shutdown.unwrap_or(Ending::KILLED))
     }
 }
 
@@ -60,43 +55,47 @@ pub struct Chain {
     pub history: History,
 }
 
-impl History {
-    /// The faults in force at that time, but for one.
-    pub fn in_force<'w>(&self, world: &'w World, at_ms: u64, except: Option<usize>) -> Vec<&'w What> {
-        let is_in_force = |n: usize| {
-            self.applied_ms[n].is_some_and(|from| from <= at_ms)
-                && self.healed_ms[n].is_none_or(|to| at_ms < to)
-        };
-        let faults = world.faults.iter().enumerate().filter(|(n, _)| Some(*n) != except && is_in_force(*n));
-        faults.map(|(_, fault)| &fault.what).collect()
-    }
+/// The id of a block or a transfer.
+pub fn id(tag: u8, number: u64) -> Id {
+    let mut id = [tag; 32];
+    id[1..9].copy_from_slice(&number.to_be_bytes());
+    Id(id)
+}
+
+pub fn is_held(faults: &[&What], node: usize) -> bool {
+    faults.iter().any(|what| what.holds(node))
+}
+
+fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
+    faults.iter().any(|what| what.separates(one, other))
 }
 
 /// By node, whether it runs on the side of a quorum.
 pub fn can_go_on(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
-    let is_held = |node| {
-        faults.iter().any(|what| matches!(what, What::Kill(held) | What::Pause(held) if held.contains(&node)))
-    };
-    let runs = |node| !is_held(node) && !is_lost(node);
-    let are_apart = |one, other| {
-        faults
-            .iter()
-            .any(|what| matches!(what, What::Split(side) if side.contains(&one) != side.contains(&other)))
-    };
-    let voters = |node| (0..VALIDATORS).filter(|other| runs(*other) && !are_apart(node, *other)).count();
+    let runs = |node| !is_held(faults, node) && !is_lost(node);
+    let voters =
+        |node| (0..VALIDATORS).filter(|other| runs(*other) && !are_apart(faults, node, *other)).count();
     std::array::from_fn(|node| runs(node) && voters(node) >= QUORUM)
+}
+
+pub fn has_honest_peer(world: &World, faults: &[&What], node: usize, at_ms: u64) -> bool {
+    let is_peer = |other| other != node && !is_held(faults, other) && !are_apart(faults, node, other);
+    !is_held(faults, node) && !world.has_lost_peers(node, at_ms) && (0..NODES).any(is_peer)
 }
 
 impl Chain {
     pub fn new(world: World) -> Self {
         let none = vec![None; world.faults.len()];
+        let mut history = History { applied_ms: none.clone(), healed_ms: none, ..History::default() };
+        history.exits[0].extend(world.has_old_crash.then_some(Exit::ABORT));
+        let top = FIRST_HEIGHT + world.depth + world.first_slot;
         Self {
-            top: FIRST_HEIGHT + world.depth,
+            top,
             world,
             made_ms: 0,
-            nodes: [Node { height: FIRST_HEIGHT, ..Node::default() }; NODES],
+            nodes: [Node { height: FIRST_HEIGHT, head: top, ..Node::default() }; NODES],
             faults: Vec::new(),
-            history: History { applied_ms: none.clone(), healed_ms: none, ..History::default() },
+            history,
         }
     }
 
@@ -109,65 +108,140 @@ impl Chain {
         self.world.stream_break.as_ref().is_some_and(|it| it.node == node && it.during.contains(&now_ms))
     }
 
-    /// Whether that node's block at that height is another one than the others have.
-    pub fn differs(&self, node: usize, height: u64) -> bool {
+    pub fn faults(&self) -> Vec<&What> {
+        self.faults.iter().collect()
+    }
+
+    /// The branch that a node's block at that height belongs to; 0 is the common one.
+    pub fn branch_of(&self, node: usize, height: u64) -> u8 {
         let is_forker = matches!(self.world.defect, Some(Defect::Fork { node: it, .. }) if it == node);
-        is_forker && self.history.fork.is_some_and(|(_, from)| height >= from)
+        let has_forked = is_forker && self.history.fork.is_some_and(|(_, from)| height >= from);
+        u8::from(has_forked || self.nodes[node].strays_above.is_some_and(|shared| height > shared))
+    }
+
+    pub fn block_id(&self, node: usize, height: u64) -> Id {
+        id(self.branch_of(node, height), height)
+    }
+
+    /// The heights of the blocks that a node shows before they are final. Only miners show any.
+    pub fn shown_unfinal(&self, index: usize) -> Range<u64> {
+        let node = self.nodes[index];
+        if self.world.depth > 0 { node.height + 1..node.head + 1 } else { 0..0 }
     }
 
     /// These are in force from now on.
     pub fn set_faults(&mut self, faults: Vec<What>, now_ms: u64) {
-        for (index, node) in self.nodes.iter_mut().enumerate() {
-            let is_killed =
-                faults.iter().any(|what| matches!(what, What::Kill(held) if held.contains(&index)));
+        for index in 0..NODES {
+            let is_killed = faults.iter().any(|what| what.ends(index));
+            let gets_sigkill = faults.iter().any(|what| matches!(what, What::Kill(_)) && what.ends(index));
+            if is_killed && !gets_sigkill && self.nodes[index].is_up() {
+                self.shut_down(index);
+            }
+            let node = &mut self.nodes[index];
             if node.is_killed && !is_killed {
                 node.restarts += 1;
                 node.started_ms = now_ms;
+                node.shutdown = None;
             }
             node.is_killed = is_killed;
-            node.is_paused =
-                faults.iter().any(|what| matches!(what, What::Pause(held) if held.contains(&index)));
+            node.is_paused = faults.iter().any(|what| what.pauses(index));
         }
         self.faults = faults;
     }
 
+    fn shut_down(&mut self, index: usize) {
+        let crash = match self.world.defect {
+            Some(Defect::CrashInShutdown { node, exit }) if node == index => Some(exit),
+            _ => None,
+        };
+        let crash_of = |process| crash.filter(|exit| exit.process == process);
+        let own =
+            crash_of(Process::Node).unwrap_or(Exit { process: Process::Node, ending: self.world.shutdown });
+        let exits = [crash_of(Process::Child), Some(own), crash_of(Process::Sidecar)];
+        self.history.exits[index].extend(exits.into_iter().flatten());
+        self.history.has_crashed_in_shutdown |= crash.is_some();
+        self.nodes[index].shutdown = Some(own.ending);
+    }
+
+    /// What a node does with a transfer that it gets now.
+    pub fn fate(&self, node: usize, nonce: u64, now_ms: u64) -> Fate {
+        match (self.world.load, &self.world.defect) {
+            (Some(Load::SomeDuplicates), _) if nonce.is_multiple_of(7) => Fate::RefusedAsDuplicate,
+            (Some(Load::RefusedWhenCutOff), _) if !can_go_on(&self.faults(), |_| false)[node] => {
+                Fate::RefusedWhenCutOff
+            }
+            (_, Some(Defect::RefusesTransfers { nodes, during }))
+                if node < *nodes && during.contains(&now_ms) =>
+            {
+                Fate::Refused
+            }
+            (_, Some(Defect::LosesTransfers(during))) if during.contains(&now_ms) => Fate::Lost,
+            _ => Fate::Taken,
+        }
+    }
+
+    /// A node makes a transfer itself, in answer to a call from `sent_ms`.
+    pub fn make_transfer(&mut self, node: usize, sent_ms: u64, now_ms: u64) -> Transfer {
+        let nonce = self.history.transfers.len() as u64;
+        let fate = self.fate(node, nonce, now_ms);
+        let transfer = Transfer { account: node as u8, nonce, node, sent_ms, fate, height: None };
+        self.history.transfers.push(transfer);
+        transfer
+    }
+
     /// To be called every [`STEP_MS`].
     pub fn advance(&mut self, now_ms: u64) {
-        let leaks = self.leaks(now_ms);
-        let cuts = |what: &&What| !(leaks && matches!(what, What::Split(_)));
-        let faults: Vec<&What> = self.faults.iter().filter(cuts).collect();
-        let defect = self.world.defect.as_ref();
         // Only a process that has run for some steps can crash.
-        if let Some(Defect::Crash { node, at_ms }) = defect {
-            let node = &mut self.nodes[*node];
-            if *at_ms == now_ms && !node.is_killed && now_ms >= node.started_ms + 3 * STEP_MS {
+        if let Some(Defect::Crash { node, at_ms }) = self.world.defect {
+            let node = &mut self.nodes[node];
+            if at_ms == now_ms && !node.is_killed && now_ms >= node.started_ms + 3 * STEP_MS {
                 node.is_crashed = true;
                 self.history.crashed_ms = Some(now_ms);
             }
         }
+        let leaks = self.leaks(now_ms);
+        let cuts = |what: &&What| !(leaks && matches!(what, What::Split(_)));
+        let faults: Vec<&What> = self.faults.iter().filter(cuts).collect();
         let goes_on = can_go_on(&faults, |node| self.nodes[node].is_crashed);
-        let is_stalled = matches!(defect, Some(Defect::Stall(during)) if during.contains(&now_ms));
-        if goes_on.contains(&true) && !is_stalled && now_ms >= self.made_ms + BLOCK_MS {
-            self.top += 1;
-            self.made_ms = now_ms;
-            if matches!(defect, Some(Defect::Fork { at_ms, .. }) if *at_ms <= now_ms) {
-                self.history.fork.get_or_insert((now_ms, self.top));
-            }
-            let is_lost =
-                |taken_ms| matches!(defect, Some(Defect::LosesTransfers { at_ms }) if *at_ms <= taken_ms);
-            for transfer in &mut self.history.transfers {
-                if goes_on[transfer.node] && !is_lost(transfer.taken_ms) {
-                    transfer.height.get_or_insert(self.top);
-                }
+        if goes_on.contains(&true) && !self.world.is_halted(now_ms) && now_ms >= self.made_ms + BLOCK_MS {
+            self.make_block(goes_on, now_ms);
+        }
+        for index in (0..NODES).filter(|index| goes_on[*index]) {
+            if !self.world.is_stuck(index, now_ms) && !self.world.is_delayed(Some(index), now_ms) {
+                self.follow(index, now_ms);
             }
         }
-        for (index, node) in self.nodes.iter_mut().enumerate().filter(|(index, _)| goes_on[*index]) {
-            if !matches!(defect, Some(Defect::Stuck { node, at_ms }) if *node == index && *at_ms <= now_ms) {
-                let heights = node.height + 1..=self.top - self.world.depth;
-                // Between two steps, so that no block has the very time of a fault.
-                self.history.finals[index].extend(heights.map(|height| (height, now_ms - 1)));
-                node.height = self.top - self.world.depth;
+    }
+
+    fn make_block(&mut self, goes_on: [bool; NODES], now_ms: u64) {
+        self.top += 1;
+        self.made_ms = now_ms;
+        if matches!(self.world.defect, Some(Defect::Fork { at_ms, .. }) if at_ms <= now_ms) {
+            self.history.fork.get_or_insert((now_ms, self.top));
+        }
+        for transfer in &mut self.history.transfers {
+            if goes_on[transfer.node] && transfer.fate == Fate::Taken {
+                transfer.height.get_or_insert(self.top);
             }
         }
+    }
+
+    fn follow(&mut self, index: usize, now_ms: u64) {
+        let strays = match &self.world.defect {
+            Some(Defect::Strays { node, during }) => *node == index && during.contains(&now_ms),
+            _ => false,
+        };
+        let node = &mut self.nodes[index];
+        node.strays_above = strays.then_some(node.strays_above.unwrap_or(node.head));
+        node.head = self.top;
+        if strays {
+            return;
+        }
+        let epochs = (self.top - self.world.depth - FIRST_HEIGHT) / self.world.epoch;
+        let final_height = FIRST_HEIGHT + epochs * self.world.epoch;
+        // Between two steps, so that no block has the very time of a fault.
+        self.history.finals[index]
+            .extend((node.height + 1..=final_height).map(|height| (height, now_ms - 1)));
+        node.height = final_height;
     }
 }

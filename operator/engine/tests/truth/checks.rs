@@ -1,4 +1,4 @@
-//! A check of the user's own in a world: what there is to find, what hides it, and which verdicts are right.
+//! A check of the user's own in a world: what there is to find, and what hides it.
 
 use std::{ops::Range, time::Duration};
 
@@ -12,14 +12,11 @@ use netsplit_spec::{
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::{
-    truth::Truth,
-    world::{NODES, STEP_MS, World, instant, stretch},
-};
+use crate::world::{NEVER, NODES, STEP_MS, instant, stretch};
 
 /// When nodes log the line that `seen` looks for, and by when they have to.
-const READY_MS: u64 = 4_000;
-const SEEN_MS: u64 = 6_000;
+pub const READY_MS: u64 = 4_000;
+pub const SEEN_MS: u64 = 6_000;
 const BOUND: f64 = 0.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +36,9 @@ pub struct Check {
     /// The one that is flawed or hidden, if any is.
     node: usize,
     /// From then on it is as the check forbids. For `seen`, its line comes so much too late.
-    flawed_ms: Option<u64>,
+    pub flawed_ms: Option<u64>,
     /// Its lines are lost, its series or blocks are missing, all answers are empty, or no script starts.
-    hidden: Option<Range<u64>>,
+    pub hidden: Option<Range<u64>>,
 }
 
 impl Check {
@@ -53,7 +50,7 @@ impl Check {
             kind: kinds[rng.random_range(0..kinds.len())],
             node: rng.random_range(0..NODES),
             flawed_ms: rng.random_bool(0.5).then(|| instant(rng)),
-            hidden: hidden.map(|hidden| if rng.random_bool(0.5) { hidden } else { hidden.start..u64::MAX }),
+            hidden: hidden.map(|hidden| if rng.random_bool(0.5) { hidden } else { hidden.start..NEVER }),
         }
     }
 
@@ -86,6 +83,14 @@ impl Check {
             Kind::Script => ValidCheck::Script(ValidScript { script, folder: None, within, at: None }),
             Kind::Durability => ValidCheck::Durability,
         }
+    }
+
+    pub fn has_flaw(&self) -> bool {
+        self.flawed_ms.is_some()
+    }
+
+    pub fn was_hidden(&self, until_ms: u64) -> bool {
+        self.hidden.as_ref().is_some_and(|hidden| hidden.start <= until_ms)
     }
 
     pub fn is_flawed(&self, node: usize, now_ms: u64) -> bool {
@@ -179,35 +184,5 @@ impl Check {
                 chains: nodes.map(chain).collect(),
             })],
         }
-    }
-
-    /// No run passes before `settled_ms`; this one has ended at `end_ms`.
-    pub fn add_to(&self, truth: &mut Truth, world: &World, settled_ms: u64, end_ms: u64) {
-        let is_early = |at_ms: u64| at_ms + STEP_MS <= settled_ms;
-        let is_unseen = match (self.kind, &self.hidden) {
-            (_, None) => false,
-            (Kind::Never, Some(hidden)) => is_early(hidden.start),
-            (Kind::Seen, Some(hidden)) => hidden.contains(&READY_MS),
-            (_, Some(hidden)) => is_early(hidden.start) && hidden.end > end_ms,
-        };
-        let is_taken_over = world.takeover.as_ref().is_some_and(|away| is_early(away.start));
-        let facts = [
-            (
-                self.flawed_ms.is_some_and(|at_ms| self.kind == Kind::Seen || is_early(at_ms)),
-                "the check is violated",
-            ),
-            (is_unseen, "what the check is about was hidden"),
-            (
-                is_taken_over && matches!(self.kind, Kind::Never | Kind::Durability),
-                "no operator saw the whole run",
-            ),
-        ];
-        truth
-            .must_not_pass
-            .extend(facts.iter().filter(|(holds, _)| *holds).map(|(_, fact)| (*fact).to_owned()));
-        truth.may_fail |= self.flawed_ms.is_some_and(|at_ms| self.kind == Kind::Seen || at_ms <= end_ms);
-        truth.may_be_invalid |= self.hidden.as_ref().is_some_and(|hidden| hidden.start <= end_ms);
-        // A short run ends before any of its transactions has that many blocks above it.
-        truth.may_be_invalid |= self.kind == Kind::Durability && world.depth > 0;
     }
 }

@@ -1,14 +1,19 @@
 //! Plays a world against the state machine alone, in steps that are too long for the engine. That is quick
 //! enough for thousands of worlds.
 
+mod load;
+
 use netsplit_plan::experiment::{
-    Action, Audited, Branches, FaultObserved, FinalBlock, NodeObserved, Observed, resume, start, step,
+    Action, Audited, BranchBlock, Branches, ExitCause, ExitObserved, FaultObserved, FinalBlock, NodeObserved,
+    Observed, ProcessExit, resume, start, step,
 };
 
+use self::load::Load;
 use crate::{
     LONGEST_MS, Played,
-    chain::Chain,
-    world::{NODES, STEP_MS, What, World, name},
+    chain::{Chain, Node, has_honest_peer},
+    is_after_baseline,
+    world::{Ending, Exit, Expect, NODES, STEP_MS, What, World, name},
 };
 
 const PROOF_TAKES_MS: u64 = 750;
@@ -18,11 +23,13 @@ struct Player {
     now_ms: u64,
     /// By node, how many of its blocks of the run the observer has got.
     reported: [usize; NODES],
+    load: Option<Load>,
 }
 
 /// Drives the judge to its verdict.
 pub fn play(world: &World) -> Played {
-    let mut player = Player { chain: Chain::new(world.clone()), now_ms: 0, reported: [0; NODES] };
+    let load = world.load.map(|_| Load::default());
+    let mut player = Player { chain: Chain::new(world.clone()), now_ms: 0, reported: [0; NODES], load };
     let mut state = start(&world.experiment(), 0);
     let mut was_away = false;
     let mut since_ms = 0;
@@ -41,7 +48,7 @@ pub fn play(world: &World) -> Played {
         }
         let mut observed = player.observe(state.wants_audit());
         if let Some(check) = &world.check {
-            let answers = player.chain.nodes.map(|node| node.is_up() && !node.is_paused);
+            let answers = player.chain.nodes.map(Node::answers);
             let news = check.news(since_ms, now_ms, !state.due_checks().is_empty(), &answers);
             observed.checks.insert(world.expect.len(), news);
         }
@@ -49,6 +56,9 @@ pub fn play(world: &World) -> Played {
         (state, actions) = step(&state, now_ms, &observed);
         let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");
         let history = &mut player.chain.history;
+        if is_after_baseline(&state) {
+            history.baseline_end_ms.get_or_insert(now_ms);
+        }
         for action in actions {
             match action {
                 Action::ApplyFault(fault) => _ = history.applied_ms[index(&fault.id)].get_or_insert(now_ms),
@@ -71,6 +81,9 @@ impl Player {
             chain.leaks(self.now_ms) && faults.iter().any(|what| matches!(what, What::Split(_)));
         chain.set_faults(faults, self.now_ms);
         chain.advance(self.now_ms);
+        if let Some(load) = &mut self.load {
+            load.advance(chain, self.now_ms);
+        }
     }
 
     fn observe(&mut self, wants_audit: bool) -> Observed {
@@ -81,26 +94,43 @@ impl Player {
             final_id: Some(self.id(node, self.chain.nodes[node].height)),
             ..Audited::default()
         };
-        let answering = (0..NODES).filter(|node| nodes[*node].up && !self.chain.nodes[*node].is_paused);
+        let answering = (0..NODES).filter(|node| self.chain.nodes[*node].answers());
+        let overload = self.chain.world.overload.as_ref();
         Observed {
             audit: wants_audit.then(|| answering.map(answer).collect()),
             faults: (0..self.chain.world.faults.len())
                 .filter_map(|fault| self.observe_fault(fault))
                 .collect(),
-            branches: Branches { top: self.chain.top, ..Branches::default() },
+            branches: self.branches(&nodes),
             nodes,
+            load: self.load.as_ref().map(|load| load.observed.clone()),
+            accepted: self.load.as_ref().map(|load| load.accepted.clone()),
+            host: overload.map(|overload| overload.pressure(self.now_ms)).unwrap_or_default(),
             ..Observed::default()
         }
     }
 
+    /// As the engine works them out from the nodes that it follows.
+    fn branches(&self, nodes: &[NodeObserved]) -> Branches {
+        let followed = || nodes.iter().filter(|node| node.following);
+        let finals = || followed().map(|node| node.final_height);
+        let is_shared = |block: &&BranchBlock| followed().all(|node| node.branch.contains(block));
+        let shared = followed().next().and_then(|first| first.branch.iter().find(is_shared));
+        Branches {
+            top: if self.chain.world.depth > 0 { self.chain.top } else { finals().max().unwrap_or(0) },
+            agreed: shared.map(|block| block.height).or(finals().min()).unwrap_or(0),
+            ..Branches::default()
+        }
+    }
+
     fn id(&self, node: usize, height: u64) -> String {
-        format!("{}{height}", if self.chain.differs(node, height) { 'b' } else { 'a' })
+        format!("{}-{height}", self.chain.branch_of(node, height))
     }
 
     fn observe_node(&mut self, index: usize) -> NodeObserved {
         let node = self.chain.nodes[index];
         let tells_times = self.chain.world.tells_times;
-        let following = node.is_up() && !node.is_paused && !self.chain.is_stream_broken(index, self.now_ms);
+        let following = node.answers() && !self.chain.is_stream_broken(index, self.now_ms);
         let block = |(height, at_ms): &(u64, u64)| FinalBlock {
             height: *height,
             id: self.id(index, *height),
@@ -111,14 +141,29 @@ impl Player {
         let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };
         let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();
         self.reported[index] += new_blocks.len();
+        let (chain, world) = (&self.chain, &self.chain.world);
+        let shows_branch =
+            following && world.expect.iter().any(|expect| matches!(expect, Expect::Converge(_)));
+        let branch = if shows_branch { chain.shown_unfinal(index) } else { 0..0 };
+        let last_step = self.now_ms - STEP_MS..self.now_ms;
+        let overload = world.overload.as_ref().filter(|_| node.is_up());
         NodeObserved {
             name: name(index),
             up: node.is_up(),
             restarts: node.restarts,
-            ending: (!node.is_up()).then(|| "killed (9)".to_owned()),
+            ending: node.ending().map(Ending::status),
+            exits: (1..).zip(&chain.history.exits[index]).map(|(id, exit)| observe_exit(id, *exit)).collect(),
             following,
             final_height: node.height,
+            unfinal_blocks: node.head - node.height,
             new_blocks,
+            branch: branch
+                .rev()
+                .map(|height| BranchBlock { height, id: chain.block_id(index, height).0 })
+                .collect(),
+            has_honest_peer: world.expect.contains(&Expect::HonestPeer(index))
+                && has_honest_peer(world, &chain.faults(), index, self.now_ms),
+            cpu_wait: overload.map(|overload| overload.cpu_wait(index, last_step)).unwrap_or_default(),
             ..NodeObserved::default()
         }
     }
@@ -140,4 +185,17 @@ impl Player {
             is_proof_pending: false,
         })
     }
+}
+
+fn observe_exit(id: u64, Exit { process, ending }: Exit) -> ExitObserved {
+    let exit = ProcessExit {
+        process: process.name(),
+        child_of: process.parent(),
+        status: ending.status(),
+        cause: ExitCause::Shutdown,
+        crashed: ending.is_crash(),
+        panic: ending.panic_message(),
+        lines: Vec::new(),
+    };
+    ExitObserved { id, exit }
 }

@@ -16,7 +16,10 @@ use netsplit_engine::{
     experiment::{self, Journal},
     unix_ms,
 };
-use netsplit_plan::{experiment::State, plan_testnet};
+use netsplit_plan::{
+    experiment::{Observed, State},
+    plan_testnet,
+};
 use netsplit_spec::{Document, Testnet};
 use tokio::{
     sync::{mpsc, watch},
@@ -28,7 +31,8 @@ use crate::{
     LONGEST_MS, Played,
     chain::{Chain, can_go_on},
     checks::Kind,
-    world::{Expect, NODES, STEP_MS, What, World},
+    is_after_baseline,
+    world::{NODES, STEP_MS, What, World},
 };
 
 /// When a world begins, so that a node's clock can be behind.
@@ -36,6 +40,8 @@ const EPOCH_MS: u64 = 1_000_000;
 const LEASE: Duration = Duration::from_secs(30);
 /// A state is stored at least this often, as on a cluster.
 const STORE_EVERY_MS: u64 = 2_000;
+/// A restart is recorded from when its nodes are seen down, at most this long after they are.
+const SEEN_DOWN_WITHIN_MS: u64 = 500;
 
 /// The time of the world.
 fn now_ms() -> u64 {
@@ -87,13 +93,17 @@ impl Shared {
     }
 }
 
-/// What an operator leaves to the next one.
-#[derive(Clone, Default)]
-struct Stored(Arc<Mutex<Option<State>>>);
+/// What an operator leaves to the next one. As the run's journal it also reports the model's host, since the engine
+/// measures none under virtual time.
+#[derive(Clone)]
+struct Stored {
+    state: Arc<Mutex<Option<State>>>,
+    shared: Arc<Shared>,
+}
 
 impl Stored {
     fn read(&self) -> Option<State> {
-        let stored = self.0.lock().expect("no test has panicked");
+        let stored = self.state.lock().expect("no test has panicked");
         let text = serde_json::to_string(stored.as_ref()?).expect("a state can be written");
         Some(serde_json::from_str(&text).expect("and read"))
     }
@@ -102,7 +112,10 @@ impl Stored {
 #[async_trait]
 impl Journal for Stored {
     async fn save(&mut self, state: &State, acts: bool) -> anyhow::Result<bool> {
-        let mut stored = self.0.lock().expect("no test has panicked");
+        if is_after_baseline(state) {
+            self.shared.model().chain.history.baseline_end_ms.get_or_insert(now_ms());
+        }
+        let mut stored = self.state.lock().expect("no test has panicked");
         let is_recent = |old: &State| {
             old.timeline().len() == state.timeline().len()
                 && state.last_step_ms() < old.last_step_ms() + STORE_EVERY_MS
@@ -111,6 +124,12 @@ impl Journal for Stored {
             *stored = Some(state.clone());
         }
         Ok(true)
+    }
+
+    fn add_to(&mut self, observed: &mut Observed) {
+        if let Some(overload) = &self.shared.model().chain.world.overload {
+            observed.host = overload.pressure(now_ms());
+        }
     }
 }
 
@@ -123,7 +142,7 @@ pub fn play(world: &World) -> Played {
         let model = Model { chain: Chain::new(world.clone()), faults: Faults::default(), steps: Vec::new() };
         let shared = Arc::new(Shared { model: Mutex::new(model), changed: watch::Sender::new(()) });
         tokio::spawn(Arc::clone(&shared).make_blocks());
-        let stored = Stored::default();
+        let stored = Stored { state: Arc::default(), shared: Arc::clone(&shared) };
         let away = world.takeover.clone().unwrap_or(LONGEST_MS..LONGEST_MS);
         let mut has_ended = Box::pin(operate(world, &shared, &stored, away.start)).await;
         if !has_ended {
@@ -161,14 +180,14 @@ async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms:
             () = async { while told.recv().await.is_some() {} } => {}
         }
     };
-    let ended = timeout(Duration::from_millis(until_ms.saturating_sub(now_ms())), run).await;
+    let ended = timeout(Duration::from_millis(until_ms.saturating_sub(now_ms())), Box::pin(run)).await;
     backend.depose();
     ended.is_ok() || stored.read().is_some_and(|state| state.verdict().is_some())
 }
 
 fn testnet(world: &World) -> Testnet {
-    let has_load = world.expect.contains(&Expect::Latency)
-        || world.check.as_ref().is_some_and(|check| check.kind == Kind::Durability);
+    let has_load =
+        world.load.is_some() || world.check.as_ref().is_some_and(|check| check.kind == Kind::Durability);
     let load = if has_load { ", load: {transfersPerSecond: 10}" } else { "" };
     let text = format!(
         "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: {{consensus: {{bft: \
@@ -195,7 +214,13 @@ fn played(world: &World, model: &mut Model, state: State) -> Played {
         // A fault that changes in the same millisecond does so before or after the step.
         let is_edge =
             history.applied_ms.iter().chain(&history.healed_ms).any(|at_ms| *at_ms == Some(step.at_ms));
-        !is_edge && can_go_on(&history.in_force(world, step.at_ms, None), |_| false) != real
+        let is_shutting_down = world.faults.iter().zip(&history.applied_ms).any(|(fault, applied_ms)| {
+            let is_soon = |at_ms: u64| (step.at_ms..=step.at_ms + SEEN_DOWN_WITHIN_MS).contains(&at_ms);
+            matches!(fault.what, What::Restart(_)) && applied_ms.is_some_and(is_soon)
+        });
+        !is_edge
+            && !is_shutting_down
+            && can_go_on(&history.in_force(world, step.at_ms, None), |_| false) != real
     };
     let steps = model.steps.iter().take_while(|step| step.at_ms <= history.end_ms);
     let misrecorded =

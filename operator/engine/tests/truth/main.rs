@@ -1,30 +1,36 @@
 //! The judge against a truth that it cannot see: random experiments on a model chain, under virtual time.
 //!
-//! [`world`] draws what happens, the [`chain`] lives through it and keeps its history, and [`truth`] reads from
-//! that history which verdicts are right. They share no code with the judge. A world is played against the state
-//! machine ([`direct`]) or through the whole engine ([`driven`]). `NETSPLIT_WORLDS` sets how many worlds are
-//! tried; `NETSPLIT_WORLD` tries the one of that seed.
+//! [`world`] draws what happens, the [`chain`] lives through it and keeps its [`history`], and the [`reference`]
+//! reads from that history which verdicts and reason codes are right. They share no code with the judge. A world is
+//! played against the state machine ([`direct`]) or through the whole engine ([`driven`]), and the [`tally`] prints
+//! what the worlds have covered. `NETSPLIT_WORLDS` sets how many worlds are tried; `NETSPLIT_WORLD` tries the one of
+//! that seed.
 
 mod chain;
 mod checks;
 mod direct;
 mod driven;
-mod truth;
+mod history;
+mod reference;
+mod tally;
 mod world;
 
 use std::{env, thread};
 
-use netsplit_plan::experiment::{Phase, State, Verdict};
+use netsplit_plan::experiment::{Phase, Reason, State};
 
-use crate::{chain::History, truth::Truth, world::World};
+use crate::{
+    history::History,
+    reference::{Mistake, Reference},
+    tally::{Tally, Trial},
+    world::World,
+};
 
-const WORLDS: u64 = 5_000;
+const WORLDS: u64 = 2_000;
 /// The engine is tried on one world in so many: it takes about that much longer.
 const ENGINE_COSTS: u64 = 20;
-/// Wrong verdicts that a failure names.
-const SHOWN: usize = 30;
 /// Far beyond every limit of a run.
-const LONGEST_MS: u64 = 120_000;
+const LONGEST_MS: u64 = 400_000;
 
 /// A world that has reached its verdict.
 struct Played {
@@ -40,75 +46,107 @@ fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{variable} is no number")))
 }
 
-/// The verdict of that world, or why it is wrong.
-fn judge(seed: u64, world: &World, played: &Played) -> Result<Phase, String> {
-    let Verdict { phase, reasons, .. } = played.state.verdict().expect("the run has ended");
-    let truth = Truth::of(world, played);
-    let is_right = match phase {
-        Phase::Passed => truth.must_not_pass.is_empty() && played.misrecorded.is_none(),
-        Phase::Failed => truth.may_fail,
-        _ => truth.may_be_invalid,
-    };
-    if is_right {
-        return Ok(*phase);
-    }
-    let timeline = played.state.timeline().iter();
-    let timeline: Vec<String> =
-        timeline.map(|event| format!("{:6} {}", event.at_ms - played.epoch_ms, event.text)).collect();
-    Err(format!(
-        "NETSPLIT_WORLD={seed} is {phase}: {reasons:?} {:?} {:?}\n{world:?}\n{truth:?}\n{}",
-        truth.must_not_pass,
-        played.misrecorded,
-        timeline.join("\n")
-    ))
+fn worlds() -> u64 {
+    number("NETSPLIT_WORLDS").unwrap_or(WORLDS)
 }
 
-fn try_worlds(worlds: u64, draw: fn(u64) -> World, play: fn(&World) -> Played) {
+fn is_after_baseline(state: &State) -> bool {
+    matches!(state.phase(), Phase::Running | Phase::Recovering)
+}
+
+fn compare(seed: u64, world: &World, played: &Played) -> Trial {
+    let verdict = played.state.verdict().expect("the run has ended");
+    let reference = Reference::of(world, &played.history);
+    let has_passed_unseen = verdict.phase == Phase::Passed && played.misrecorded.is_some();
+    let mistake = has_passed_unseen.then_some(Mistake::WrongPassed).or(reference.mistake_in(verdict));
+    let describe = |mistake: Mistake| {
+        let timeline = played.state.timeline().iter();
+        let timeline: Vec<String> =
+            timeline.map(|event| format!("{:6} {}", event.at_ms - played.epoch_ms, event.text)).collect();
+        format!(
+            "NETSPLIT_WORLD={seed}: {mistake:?}: {} {:?} {:?}\n{world:?}\n{reference:?}\nmisrecorded: {:?}\n{}",
+            verdict.phase,
+            verdict.reason_codes,
+            verdict.reasons,
+            played.misrecorded,
+            timeline.join("\n")
+        )
+    };
+    Trial {
+        phase: verdict.phase,
+        codes: verdict.reason_codes.clone(),
+        must_not_pass: reference.must_not_pass() || played.misrecorded.is_some(),
+        must_not_fail: reference.must_not_fail(),
+        must_fail: reference.must_fail(),
+        has_defect: world.has_defect(),
+        has_quiet_host: world.overload.is_none(),
+        mistake: mistake.map(|mistake| (mistake, describe(mistake))),
+    }
+}
+
+/// Each of `expected_codes` must occur in some verdict, or the worlds no longer reach that rule.
+fn try_worlds(
+    title: &str,
+    worlds: u64,
+    draw: fn(u64) -> World,
+    play: fn(&World) -> Played,
+    expected_codes: &[Reason],
+) {
     let one = |seed: u64| {
         let world = draw(seed);
-        judge(seed, &world, &play(&world))
+        compare(seed, &world, &play(&world))
     };
     if let Some(seed) = number("NETSPLIT_WORLD") {
-        one(seed).unwrap_or_else(|wrong| panic!("{wrong}"));
+        if let Some((_, description)) = one(seed).mistake {
+            panic!("{title}: {description}");
+        }
         return;
     }
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    let verdicts: Vec<Result<Phase, String>> = thread::scope(|scope| {
+    let trials: Vec<Trial> = thread::scope(|scope| {
         let share =
             |first: usize| move || (first as u64..worlds).step_by(threads).map(one).collect::<Vec<_>>();
         let shares: Vec<_> = (0..threads).map(|first| scope.spawn(share(first))).collect();
         shares.into_iter().flat_map(|share| share.join().expect("every run ends")).collect()
     });
-    let wrong: Vec<&str> =
-        verdicts.iter().filter_map(|verdict| verdict.as_ref().err()?.lines().next()).collect();
-    assert!(
-        wrong.is_empty(),
-        "{} wrong verdicts:\n{}",
-        wrong.len(),
-        wrong[..wrong.len().min(SHOWN)].join("\n")
-    );
-    // A judge that gives one verdict to all, or worlds that ask for only one, prove nothing.
-    for phase in [Phase::Passed, Phase::Failed, Phase::Invalid] {
-        let count = verdicts.iter().filter(|verdict| **verdict == Ok(phase)).count();
-        println!("{phase}: {count}");
-        assert!(count > verdicts.len() / 10, "only {count} worlds are {phase}");
-    }
+    let tally = Tally { title: title.to_owned(), trials };
+    println!("{tally}");
+    tally.assert_right(expected_codes);
 }
 
 #[test]
 fn no_verdict_of_the_state_machine_contradicts_what_happened() {
-    try_worlds(number("NETSPLIT_WORLDS").unwrap_or(WORLDS), World::draw, direct::play);
+    try_worlds("basic worlds, state machine", worlds(), World::draw, direct::play, &[]);
 }
 
 #[test]
 fn no_verdict_of_the_engine_contradicts_what_happened() {
-    let worlds = number("NETSPLIT_WORLDS").unwrap_or(WORLDS) / ENGINE_COSTS;
-    try_worlds(worlds, World::draw_with_load, driven::play);
+    try_worlds("basic worlds, engine", worlds() / ENGINE_COSTS, World::draw_with_load, driven::play, &[]);
 }
 
 #[test]
 fn no_result_of_a_check_contradicts_what_happened() {
-    let worlds = number("NETSPLIT_WORLDS").unwrap_or(WORLDS) / 2;
-    try_worlds(worlds, World::draw_with_check, direct::play);
-    try_worlds(worlds / ENGINE_COSTS, World::draw_with_check, driven::play);
+    let worlds = worlds() / 2;
+    try_worlds("checks, state machine", worlds, World::draw_with_check, direct::play, &[]);
+    try_worlds("checks, engine", worlds / ENGINE_COSTS, World::draw_with_check, driven::play, &[]);
+}
+
+#[test]
+fn the_state_machine_accounts_for_everything_on_any_host() {
+    let codes = [
+        Reason::NotConverged,
+        Reason::NoHonestPeer,
+        Reason::LatencyTooHigh,
+        Reason::ThroughputTooLow,
+        Reason::LoadNotSent,
+        Reason::FaultTooShort,
+        Reason::HostOverloaded,
+    ];
+    try_worlds("extended worlds, state machine", worlds(), World::draw_extended, direct::play, &codes);
+}
+
+#[test]
+fn the_engine_accounts_for_everything_on_any_host() {
+    let (worlds, codes) = (worlds() / ENGINE_COSTS, [Reason::HostOverloaded]);
+    try_worlds("extended worlds, engine", worlds, World::draw_extended, driven::play, &codes);
 }

@@ -1,11 +1,18 @@
-//! One experiment, and all that happens to its chain and to its observer.
+//! One experiment, and all that happens to its chain, its host and its observer.
+
+mod draw;
+mod exits;
+mod overload;
 
 use std::{ops::Range, time::Duration};
 
 use netsplit_spec::{FaultKind, Finality, LatencyLimits, ValidExpectation, ValidExperiment, ValidFault};
-use rand::{RngExt as _, SeedableRng as _};
-use rand_chacha::ChaCha8Rng;
 
+pub use self::{
+    draw::{instant, stretch},
+    exits::{Ending, Exit, Process},
+    overload::Overload,
+};
 use crate::checks::Check;
 
 pub const NODES: usize = 5;
@@ -15,16 +22,18 @@ pub const QUORUM: usize = 3;
 pub const STEP_MS: u64 = 250;
 pub const BLOCK_MS: u64 = 500;
 pub const BASELINE_MS: u64 = 2_000;
-pub const PROGRESS_MS: u64 = 3_000;
-pub const RECOVER_MS: u64 = 4_000;
 pub const STALL_MS: u64 = 1_000;
-pub const SETTLE_MS: u64 = 1_000;
+pub const HONEST_PEER_MS: u64 = 5_000;
 /// For nine transfers in ten.
 pub const LATENCY_MS: u64 = 6_000;
+/// The end of something that never ends.
+pub const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
     Kill(Vec<usize>),
+    /// Like a kill, but the nodes shut down by themselves.
+    Restart(Vec<usize>),
     Pause(Vec<usize>),
     /// These from all others.
     Split(Vec<usize>),
@@ -37,14 +46,19 @@ pub struct Fault {
     pub what: What,
 }
 
-/// With the index of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
     Progress,
     Agreement,
+    /// This and the next two have the index of a fault.
     Stall(usize),
     Recover(usize),
+    Converge(usize),
+    /// The index of a node.
+    HonestPeer(usize),
     Latency,
+    /// Transfers a second, of the ten that the load offers.
+    Throughput(u32),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +66,11 @@ pub enum Defect {
     Crash {
         node: usize,
         at_ms: u64,
+    },
+    /// One process of the node crashes whenever the node shuts down.
+    CrashInShutdown {
+        node: usize,
+        exit: Exit,
     },
     /// The node gets other blocks than all others from this time on.
     Fork {
@@ -63,16 +82,42 @@ pub enum Defect {
         node: usize,
         at_ms: u64,
     },
+    /// The node builds a branch of its own and finalizes nothing. Afterwards it drops that branch.
+    Strays {
+        node: usize,
+        during: Range<u64>,
+    },
+    /// The node has only dishonest peers, which still give it blocks.
+    LosesPeers {
+        node: usize,
+        during: Range<u64>,
+    },
     /// No block is made.
     Stall(Range<u64>),
     /// Nodes take transfers, and no block has them.
-    LosesTransfers {
-        at_ms: u64,
+    LosesTransfers(Range<u64>),
+    /// The first `nodes` nodes refuse all transfers.
+    RefusesTransfers {
+        nodes: usize,
+        during: Range<u64>,
     },
     /// Splits cut nothing from this time on, which their probes show.
     Leak {
         at_ms: u64,
     },
+}
+
+/// A load of ten transfers a second. Only a defect makes nodes refuse transfers in other ways than these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Load {
+    /// netsplit signs the transfers and may send them again, as on the built-in chain. With all other loads the nodes
+    /// make the transfers, as on a declared chain.
+    Signed,
+    Accepted,
+    /// A node refuses transfers while faults keep it from making progress.
+    RefusedWhenCutOff,
+    /// One transfer in seven is refused as a duplicate, which is netsplit's own doing.
+    SomeDuplicates,
 }
 
 #[derive(Clone, Debug)]
@@ -85,69 +130,88 @@ pub struct Break {
 pub struct World {
     /// A block is final when so many follow it.
     pub depth: u64,
+    /// So many blocks become final together.
+    pub epoch: u64,
+    /// The blocks of the current epoch that exist when the world begins.
+    pub first_slot: u64,
     /// Whether nodes tell when a block became final.
     pub tells_times: bool,
     /// By how much each node's clock is ahead of the observer's.
     pub clock_offsets_ms: [i64; NODES],
+    /// How a correct node ends after SIGTERM.
+    pub shutdown: Ending,
+    /// The first node has crashed in a shutdown before the run, and its backend still lists that exit.
+    pub has_old_crash: bool,
+    pub load: Option<Load>,
     pub faults: Vec<Fault>,
+    pub settle_ms: u64,
+    pub allows_exits: bool,
     pub expect: Vec<Expect>,
     /// It follows those.
     pub check: Option<Check>,
     pub defect: Option<Defect>,
+    pub overload: Option<Overload>,
     /// Of a node's block stream.
     pub stream_break: Option<Break>,
     /// No operator runs; the next one begins with the stored state.
     pub takeover: Option<Range<u64>>,
 }
 
+impl What {
+    /// Whether it leaves the node without a process.
+    pub fn ends(&self, node: usize) -> bool {
+        matches!(self, Self::Kill(nodes) | Self::Restart(nodes) if nodes.contains(&node))
+    }
+
+    pub fn pauses(&self, node: usize) -> bool {
+        matches!(self, Self::Pause(nodes) if nodes.contains(&node))
+    }
+
+    pub fn holds(&self, node: usize) -> bool {
+        self.ends(node) || self.pauses(node)
+    }
+
+    pub fn separates(&self, one: usize, other: usize) -> bool {
+        matches!(self, Self::Split(side) if side.contains(&one) != side.contains(&other))
+    }
+}
+
 impl World {
-    pub fn draw(seed: u64) -> Self {
-        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let faults: Vec<Fault> = (0..rng.random_range(0..=3)).map(|_| fault(rng)).collect();
-        let of_faults = (0..faults.len()).flat_map(|n| [(Expect::Stall(n), 0.15), (Expect::Recover(n), 0.4)]);
-        let all = of_faults.chain([(Expect::Progress, 0.3), (Expect::Agreement, 0.5)]);
-        let mut expect: Vec<Expect> =
-            all.filter(|(_, chance)| rng.random_bool(*chance)).map(|(expect, _)| expect).collect();
-        if expect.is_empty() {
-            expect.push(Expect::Progress);
-        }
-        Self {
-            depth: if rng.random_bool(0.3) { 8 } else { 0 },
-            tells_times: rng.random_bool(0.7),
-            faults,
-            expect,
-            check: None,
-            defect: rng.random_bool(0.5).then(|| defect(rng)),
-            stream_break: rng
-                .random_bool(0.2)
-                .then(|| Break { node: rng.random_range(0..NODES), during: stretch(rng) }),
-            takeover: rng.random_bool(0.2).then(|| stretch(rng)),
-            clock_offsets_ms: std::array::from_fn(|_| rng.random_range(-9_000..9_000)),
-        }
+    /// The time between two steps of finality of the undisturbed chain.
+    pub fn pause_ms(&self) -> u64 {
+        self.epoch * BLOCK_MS
     }
 
-    /// As [`Self::draw`]; one world in eight has a load, which only the engine can send.
-    pub fn draw_with_load(seed: u64) -> Self {
-        let mut world = Self::draw(seed);
-        let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
-        if rng.random_ratio(1, 8) {
-            world.expect.push(Expect::Latency);
-            if world.defect.is_some() && rng.random_bool(0.5) {
-                world.defect = Some(Defect::LosesTransfers { at_ms: instant(rng) });
-            }
-        }
-        world
+    pub fn progress_ms(&self) -> u64 {
+        self.pause_ms() + 2_500
     }
 
-    /// As [`Self::draw`], with a check. Few have another defect, which would hide a wrong result of the check.
-    pub fn draw_with_check(seed: u64) -> Self {
-        let world = Self::draw(seed);
-        let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
-        let check = Some(Check::draw(rng));
-        if rng.random_bool(0.2) {
-            return Self { check, ..world };
-        }
-        Self { check, defect: None, expect: vec![Expect::Agreement], ..world }
+    /// The limit of `recover` and of `converge`.
+    pub fn recover_ms(&self) -> u64 {
+        self.pause_ms() + 3_500
+    }
+
+    pub fn has_defect(&self) -> bool {
+        self.defect.is_some() || self.check.as_ref().is_some_and(Check::has_flaw)
+    }
+
+    /// Whether the overload keeps a node from getting blocks at that time; without a node, the chain from making any.
+    pub fn is_delayed(&self, node: Option<usize>, at_ms: u64) -> bool {
+        self.overload.as_ref().is_some_and(|overload| overload.delay_of(node).contains(&at_ms))
+    }
+
+    /// Whether the defect or the overload keeps the chain from making blocks at that time.
+    pub fn is_halted(&self, at_ms: u64) -> bool {
+        matches!(&self.defect, Some(Defect::Stall(during)) if during.contains(&at_ms))
+            || self.is_delayed(None, at_ms)
+    }
+
+    pub fn is_stuck(&self, index: usize, now_ms: u64) -> bool {
+        matches!(self.defect, Some(Defect::Stuck { node, at_ms }) if node == index && at_ms <= now_ms)
+    }
+
+    pub fn has_lost_peers(&self, index: usize, at_ms: u64) -> bool {
+        matches!(&self.defect, Some(Defect::LosesPeers { node, during }) if *node == index && during.contains(&at_ms))
     }
 
     pub fn experiment(&self) -> ValidExperiment {
@@ -160,6 +224,7 @@ impl World {
             live: None,
             kind: match fault.what.clone() {
                 What::Kill(kill) => FaultKind::Kill { kill },
+                What::Restart(restart) => FaultKind::Restart { restart },
                 What::Pause(pause) => FaultKind::Pause { pause },
                 What::Split(side) => {
                     let others = (0..NODES).filter(|node| !side.contains(node)).collect();
@@ -169,13 +234,18 @@ impl World {
             trigger: None,
         };
         let expectation = |expect: &Expect| match *expect {
-            Expect::Progress => ValidExpectation::Progress { within: time(PROGRESS_MS) },
+            Expect::Progress => ValidExpectation::Progress { within: time(self.progress_ms()) },
             Expect::Agreement => ValidExpectation::Agreement,
             Expect::Latency => {
                 ValidExpectation::Latency(LatencyLimits { p50: None, p90: Some(time(LATENCY_MS)), p99: None })
             }
+            Expect::Throughput(at_least) => ValidExpectation::Throughput { at_least },
             Expect::Stall(fault) => ValidExpectation::Stall { within: time(STALL_MS), fault },
-            Expect::Recover(fault) => ValidExpectation::Recover { within: time(RECOVER_MS), fault },
+            Expect::Recover(fault) => ValidExpectation::Recover { within: time(self.recover_ms()), fault },
+            Expect::Converge(fault) => ValidExpectation::Converge { within: time(self.recover_ms()), fault },
+            Expect::HonestPeer(node) => {
+                ValidExpectation::HonestPeer { of: vec![node], within: time(HONEST_PEER_MS) }
+            }
         };
         ValidExperiment {
             name: "e".to_owned(),
@@ -183,7 +253,7 @@ impl World {
             nodes: (0..NODES).map(name).collect(),
             block_time: time(BLOCK_MS),
             baseline: time(BASELINE_MS),
-            settle: time(SETTLE_MS),
+            settle: time(self.settle_ms),
             faults: self.faults.iter().enumerate().map(fault).collect(),
             picks: Vec::new(),
             expect: self
@@ -195,7 +265,7 @@ impl World {
             without_after: Vec::new(),
             extra_shutdown_time: time(0),
             abort: None,
-            allow_exits: false,
+            allow_exits: self.allows_exits,
             finality: Finality {
                 makers: (0..VALIDATORS).collect(),
                 quorum: Some(QUORUM),
@@ -207,39 +277,4 @@ impl World {
 
 pub fn name(node: usize) -> String {
     format!("n-{node}")
-}
-
-/// Few times, so that faults often begin or end at one instant.
-fn fault(rng: &mut ChaCha8Rng) -> Fault {
-    let mut nodes: Vec<usize> = (0..rng.random_range(1..=2)).map(|_| rng.random_range(0..NODES)).collect();
-    nodes.sort_unstable();
-    nodes.dedup();
-    let what = match rng.random_range(0..3) {
-        0 => What::Kill(nodes),
-        1 => What::Pause(nodes),
-        _ => What::Split(nodes),
-    };
-    Fault { at_ms: 2_000 * rng.random_range(1..=4), lasts_ms: 2_000 * rng.random_range(2..=3), what }
-}
-
-/// After the baseline.
-pub fn instant(rng: &mut ChaCha8Rng) -> u64 {
-    STEP_MS * rng.random_range(11..56)
-}
-
-pub fn stretch(rng: &mut ChaCha8Rng) -> Range<u64> {
-    let from_ms = instant(rng);
-    from_ms..from_ms + STEP_MS * rng.random_range(1..28)
-}
-
-fn defect(rng: &mut ChaCha8Rng) -> Defect {
-    let node = rng.random_range(0..NODES);
-    let at_ms = instant(rng);
-    match rng.random_range(0..5) {
-        0 => Defect::Crash { node, at_ms },
-        1 => Defect::Fork { node, at_ms },
-        2 => Defect::Stuck { node, at_ms },
-        3 => Defect::Stall(if rng.random_bool(0.3) { at_ms..u64::MAX } else { stretch(rng) }),
-        _ => Defect::Leak { at_ms },
-    }
 }

@@ -4,6 +4,8 @@ use std::{
     collections::BTreeMap,
     fmt,
     net::Ipv4Addr,
+    os::unix::process::ExitStatusExt as _,
+    process::ExitStatus,
     sync::{
         Arc, MutexGuard,
         atomic::{AtomicBool, Ordering},
@@ -12,14 +14,14 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_backend::{
-    Backend, BackendError, CutEvidence, CutState, Desired, Ends, ExecExit, ExecStdio, Hold, LinksEvidence,
-    LogAsks, LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus, NodeStream, Observed,
-    ProbeTotals, Proof, ScriptExit, ScriptRequest, ScriptSink, SettingsSeen,
+    Backend, BackendError, CpuWait, CutEvidence, CutState, Desired, Ends, ExecExit, ExecStdio, ExitCause,
+    Hold, LinksEvidence, LogAsks, LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus,
+    NodeStream, Observed, ProbeTotals, Proof, Runs, ScriptExit, ScriptRequest, ScriptSink, SettingsSeen,
 };
 use tokio::time::Instant;
 
 use super::{Model, Shared, checks, node::index, now_ms};
-use crate::world::{NODES, What, name};
+use crate::world::{Ending, Exit, NODES, What, name};
 
 const PROOF_TAKES_MS: u64 = 300;
 
@@ -42,7 +44,8 @@ impl Faults {
     pub fn in_force(&self) -> Vec<What> {
         let held = |(node, hold): (&usize, &Hold)| match hold {
             Hold::Paused => What::Pause(vec![*node]),
-            _ => What::Kill(vec![*node]),
+            Hold::Ended => What::Restart(vec![*node]),
+            Hold::Failed | Hold::Killed => What::Kill(vec![*node]),
         };
         self.cuts
             .values()
@@ -117,6 +120,25 @@ impl ModelBackend {
     }
 }
 
+fn exit_status(ending: Ending) -> ExitStatus {
+    match ending {
+        Ending::Code(code) | Ending::Panic(code) => ExitStatus::from_raw(code << 8),
+        Ending::Signal(signal) => ExitStatus::from_raw(signal),
+    }
+}
+
+fn report_exit(id: u64, Exit { process, ending }: Exit) -> netsplit_backend::Exit {
+    netsplit_backend::Exit {
+        id,
+        process: process.name(),
+        child_of: process.parent(),
+        status: exit_status(ending),
+        cause: ExitCause::Shutdown,
+        lines: Vec::new(),
+        panic: ending.panic_message(),
+    }
+}
+
 fn unsupported<T>() -> Result<T, BackendError> {
     Err(BackendError::Invalid("the model has only cuts and holds".to_owned()))
 }
@@ -162,19 +184,30 @@ impl Backend for ModelBackend {
         let model = self.model()?;
         let status = |index: usize| {
             let node = model.chain.nodes[index];
-            let killed = NodeState::Exited { code: None, signal: Some(9) };
+            let exited =
+                |status: ExitStatus| NodeState::Exited { code: status.code(), signal: status.signal() };
+            let exits = (1..).zip(&model.chain.history.exits[index]).map(|(id, exit)| report_exit(id, *exit));
             NodeStatus {
                 name: name(index),
-                state: if node.is_up() { NodeState::Running } else { killed },
+                state: node.ending().map(exit_status).map_or(NodeState::Running, exited),
                 pid: None,
                 address: Ipv4Addr::UNSPECIFIED.into(),
                 restarts: node.restarts,
                 paused: node.is_paused && node.is_up(),
                 held: model.faults.holds.get(&index).copied(),
-                runs: netsplit_backend::Runs::default(),
+                runs: Runs { exits: exits.collect(), ..Runs::default() },
             }
         };
         Ok((0..NODES).map(status).collect())
+    }
+
+    async fn cpu_waits(&self) -> Result<BTreeMap<String, CpuWait>, BackendError> {
+        let model = self.model()?;
+        let total = |node: usize| {
+            let wait = model.chain.world.overload.as_ref()?.cpu_wait(node, 0..now_ms());
+            Some((name(node), CpuWait { measured_ms: wait.measured_ms, waited_ms: wait.waited_ms }))
+        };
+        Ok((0..NODES).filter_map(total).collect())
     }
 
     async fn observe(&self) -> Observed {

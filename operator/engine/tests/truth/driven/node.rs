@@ -7,17 +7,18 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use netsplit_chains::{
     ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, ConsensusState, Extras,
-    Id, Inspector, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, Ports,
-    Program, SignedTransfer, StartAt, Submission, Submitter, Wallet,
+    Id, Inspector, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, PeerState,
+    Ports, Program, Sender, SignedTransfer, StartAt, Submission, Submitter, Wallet,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use tokio::time::timeout;
 
 use super::{EPOCH_MS, Shared, now_ms};
 use crate::{
-    chain::{Chain, FIRST_HEIGHT, Transfer},
+    chain::{Chain, FIRST_HEIGHT, id},
     checks::{Check, Kind},
-    world::NODES,
+    history::Transfer,
+    world::{Expect, Load, NODES, name},
 };
 
 /// As the built-in chain's client has it.
@@ -28,13 +29,6 @@ pub fn index(name: &str) -> usize {
     name[2..].parse().expect("nodes are called n-0, n-1, ...")
 }
 
-/// Of a block or a transfer.
-fn id(tag: u8, number: u64) -> Id {
-    let mut id = [tag; 32];
-    id[1..9].copy_from_slice(&number.to_be_bytes());
-    Id(id)
-}
-
 fn durability(chain: &Chain) -> Option<&Check> {
     chain.world.check.as_ref().filter(|check| check.kind == Kind::Durability)
 }
@@ -42,7 +36,7 @@ fn durability(chain: &Chain) -> Option<&Check> {
 pub struct Nodes(pub Arc<Shared>);
 
 impl Nodes {
-    fn node(&self, name: &str) -> Arc<dyn Submitter> {
+    fn node(&self, name: &str) -> Arc<Client> {
         Arc::new(Client { shared: Arc::clone(&self.0), name: name.to_owned(), index: index(name) })
     }
 }
@@ -57,11 +51,20 @@ impl netsplit_chains::Chain for Nodes {
     }
 
     fn extras(&self, plan: &TestnetPlan, _: &Network) -> Result<Extras, ArtifactsError> {
-        let nodes = plan.nodes.iter().map(|node| self.node(&node.name)).collect();
-        Ok(Extras {
-            load: Some(LoadSource::Signed { wallet: Arc::new(Accounts), nodes }),
-            ..Extras::default()
-        })
+        let clients = || plan.nodes.iter().map(|node| self.node(&node.name));
+        let is_signed = matches!(self.0.model().chain.world.load, None | Some(Load::Signed));
+        let source = if is_signed {
+            let nodes = clients().map(|client| client as Arc<dyn Submitter>).collect();
+            LoadSource::Signed { wallet: Arc::new(Accounts), nodes }
+        } else {
+            LoadSource::Sent {
+                senders: clients().map(|client| client as Arc<dyn Sender>).collect(),
+                followed: clients().map(|client| client as Arc<dyn ChainClient>).collect(),
+                accounts: NODES,
+                is_checked: false,
+            }
+        };
+        Ok(Extras { load: Some(source), ..Extras::default() })
     }
 }
 
@@ -134,7 +137,7 @@ impl Client {
     }
 
     fn block_id(&self, chain: &Chain, height: u64) -> Id {
-        id(chain.differs(self.index, height).into(), height)
+        chain.block_id(self.index, height)
     }
 
     /// A time of the world by this node's clock.
@@ -149,7 +152,7 @@ impl Client {
     fn block(&self, height: u64) -> Option<Result<BlockSeen, ClientError>> {
         let chain = &self.shared.model().chain;
         let node = chain.nodes[self.index];
-        if !node.is_up() || node.is_paused || chain.is_stream_broken(self.index, now_ms()) {
+        if !node.answers() || chain.is_stream_broken(self.index, now_ms()) {
             return Some(Err(self.unreachable()));
         }
         let at_ms = match height.checked_sub(FIRST_HEIGHT + 1) {
@@ -180,9 +183,15 @@ impl Client {
             miner: String::new(),
             transactions: 0,
         };
-        let unfinal: Vec<MinedBlock> = (height + 1..=height + chain.world.depth).map(mined).collect();
+        let unfinal: Vec<MinedBlock> = chain.shown_unfinal(self.index).map(mined).collect();
+        // The sessions with peers outlast the faults, so the engine has to leave out those that a fault affects.
+        let has_peers = chain.world.expect.contains(&Expect::HonestPeer(self.index))
+            && !chain.world.has_lost_peers(self.index, now_ms());
+        let peer = |other: usize| PeerState { name: name(other), connected: true, last_error: String::new() };
         NodeState {
             identity: self.name.clone(),
+            height: chain.nodes[self.index].head + 1,
+            peers: (0..NODES).filter(|other| has_peers && *other != self.index).map(peer).collect(),
             final_height: height,
             final_id: Some(self.block_id(chain, height)),
             time_ms: self.time(chain, now_ms()),
@@ -198,9 +207,17 @@ impl Client {
     fn take(&self, chain: &mut Chain, bytes: &Bytes) -> Submission {
         let account = bytes[0];
         let nonce = u64::from_be_bytes(bytes[1..9].try_into().expect("a transfer is its id"));
+        let fate = chain.fate(self.index, nonce, now_ms());
         let transfers = &mut chain.history.transfers;
         if !transfers.iter().any(|known| (known.account, known.nonce) == (account, nonce)) {
-            transfers.push(Transfer { account, nonce, node: self.index, taken_ms: now_ms(), height: None });
+            transfers.push(Transfer {
+                account,
+                nonce,
+                node: self.index,
+                sent_ms: now_ms(),
+                fate,
+                height: None,
+            });
         }
         Submission::Accepted(id(account, nonce))
     }
@@ -258,5 +275,21 @@ impl Submitter for Client {
 
     fn max_batch(&self) -> usize {
         100
+    }
+}
+
+#[async_trait]
+impl Sender for Client {
+    async fn send(&self, _: usize) -> Result<Id, ClientError> {
+        let sent_ms = now_ms();
+        let transfer = self.call(|chain| chain.make_transfer(self.index, sent_ms, now_ms())).await?;
+        match transfer.fate.error() {
+            None => Ok(id(transfer.account, transfer.nonce)),
+            Some(message) => Err(ClientError::Refused {
+                node: self.name.clone(),
+                call: "send",
+                message: message.to_owned(),
+            }),
+        }
     }
 }

@@ -1,0 +1,60 @@
+//! The user's own checks.
+
+use netsplit_plan::experiment::Reason;
+
+use super::{Demand, Finding, SLACK_MS, load::is_none_final, past::Past, run};
+use crate::checks::{Check, Kind, READY_MS, SEEN_MS};
+
+pub fn check(past: &Past<'_>, check: &Check) -> Finding {
+    let kind = check.kind;
+    let is_early = |at_ms: u64| at_ms + SLACK_MS <= past.settled_ms;
+    let is_violated = check.flawed_ms.is_some_and(|at_ms| kind == Kind::Seen || is_early(at_ms));
+    let may_fail = check.flawed_ms.is_some_and(|at_ms| kind == Kind::Seen || at_ms <= past.end_ms);
+    let is_unseen = match (kind, &check.hidden) {
+        (_, None) => false,
+        (Kind::Never, Some(hidden)) => is_early(hidden.start),
+        (Kind::Seen, Some(hidden)) => hidden.contains(&READY_MS),
+        (_, Some(hidden)) => is_early(hidden.start) && hidden.end > past.end_ms,
+    };
+    let needs_one_operator = matches!(kind, Kind::Never | Kind::Durability);
+    let is_taken_over = past.world.takeover.as_ref().is_some_and(|away| is_early(away.start));
+    // The line of `seen` comes late, while a wrong answer stays. The other checks are not about time.
+    let is_excused = match kind {
+        Kind::Seen => past.is_excused(0..SEEN_MS, false),
+        Kind::Query => past.is_excused(past.settled_ms..past.end_ms, is_violated),
+        _ => false,
+    };
+    // These checks wait until the nodes have caught up.
+    let is_at_end = matches!(kind, Kind::MetricAtEnd | Kind::Query | Kind::Script | Kind::Durability);
+    let may_not_have_run = is_at_end && !run::final_blocks(past).doubts.is_empty();
+    let has_nothing_to_count =
+        kind == Kind::Durability && !past.history.transfers.is_empty() && is_none_final(past);
+    Finding::default()
+        .violated(is_violated, is_excused || may_not_have_run || has_nothing_to_count)
+        .require(Demand::NoPass, is_unseen || needs_one_operator && is_taken_over)
+        .may_fail(failure(kind), may_fail)
+        .may_be_invalid(&[Reason::HostOverloaded], may_fail && is_excused)
+        .may_be_invalid(&[Reason::NoTransferFinalized], has_nothing_to_count)
+}
+
+fn failure(kind: Kind) -> Reason {
+    match kind {
+        Kind::Never => Reason::LineLogged,
+        Kind::Seen => Reason::LineNotLogged,
+        Kind::MetricAlways | Kind::MetricAtEnd => Reason::MetricOutOfBounds,
+        Kind::Query => Reason::AnswersDiffer,
+        Kind::Script => Reason::ScriptFailed,
+        Kind::Durability => Reason::TransactionLost,
+    }
+}
+
+/// The code of a check that could not see what it is about.
+pub fn missing_evidence(kind: Kind) -> Reason {
+    match kind {
+        Kind::Never | Kind::Seen => Reason::LogNotWhole,
+        Kind::MetricAlways | Kind::MetricAtEnd => Reason::SeriesMissing,
+        Kind::Query => Reason::AnswerUnusable,
+        Kind::Script => Reason::ScriptNotRun,
+        Kind::Durability => Reason::BlocksNotRead,
+    }
+}

@@ -1,0 +1,155 @@
+//! The expectations that limit how long something may take: `progress`, `recover`, `converge` and `honestPeer`.
+
+use std::ops::Range;
+
+use netsplit_plan::experiment::Reason;
+
+use super::{
+    Demand, Finding, SLACK_MS,
+    past::{Past, steps},
+};
+use crate::{
+    chain::{has_honest_peer, is_held},
+    world::{Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
+};
+
+/// A node's unfinal blocks and peers are not streamed, but requested twice a second, so changes are seen later.
+const POLLED_SLACK_MS: u64 = 1_000;
+
+/// A time in which the run has waited for a block or a peer.
+pub struct Wait {
+    pub time: Range<u64>,
+    /// The steps that count against the limit, each with whether the overload caused the delay in it.
+    counted: Vec<(u64, bool)>,
+    /// It has not ended, and never would have.
+    is_for_good: bool,
+}
+
+impl Wait {
+    /// A wait for a block of a node, or of any node. A fault that affects the node pauses its limit.
+    pub fn for_block(past: &Past<'_>, node: Option<usize>, time: Range<u64>, is_over: bool) -> Self {
+        let counts = |at_ms: &u64| node.is_none_or(|node| past.could_go_on(*at_ms)[node]);
+        let counted = steps(time.clone()).filter(counts);
+        let is_stuck = node.is_some_and(|node| past.world.is_stuck(node, past.end_ms));
+        Self {
+            time,
+            counted: counted.map(|at_ms| (at_ms, past.world.is_delayed(node, at_ms + STEP_MS))).collect(),
+            is_for_good: !is_over && (is_stuck || past.has_stopped_for_good()),
+        }
+    }
+
+    pub fn exceeds(&self, limit_ms: u64) -> bool {
+        self.counted.len() as u64 * STEP_MS > limit_ms
+    }
+
+    /// When it exceeded a limit even without the time that the overload has cost.
+    pub fn own_miss_ms(&self, limit_ms: u64) -> Option<u64> {
+        let mut own = self.counted.iter().filter(|(_, is_delayed)| !is_delayed);
+        own.nth((limit_ms / STEP_MS) as usize).map(|(at_ms, _)| at_ms + STEP_MS)
+    }
+
+    fn judge(&self, past: &Past<'_>, code: Reason, limit_ms: u64, slack_ms: u64) -> Finding {
+        // An overload that begins after the miss does not excuse it.
+        let missed_ms = self.own_miss_ms(limit_ms + slack_ms);
+        let until_miss = self.time.start..missed_ms.unwrap_or(self.time.end);
+        let is_excused = past.is_excused(until_miss, self.is_for_good && missed_ms.is_some());
+        Finding::default()
+            .violated(self.exceeds(limit_ms + slack_ms), is_excused)
+            .may_fail(code, self.own_miss_ms(limit_ms - slack_ms).is_some())
+            .may_be_invalid(&[Reason::HostOverloaded], is_excused && self.exceeds(limit_ms - slack_ms))
+    }
+}
+
+fn judge_all(past: &Past<'_>, waits: &[Wait], code: &Reason, limit_ms: u64, slack_ms: u64) -> Finding {
+    let findings = waits.iter().map(|wait| wait.judge(past, code.clone(), limit_ms, slack_ms));
+    findings.fold(Finding::default(), Finding::and)
+}
+
+pub fn progress(past: &Past<'_>) -> Finding {
+    let wait = |silence: Range<u64>| {
+        let is_over = silence.end < past.end_ms;
+        Wait::for_block(past, None, silence, is_over)
+    };
+    let silences = past.silences().into_iter().filter(|silence| silence.end > past.from_ms);
+    let waits: Vec<Wait> = silences.map(wait).collect();
+    judge_all(past, &waits, &Reason::NoBlockFinalized, past.world.progress_ms(), SLACK_MS)
+}
+
+pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
+    after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
+}
+
+/// A node of the model shares a new block with the others exactly when it finalizes one.
+pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
+    let Some(healed_ms) = past.history.healed_ms[fault] else { return Finding::default() };
+    let slack_ms = if past.world.depth > 0 { POLLED_SLACK_MS } else { SLACK_MS };
+    let last_ms = waits_after(past, healed_ms).iter().map(|wait| wait.time.end).max().unwrap_or(healed_ms);
+    // If a node leaves the chain before the last one has arrived, there may be no moment at which all agree.
+    let until_ms = last_ms + slack_ms;
+    let has_one_left = match &past.world.defect {
+        Some(Defect::Fork { at_ms, .. } | Defect::Stuck { at_ms, .. }) => *at_ms <= until_ms,
+        Some(Defect::Strays { during, .. }) => {
+            during.start <= until_ms && during.end + slack_ms > healed_ms + past.world.recover_ms()
+        }
+        _ => false,
+    };
+    after_heal(past, fault, Reason::NotConverged, slack_ms)
+        .may_fail(Reason::NotConverged, has_one_left)
+        .may_be_invalid(
+            &[Reason::HostOverloaded],
+            has_one_left && past.was_overloaded(healed_ms..past.end_ms),
+        )
+}
+
+/// By node, the wait for a final block that is higher than all before the heal.
+fn waits_after(past: &Past<'_>, healed_ms: u64) -> Vec<Wait> {
+    let before = past.final_height_before(healed_ms);
+    let wait = |node: usize| {
+        let back_ms = past.passed_ms(node, before).map(|at_ms| at_ms + 1);
+        Wait::for_block(past, Some(node), healed_ms..back_ms.unwrap_or(past.end_ms), back_ms.is_some())
+    };
+    (0..NODES).map(wait).collect()
+}
+
+fn after_heal(past: &Past<'_>, fault: usize, code: Reason, slack_ms: u64) -> Finding {
+    let Some(healed_ms) = past.history.healed_ms[fault] else { return Finding::default() };
+    let limit_ms = past.world.recover_ms();
+    // A fault that begins with the heal may be applied a moment after it.
+    let is_chain_held = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
+        .all(|at_ms| !past.could_go_on(at_ms).contains(&true));
+    judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms)
+        .may_fail(code, past.history.crashed_ms.is_some())
+        .may_be_invalid(&[Reason::AllNodesHeld], is_chain_held)
+}
+
+pub fn honest_peer(past: &Past<'_>, node: usize) -> Finding {
+    let judge = |unseen_ms| {
+        let waits = waits_for_peer(past, node, unseen_ms);
+        judge_all(past, &waits, &Reason::NoHonestPeer, HONEST_PEER_MS, POLLED_SLACK_MS)
+    };
+    // A peer that was there only for a moment may not have been seen.
+    let as_seen = Finding { demand: Demand::Nothing, ..judge(POLLED_SLACK_MS) };
+    judge(0).and(as_seen).may_fail(Reason::NoHonestPeer, past.history.crashed_ms.is_some())
+}
+
+/// The times without an honest peer. A peer that stays for at most `unseen_ms` does not end such a time.
+fn waits_for_peer(past: &Past<'_>, node: usize, unseen_ms: u64) -> Vec<Wait> {
+    let mut waits: Vec<Wait> = Vec::new();
+    for at_ms in steps(past.from_ms..past.end_ms) {
+        let faults = past.faults_at(at_ms);
+        if has_honest_peer(past.world, &faults, node, at_ms) {
+            continue;
+        }
+        let current = waits.pop_if(|last| at_ms <= last.time.end + unseen_ms);
+        let mut wait =
+            current.unwrap_or(Wait { time: at_ms..at_ms, counted: Vec::new(), is_for_good: false });
+        let added = steps(wait.time.end..at_ms + STEP_MS);
+        let counted = added.filter(|step_ms| !is_held(&past.faults_at(*step_ms), node));
+        wait.counted.extend(counted.map(|step_ms| (step_ms, false)));
+        wait.time.end = at_ms + STEP_MS;
+        wait.is_for_good =
+            past.world.has_lost_peers(node, at_ms) && past.world.has_lost_peers(node, NEVER - 1);
+        waits.push(wait);
+    }
+    waits
+}
