@@ -22,7 +22,7 @@ run() { # PART
     printf '\n=== soak: %s ===\n' "$1"
     case $1 in
     sim) make --no-print-directory sim ;;
-    judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth ;;
+    judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth -- --show-output ;;
     statistics) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='binary(scenarios) & test(/^soak::/)' ;;
     examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
     dist)
