@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     agreement::Agreement,
-    limits::{CLOSING_FINALITIES, CLOSING_MS, HISTORY_MS, REPORT_GRACE_MS},
+    limits::{CLOSING_FINALITIES, CLOSING_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
     nodes::Nodes,
     observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
@@ -16,7 +16,7 @@ use super::{
 pub(crate) struct Closing {
     /// The highest block, final or not, that was made before the last heal; at least one of this run.
     pub needed_height: u64,
-    /// Mined blocks from before the last heal may be shown as late as this: they are polled, not streamed.
+    /// Unfinal blocks from before the last heal may be shown as late as this: they are polled, not streamed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mined_until_ms: Option<u64>,
     /// When `settle` was over, and every expectation with a limit of its own was decided.
@@ -111,7 +111,15 @@ impl Closing {
                 node.height < self.needed_height && has_advanced
             });
         let reading_ms = if self.is_audited() { 0 } else { HISTORY_MS };
-        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * record.finality_ms()) + reading_ms && !catches_up
+        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * self.finality_ms(record)) + reading_ms
+            && !catches_up
+    }
+
+    /// How long the needed blocks usually take to become final. A chain with epochs may need several steps for them.
+    fn finality_ms(&self, record: &Record<'_>) -> u64 {
+        let unfinal = self.needed_height.saturating_sub(self.final_height).min(MAX_UNFINAL_BLOCKS);
+        let by_distance_ms = if record.finality.depth == 0 { unfinal * record.block_time_ms } else { 0 };
+        record.finality_ms().max(by_distance_ms)
     }
 
     /// Every honest node has come back lower than a block that was final.

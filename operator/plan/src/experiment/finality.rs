@@ -5,9 +5,19 @@ use super::{
     limits::REPORT_GRACE_MS,
     log::{Log, seconds},
     nodes::Fresh,
-    observed::{ConductObserved, Observed},
+    observed::{ConductObserved, NodeObserved, Observed},
     span::{Pause, Span},
 };
+
+fn followed_honest(observed: &Observed) -> impl Iterator<Item = &NodeObserved> {
+    observed.nodes.iter().filter(|seen| seen.following && seen.conduct == ConductObserved::Honest)
+}
+
+/// The highest head of an honest node that has blocks which are not final yet; 0 if there is none.
+pub(super) fn highest_head(observed: &Observed) -> u64 {
+    let ahead = followed_honest(observed).filter(|seen| seen.unfinal_blocks > 0);
+    ahead.map(|seen| seen.final_height.saturating_add(seen.unfinal_blocks)).max().unwrap_or(0)
+}
 
 impl State {
     pub(super) fn note_election(&mut self, log: &mut Log, now: &[String]) {
@@ -26,9 +36,7 @@ impl State {
 
     /// Follows the distance between the honest nodes' heads and their final heights.
     pub(super) fn note_head(&mut self, now_ms: u64, observed: &Observed) {
-        let honest =
-            observed.nodes.iter().filter(|seen| seen.following && seen.conduct == ConductObserved::Honest);
-        let unfinal = honest.map(|seen| seen.unfinal_blocks).max().unwrap_or(0);
+        let unfinal = followed_honest(observed).map(|seen| seen.unfinal_blocks).max().unwrap_or(0);
         self.pace.see_head(now_ms, unfinal.saturating_sub(self.finality.depth.into()));
     }
 

@@ -86,6 +86,7 @@ use agreement::Agreement;
 use closing::Closing;
 use ending::{Ending, Troubles};
 use falls::Falls;
+use finality::highest_head;
 use gaps::{Gap, Gaps};
 use laggards::Laggards;
 use late_links::LateLinks;
@@ -409,7 +410,7 @@ impl State {
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
         if matches!(self.phase, Phase::Running | Phase::Recovering) {
-            let top = if self.finality.depth > 0 { observed.branches.top } else { 0 };
+            let top = if self.finality.depth > 0 { observed.branches.top } else { highest_head(observed) };
             self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
             let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(log.now_ms));
             if let Some(load) = observed.load.as_ref().filter(|_| self.closing.began_ms.is_none()) {

@@ -8,8 +8,12 @@ use crate::world::{EPOCH, Run, World, experiment};
 
 const SPLIT: &str = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]";
 
-/// The head advances every 500 ms. Its blocks become final every `epoch_ms`, unless a split has stopped the head.
 fn run(epoch_ms: u64, fields: &str) -> Run {
+    run_in(World::default(), epoch_ms, fields)
+}
+
+/// The head advances every 500 ms. Its blocks become final every `epoch_ms`, unless a split has stopped the head.
+fn run_in(world: World, epoch_ms: u64, fields: &str) -> Run {
     let unfinal: RefCell<[Vec<FinalBlock>; 6]> = RefCell::default();
     let edit = move |now: u64, observed: &mut Observed| {
         let is_split = observed.faults.iter().any(|fault| fault.healed_at_ms.is_none());
@@ -20,9 +24,10 @@ fn run(epoch_ms: u64, fields: &str) -> Run {
                 node.new_blocks = unfinal.drain(..).map(finalize).collect();
             }
             node.unfinal_blocks = unfinal.len() as u64;
+            node.final_height -= node.unfinal_blocks;
         }
     };
-    World { edit: Box::new(edit), thorough: false, ..World::default() }.run(&experiment(fields), &|_| false)
+    World { edit: Box::new(edit), thorough: false, ..world }.run(&experiment(fields), &|_| false)
 }
 
 #[test]
@@ -56,4 +61,13 @@ fn a_stall_must_be_longer_than_the_usual_pause() {
     assert_eq!((short.phase, short.reason_codes), (Phase::Invalid, vec![Reason::FaultTooShort]));
     assert!(short.reasons[0].contains("`split` must last longer than 17."), "{:?}", short.reasons);
     assert_eq!(stall("18s").phase, Phase::Passed);
+}
+
+#[test]
+fn the_closing_waits_for_the_epoch_that_has_the_blocks_of_the_fault() {
+    // The fault lasts from 16 s to 18 s. Block 44 is made at 17 s, and becomes final at 32 s.
+    let fields = "faults: [{at: 5s, for: 2s, kill: [full-0]}]\n  expect: [agreement]";
+    let verdict = |forks_at| run_in(World { forks_at, ..World::default() }, 16_000, fields).verdict;
+    assert_eq!(verdict(Some(44)).reason_codes, [Reason::Fork]);
+    assert_eq!(verdict(None).phase, Phase::Passed);
 }
