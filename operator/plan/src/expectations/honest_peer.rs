@@ -13,7 +13,7 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
     within_ms: u64,
-    /// Each node, and since when it has none.
+    /// Each node, and since when it has not been seen with one.
     nodes: Vec<(NodeIndex, Option<u64>)>,
     /// The times since then in which a fault held it.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -38,7 +38,14 @@ impl HonestPeer {
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
         let Record { now_ms, nodes, .. } = *record;
+        let was_away = record.gaps.of_run(Span::new(now_ms, now_ms)).is_some();
         for (node, since_ms) in &mut self.nodes {
+            // Peers are sampled, so the node may have had none for the whole time without an operator.
+            if was_away && !record.is_held(*node) {
+                let from_ms = *since_ms.get_or_insert(record.last_step_ms);
+                let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
+                self.longest_ms = self.longest_ms.max(Some(lacked_ms));
+            }
             let has_one = observed
                 .nodes
                 .iter()
@@ -68,8 +75,10 @@ impl HonestPeer {
             if let Some(watch) = watch {
                 return Some(watch.excused());
             }
-            // Only while a new operator caught up can that have gone unjudged.
             if longest_ms > self.within_ms {
+                if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
+                    return Some(Ruling::lacks(gap));
+                }
                 let detail =
                     format!("no honest peer was seen for {} after a change of operator", seconds(longest_ms));
                 return Some(Ruling::invalid(Reason::RunNotWatched, detail));

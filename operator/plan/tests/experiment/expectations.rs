@@ -78,6 +78,16 @@ fn honest_peer_is_not_judged_without_a_view_of_the_node() {
 }
 
 #[test]
+fn a_takeover_hides_neither_end_of_a_time_without_an_honest_peer() {
+    for (from_ms, to_ms) in [(6_200, 8_400), (5_200, 7_400)] {
+        let world =
+            World { asleep: Box::new(|now| (6_100..7_500).contains(&now)), ..eclipsed(from_ms, to_ms) };
+        let result = said_with(world, &expecting(HONEST_PEER), 6_000);
+        assert!(result.starts_with("Invalid RunNotWatched"), "{result}");
+    }
+}
+
+#[test]
 fn anonymity_counts_the_guesses_of_the_run_and_needs_fifty() {
     let guessed_at_most: Share = serde_json::from_str("\"30%\"").unwrap();
     let expect = vec![ValidExpectation::Anonymity { guessed_at_most }];
