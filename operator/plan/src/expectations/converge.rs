@@ -160,7 +160,12 @@ impl Converge {
     /// The nodes of `group` have not agreed in time.
     fn missed(&self, record: &Record<'_>, group: &[NodeIndex], delay: Delay, after: &str) -> Ruling {
         let nodes = || group.iter().map(|node| &record.nodes.list[*node]);
-        let detail = match nodes().find(|node| !node.is_watched()) {
+        // A node whose stream has only just returned may have agreed in time.
+        let has_just_returned = || nodes().find(|node| node.backlog.is_some());
+        let unwatched = nodes().find(|node| !node.is_watched());
+        let detail = match unwatched
+            .or_else(|| has_just_returned().filter(|_| record.interference(delay.window).is_none()))
+        {
             Some(node) if !node.is_known_down() => {
                 return Ruling::lacks(record.not_watched(&[node], delay.window));
             }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
-    Observed, Reason, evidence::Need, is_default, log::seconds, record::Record, span::Span,
+    Observed, Reason, evidence::Need, is_default, limits::GAP_MS, log::seconds, nodes::NodeState,
+    record::Record, span::Span,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,9 @@ pub(super) struct HonestPeer {
     /// The times since then in which a fault held it.
     #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
+    /// The times since then in which it was not observed. They prevent a pass, but prove no miss.
+    #[serde(default, skip_serializing_if = "is_default")]
+    unseen: Pauses,
     /// `None` until the nodes are watched.
     longest_ms: Option<u64>,
 }
@@ -26,12 +30,17 @@ pub(super) fn text(within: Duration) -> String {
     format!("an honest peer within {}", format_duration(within))
 }
 
+fn is_disconnected(node: &NodeState) -> bool {
+    node.up && !node.following
+}
+
 impl HonestPeer {
     pub fn new(of: &[NodeIndex], within: Duration) -> Self {
         Self {
             within_ms: within.as_millis() as u64,
             nodes: of.iter().map(|node| (*node, None)).collect(),
             pauses: Pauses::default(),
+            unseen: Pauses::default(),
             longest_ms: None,
         }
     }
@@ -45,6 +54,7 @@ impl HonestPeer {
                 let from_ms = *since_ms.get_or_insert(record.last_step_ms);
                 let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
                 self.longest_ms = self.longest_ms.max(Some(lacked_ms));
+                self.unseen.add(*node, record.step());
             }
             let has_one = observed
                 .nodes
@@ -53,8 +63,12 @@ impl HonestPeer {
             if has_one {
                 *since_ms = None;
                 self.pauses.forget(*node);
+                self.unseen.forget(*node);
             } else if !record.is_held(*node) {
                 since_ms.get_or_insert(now_ms);
+                if is_disconnected(&nodes.list[*node]) {
+                    self.unseen.add(*node, record.step());
+                }
             } else if since_ms.is_some() {
                 self.pauses.add(*node, record.step());
             }
@@ -66,41 +80,63 @@ impl HonestPeer {
     /// `watch` is present if an overload has explained an earlier time without a peer.
     pub fn judge(&self, record: &Record<'_>, watch: Option<&Watch>) -> Option<Ruling> {
         let longest_ms = self.longest_ms?;
-        let lacking = self.nodes.iter().filter_map(|&(node, since_ms)| {
-            let window = Span::new(since_ms?, record.now_ms);
-            Some((node, window, self.pauses.counted_ms(node, window)))
+        if !self.can_end() {
+            return self.missed(record).or_else(|| self.not_watched(record));
+        }
+        if let Some(watch) = watch {
+            return Some(watch.excused());
+        }
+        record.at_end.then(|| self.without_miss(record, longest_ms))
+    }
+
+    /// The nodes that are not seen with a peer now, and for which time.
+    fn lacking(&self, now_ms: u64) -> impl Iterator<Item = (NodeIndex, Span)> {
+        self.nodes.iter().filter_map(move |&(node, since_ms)| Some((node, Span::new(since_ms?, now_ms))))
+    }
+
+    /// The miss of the node that was observed without a peer for longest.
+    fn missed(&self, record: &Record<'_>) -> Option<Ruling> {
+        let observed = self.lacking(record.now_ms).map(|(node, span)| {
+            // A peer may have come and gone in a long gap.
+            let gap_end_ms = self.unseen.end_of_last_longer_than(node, GAP_MS).unwrap_or(0);
+            let window = Span::new(span.from_ms.max(gap_end_ms), span.to_ms);
+            let unseen_ms = window.lasts_ms() - self.unseen.counted_ms(node, window);
+            (node, window, self.pauses.counted_ms(node, window).saturating_sub(unseen_ms))
         });
-        let Some((node, window, lacked_ms)) = lacking.min_by_key(|(.., lacked_ms)| Reverse(*lacked_ms))
-        else {
-            if let Some(watch) = watch {
-                return Some(watch.excused());
-            }
-            if longest_ms > self.within_ms {
-                if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
-                    return Some(Ruling::lacks(gap));
-                }
-                let detail =
-                    format!("no honest peer was seen for {} after a change of operator", seconds(longest_ms));
-                return Some(Ruling::invalid(Reason::RunNotWatched, detail));
-            }
-            let needs = [Need::Driven { longest_gap_ms: self.within_ms }, Need::Streams];
-            let detail = || format!("the longest time without one was {}", seconds(longest_ms));
-            return record.at_end.then(|| Ruling::passed_with(record, &needs, detail(), Some(longest_ms)));
-        };
-        let node = &record.nodes.list[node];
-        if lacked_ms <= self.within_ms {
-            return None;
-        }
-        if node.up && !node.following {
-            return Some(Ruling::lacks(record.not_watched(&[node], window)));
-        }
-        let detail = format!("{} had no honest outbound peer for {}", node.name, seconds(lacked_ms));
-        let delay = Delay::new(record, window, lacked_ms - self.within_ms).awaiting_chain(
-            record,
-            self.within_ms,
-            true,
-        );
+        let (node, window, lacked_ms) = observed.min_by_key(|(.., lacked_ms)| Reverse(*lacked_ms))?;
+        let by_ms = lacked_ms.checked_sub(self.within_ms).filter(|by_ms| *by_ms > 0)?;
+        let detail =
+            format!("{} had no honest outbound peer for {}", record.nodes.name(node), seconds(lacked_ms));
+        let delay = Delay::new(record, window, by_ms).awaiting_chain(record, self.within_ms, true);
         Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(lacked_ms)))
+    }
+
+    /// Invalid if a node's limit has expired and its stream is disconnected.
+    fn not_watched(&self, record: &Record<'_>) -> Option<Ruling> {
+        let (node, window) = self.lacking(record.now_ms).find(|(node, window)| {
+            is_disconnected(&record.nodes.list[*node])
+                && self.pauses.counted_ms(*node, *window) > self.within_ms
+        })?;
+        Some(Ruling::lacks(record.not_watched(&[&record.nodes.list[node]], window)))
+    }
+
+    /// The result of a run in which no miss was proven.
+    fn without_miss(&self, record: &Record<'_>, longest_ms: u64) -> Ruling {
+        let longest = seconds(longest_ms);
+        if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
+            Ruling::lacks(gap)
+        } else if longest_ms <= self.within_ms {
+            let detail = format!("the longest time without one was {longest}");
+            Ruling::passed_with(record, &[Need::Streams], detail, Some(longest_ms))
+        } else if record.gaps.of_run(record.so_far()).is_some() {
+            let detail = format!("no honest peer was seen for {longest} after a change of operator");
+            Ruling::invalid(Reason::RunNotWatched, detail)
+        } else {
+            let detail = format!(
+                "no honest peer was seen for {longest}, but the node's block stream was disconnected for a part of that time"
+            );
+            Ruling::invalid(Reason::NodeNotWatched, detail)
+        }
     }
 
     /// The run goes on until each node has a peer, or its time is over.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::experiment::span::Span;
 
-/// By node, the times that do not count, in order. A node has at most one for each fault.
+/// By node, the times that do not count, in order. Adjacent ones are merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pauses(BTreeMap<NodeIndex, Vec<Span>>);
 
@@ -28,6 +28,11 @@ impl Pauses {
     /// The end of the last pause of any node.
     pub fn last_end_ms(&self) -> Option<u64> {
         self.0.values().filter_map(|spans| Some(spans.last()?.to_ms)).max()
+    }
+
+    /// The end of the node's last pause that was longer than this.
+    pub fn end_of_last_longer_than(&self, node: NodeIndex, length_ms: u64) -> Option<u64> {
+        Some(self.0.get(&node)?.iter().rfind(|span| span.lasts_ms() > length_ms)?.to_ms)
     }
 
     /// How much of this time counts for the node.

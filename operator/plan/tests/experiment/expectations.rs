@@ -88,6 +88,16 @@ fn a_takeover_hides_neither_end_of_a_time_without_an_honest_peer() {
 }
 
 #[test]
+fn a_broken_stream_proves_no_time_without_an_honest_peer() {
+    let after_break = |to_ms| {
+        let following = Box::new(|node, now| node != 4 || !(6_000..7_500).contains(&now));
+        said(World { following, ..eclipsed(7_500, to_ms) }, HONEST_PEER)
+    };
+    assert!(after_break(8_500).starts_with("Invalid NodeNotWatched"));
+    assert_eq!(after_break(u64::MAX), "Failed NoHonestPeer: full-0 had no honest outbound peer for 2.10s");
+}
+
+#[test]
 fn anonymity_counts_the_guesses_of_the_run_and_needs_fifty() {
     let guessed_at_most: Share = serde_json::from_str("\"30%\"").unwrap();
     let expect = vec![ValidExpectation::Anonymity { guessed_at_most }];
@@ -145,6 +155,13 @@ fn converge_needs_a_new_block_that_all_have_in_time() {
     let late = "Failed NotConverged: the nodes agree on block 31, at depth 2, 2.10s after the heal";
     assert_eq!(said(converges_at(12_300), CONVERGE), late);
     assert!(said(converges_at(u64::MAX), CONVERGE).ends_with("2.10s after the heal, and on none above 30"));
+}
+
+#[test]
+fn converge_does_not_blame_a_node_whose_stream_returns_just_after_the_limit() {
+    let following = Box::new(|node, now| node != 4 || !(9_000..12_300).contains(&now));
+    let result = said(World { following, ..converges_at(11_000) }, CONVERGE);
+    assert!(result.starts_with("Invalid NodeNotWatched"), "{result}");
 }
 
 #[test]
