@@ -3,7 +3,7 @@
 use netsplit_spec::{LatencyLimits, units::format_duration};
 
 use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Reason, evidence::Need, load::Window, record::Record};
+use crate::experiment::{Reason, evidence::Need, load::Window, record::Record, span::Span};
 
 pub(super) fn text(limits: &LatencyLimits) -> String {
     let one = |(name, _, limit)| format!("{name} {}", format_duration(limit));
@@ -22,6 +22,7 @@ pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
 fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay {
     let all = (window.measured() + window.never_final()).max(1) as f64;
     let (mut by_ms, mut largest_ms, mut goes_on) = (0, 0, false);
+    let mut is_missed_before_closing = false;
     for (_, share, limit) in limits.given() {
         let limit_ms = limit.as_millis() as u64;
         let allowed = (1.0 - share) * all;
@@ -32,8 +33,13 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
         by_ms = worst_ms.saturating_sub(limit_ms).max(by_ms);
         largest_ms = limit_ms.max(largest_ms);
         goes_on |= window.unfinished() as f64 > allowed;
+        let slow_before_closing = window.slower_than(limit_ms) - window.stragglers_slower_than(limit_ms);
+        is_missed_before_closing |= slow_before_closing as f64 > allowed;
     }
-    Delay::new(record, window.span, by_ms).awaiting_chain(record, largest_ms, goes_on)
+    // The limits of the last transfers expire after the closing has begun, so an overload can still delay them then.
+    let extension_ms = if is_missed_before_closing { 0 } else { largest_ms };
+    let span = Span::new(window.span.from_ms, (window.span.to_ms + extension_ms).min(record.now_ms));
+    Delay::new(record, span, by_ms).awaiting_chain(record, largest_ms, goes_on)
 }
 
 pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Ruling> {

@@ -175,6 +175,8 @@ pub(crate) struct Window {
     /// See [`LoadObserved::due_in_hangs`].
     due_in_hangs: Spread,
     spread: Spread,
+    /// The part of `spread` that was not final when the closing began.
+    stragglers: Spread,
 }
 
 impl LoadSeen {
@@ -257,10 +259,11 @@ impl LoadSeen {
             Some(stragglers) => stragglers.waiting.clone(),
             None => last.waiting.at_most_ms(self.longest_ms(*to_ms)),
         };
-        spread.add(&waiting);
-        if let Some(stragglers) = &self.stragglers {
-            spread.add(&stragglers.finalized);
+        let mut stragglers = waiting.clone();
+        if let Some(Stragglers { finalized, .. }) = &self.stragglers {
+            stragglers.add(finalized);
         }
+        spread.add(&stragglers);
         let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
         Ok(Window {
             span: Span::new(*from_ms, *to_ms),
@@ -277,6 +280,7 @@ impl LoadSeen {
             unsent: self.unsent.by_pause(),
             due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
             spread,
+            stragglers,
         })
     }
 }
@@ -317,6 +321,11 @@ impl Window {
     /// The transfers that took longer than this, or never became final.
     pub fn slower_than(&self, limit_ms: u64) -> u64 {
         self.spread.above_ms(limit_ms).total() + self.never_final()
+    }
+
+    /// Those of [`Self::slower_than`] that were still pending when the closing began.
+    pub fn stragglers_slower_than(&self, limit_ms: u64) -> u64 {
+        self.stragglers.above_ms(limit_ms).total()
     }
 
     /// The transfers whose latencies count.

@@ -154,3 +154,22 @@ fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
         assert!(verdict.reasons[0].contains("did not come back"), "{verdict:#?}");
     }
 }
+
+#[test]
+fn an_overload_in_the_closing_excuses_the_transfers_that_it_delays() {
+    // Ten transfers are sent just before the closing, and take 5 s.
+    let world = overloaded(0, |now, observed| {
+        let mut load = LoadObserved::default();
+        if now > 9_000 {
+            load.offered = 10;
+            let spread = if now < 14_000 { &mut load.waiting } else { &mut load.latencies };
+            spread.record((now.min(14_000) - 9_000) * 1_000, 10);
+        }
+        observed.load = Some(load);
+    });
+    let host = Box::new(|now: u64| HostPressure {
+        cpu_pressure: (now > 10_000).then_some(1.0),
+        ..HostPressure::default()
+    });
+    is_excused(&run(World { host, ..world }, KILL, "latency: {p50: 3s}"), "p50 was");
+}
