@@ -313,9 +313,9 @@ impl Window {
         self.lost + self.refused
     }
 
-    /// The transfers that nodes have accepted, and that are not final.
+    /// The transfers that count against `latency` and are not final.
     pub fn unfinished(&self) -> u64 {
-        self.lost + self.waiting
+        self.never_final() + self.waiting
     }
 
     /// The transfers that took longer than this, or never became final.

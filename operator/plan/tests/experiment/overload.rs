@@ -2,7 +2,7 @@
 
 use netsplit_plan::experiment::{
     Answer, Checked, CpuWait, HostPressure, LoadObserved, LogLine, LogRead, Observed, Outcome, Phase, Reason,
-    Round,
+    Round, SendErrors,
 };
 
 use crate::world::{EPOCH, Run, STEP, World, experiment};
@@ -172,4 +172,20 @@ fn an_overload_in_the_closing_excuses_the_transfers_that_it_delays() {
         ..HostPressure::default()
     });
     is_excused(&run(World { host, ..world }, KILL, "latency: {p50: 3s}"), "p50 was");
+}
+
+/// A node refuses every second one of 20 transfers a second.
+fn refuse_half(now: u64, observed: &mut Observed) {
+    let half = now / 100;
+    let mut load = LoadObserved { offered: 2 * half, committed: half, ..LoadObserved::default() };
+    load.latencies.record(100_000, half);
+    load.send_errors.insert("validator-0".to_owned(), SendErrors { refused: half, unusable: 0 });
+    observed.load = Some(load);
+}
+
+#[test]
+fn refusals_fail_latency_unless_a_node_is_starved() {
+    let with = |waited_ms| run(overloaded(waited_ms, refuse_half), KILL, "latency: {p90: 1s}");
+    assert_eq!(with(0).verdict.reason_codes, [Reason::LatencyTooHigh]);
+    is_excused(&with(90), "was starved");
 }
