@@ -1,7 +1,7 @@
 //! `throughput`: the chain finalizes at least so many of the load's transfers a second.
 
 use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Reason, evidence::Need, log::seconds, record::Record};
+use crate::experiment::{Reason, evidence::Need, limits::CLOSING_MS, log::seconds, record::Record};
 
 /// A chain keeps up with a load if it finalizes this share of it: some transfers are always on their way.
 const KEEPS_UP: f64 = 0.9;
@@ -24,15 +24,26 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let lasted = seconds(window.span.lasts_ms());
     let detail = format!("{rate:.1}/s: {} transfers finalized in {lasted}", window.committed);
     let detail = window.with_unmeasured(detail);
+    let keeps_up = |rate: f64| rate >= at_least || (offered < at_least && rate >= KEEPS_UP * offered);
+    let sent_too_few =
+        || Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"));
     Some(if rate >= at_least {
         Ruling::passed_with(record, &[Need::Streams], detail, None)
-    } else if offered < at_least && rate >= KEEPS_UP * offered {
-        Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"))
+    } else if keeps_up(rate) {
+        sent_too_few()
     } else {
         // At the expected rate, the missing transfers would take this long.
         let by_ms = ((1.0 - rate / at_least) * window.span.lasts_ms() as f64) as u64;
         let stands_still = record.nodes.advanced_at_ms < record.closing.began_ms;
-        let delay = Delay::new(record, window.span, by_ms).awaiting_chain(record, 0, stands_still);
-        Ruling::late(record, delay, Reason::ThroughputTooLow, detail)
+        // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never come.
+        let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));
+        let lately_ms = record.now_ms.saturating_sub(CLOSING_MS.max(record.finality_ms()));
+        let delay = Delay {
+            is_catching_up: record.load.has_finalized_straggler_since(lately_ms),
+            ..Delay::new(record, window.span, by_ms).awaiting_chain(record, record.finality_ms(), goes_on)
+        };
+        let ruling = Ruling::late(record, delay, Reason::ThroughputTooLow, detail.clone());
+        // With too small a load, a quiet host would not have helped.
+        if offered < at_least && !goes_on && !ruling.has_failed() { sent_too_few() } else { ruling }
     })
 }

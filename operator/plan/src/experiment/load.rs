@@ -146,6 +146,9 @@ struct Stragglers {
     waiting: Spread,
     /// The least age that one of them can have.
     age_ms: u64,
+    /// When one of them last became final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    finalized_at_ms: Option<u64>,
 }
 
 /// A load over a time.
@@ -229,7 +232,13 @@ impl LoadSeen {
             .get_or_insert_with(|| Stragglers { seen: before.latencies.clone(), ..Stragglers::default() });
         stragglers.age_ms = least_ms;
         match seen.latencies.since(&stragglers.seen) {
-            Some(new) => stragglers.finalized.add(&new.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms)),
+            Some(new) => {
+                let new = new.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms);
+                if new.total() > 0 {
+                    stragglers.finalized_at_ms = Some(now_ms);
+                }
+                stragglers.finalized.add(&new);
+            }
             None => self.is_broken = true,
         }
         stragglers.seen.clone_from(&seen.latencies);
@@ -239,6 +248,11 @@ impl LoadSeen {
     /// The greatest age that a transfer can have which was sent after the first observation.
     fn longest_ms(&self, now_ms: u64) -> u64 {
         self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_MS
+    }
+
+    /// Whether a transfer from before the closing has become final since this time.
+    pub fn has_finalized_straggler_since(&self, since_ms: u64) -> bool {
+        self.stragglers.as_ref().is_some_and(|left| left.finalized_at_ms > Some(since_ms))
     }
 
     /// Whether each measured transfer is final, or older than this.
@@ -326,6 +340,12 @@ impl Window {
     /// Those of [`Self::slower_than`] that were still pending when the closing began.
     pub fn stragglers_slower_than(&self, limit_ms: u64) -> u64 {
         self.stragglers.above_ms(limit_ms).total()
+    }
+
+    /// The transfers that are missing from `committed` only because the chain was late: it has finalized them since the
+    /// closing began, or its backlog kept them from being sent.
+    pub fn delayed(&self) -> u64 {
+        self.stragglers.total() - self.waiting + self.held_back
     }
 
     /// The transfers whose latencies count.

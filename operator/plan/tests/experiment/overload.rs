@@ -189,3 +189,22 @@ fn refusals_fail_latency_unless_a_node_is_starved() {
     assert_eq!(with(0).verdict.reason_codes, [Reason::LatencyTooHigh]);
     is_excused(&with(90), "was starved");
 }
+
+#[test]
+fn throughput_is_excused_only_if_the_missing_transfers_come_late() {
+    let expect = "throughput: {atLeast: 15/s}";
+    assert_eq!(
+        run(overloaded(0, refuse_half), KILL, expect).verdict.reason_codes,
+        [Reason::ThroughputTooLow]
+    );
+    // A hundred transfers are sent at 6 s, and become final at 20 s.
+    let late = overloaded(0, |now, observed| {
+        let mut load = LoadObserved { offered: if now > 6_000 { 100 } else { 0 }, ..LoadObserved::default() };
+        if now >= 20_000 {
+            load.committed = 100;
+            load.latencies.record(14_000_000, 100);
+        }
+        observed.load = Some(load);
+    });
+    is_excused(&run(late, KILL, expect), "0 transfers finalized");
+}
