@@ -83,10 +83,8 @@ impl HonestPeer {
         if !self.can_end() {
             return self.missed(record).or_else(|| self.not_watched(record));
         }
-        if let Some(watch) = watch {
-            return Some(watch.excused());
-        }
-        record.at_end.then(|| self.without_miss(record, longest_ms))
+        // An excused miss waits for the end, because a later one may have no excuse.
+        record.at_end.then(|| watch.map_or_else(|| self.without_miss(record, longest_ms), Watch::excused))
     }
 
     /// The nodes that are not seen with a peer now, and for which time.

@@ -202,15 +202,18 @@ impl Judge {
         self.result.is_some()
     }
 
-    /// What the record shows now. A pass can still be replaced at the end, if a node has stopped following the chain.
+    /// What the record shows now. Any result but a failure can still be replaced at the end, if a node has stopped following the chain.
     fn ruling(&self, record: &Record<'_>) -> Option<Ruling> {
         match &self.result {
             None => self.ruling_of_rule(record).map(|ruling| {
-                let may_be_replaced = ruling.is_met() && record.at_end;
-                may_be_replaced.then(|| self.stopped_nodes(record)).flatten().unwrap_or(ruling)
+                let stopped = self.stopped_nodes(record);
+                stopped.filter(|stopped| record.at_end && stopped.is_worse_than(&ruling)).unwrap_or(ruling)
             }),
             Some(result) if result.outcome == Outcome::Passed => {
                 self.stopped_nodes(record).or_else(|| self.watch.as_ref().map(Watch::excused))
+            }
+            Some(result) if result.outcome == Outcome::Invalid => {
+                self.stopped_nodes(record).filter(|stopped| stopped.has_failed() || stopped.is_open())
             }
             Some(_) => None,
         }
@@ -286,7 +289,7 @@ impl Judge {
         Some(Ruling::late(record, delay, reason, text))
     }
 
-    /// Replaces a pass if a node has stopped following the chain. Returns whether it did.
+    /// Replaces an earlier result if a node has stopped following the chain. Returns whether it did.
     pub fn miss_for_stopped_nodes(&mut self, record: &Record<'_>) -> bool {
         let miss = self.result.as_ref().and_then(|_| self.ruling(record));
         let is_replaced = miss.is_some();

@@ -15,6 +15,8 @@ pub(super) struct Ruling {
     measured_ms: Option<u64>,
     /// When the expectation was missed, if that was before this ruling.
     missed_at_ms: Option<u64>,
+    /// When the limit began to run, if this is a missed time limit.
+    limit_from_ms: Option<u64>,
     /// Present if it is Invalid only until a watch has shown whether the chain comes back.
     open: Option<OpenMiss>,
 }
@@ -27,6 +29,7 @@ impl Ruling {
             detail: detail.into(),
             measured_ms,
             missed_at_ms: None,
+            limit_from_ms: None,
             open: None,
         }
     }
@@ -50,6 +53,7 @@ impl Ruling {
             detail: detail.into(),
             measured_ms: None,
             missed_at_ms: None,
+            limit_from_ms: None,
             open: None,
         }
     }
@@ -66,6 +70,7 @@ impl Ruling {
             detail,
             measured_ms: None,
             missed_at_ms: None,
+            limit_from_ms: None,
             open: None,
         }
     }
@@ -77,7 +82,8 @@ impl Ruling {
         let ruling = Self::unless(excuse.clone(), reason, detail).missed_at(delay.window.to_ms);
         let overload =
             excuse.filter(|excuse| excuse.reason == Reason::HostOverloaded && !delay.awaited.is_empty());
-        Self { open: overload.map(|overload| OpenMiss { delay, miss, overload }), ..ruling }
+        let limit_from_ms = Some(delay.window.from_ms);
+        Self { limit_from_ms, open: overload.map(|overload| OpenMiss { delay, miss, overload }), ..ruling }
     }
 
     /// Failed, or Invalid with this excuse.
@@ -99,6 +105,17 @@ impl Ruling {
     /// When the expectation was missed, or found to lack evidence. `None` if it is met.
     pub fn missed_at_ms(&self, now_ms: u64) -> Option<u64> {
         (self.outcome != Outcome::Passed).then(|| self.missed_at_ms.unwrap_or(now_ms))
+    }
+
+    /// Whether it is about a time limit that began to run after this time.
+    pub fn began_after(&self, at_ms: u64) -> bool {
+        self.limit_from_ms > Some(at_ms)
+    }
+
+    /// Whether it is closer to a failure than the other one.
+    pub fn is_worse_than(&self, other: &Self) -> bool {
+        let rank = |ruling: &Self| (ruling.has_failed(), ruling.is_open(), !ruling.is_met());
+        rank(self) > rank(other)
     }
 
     pub fn open_miss(&self) -> Option<&OpenMiss> {

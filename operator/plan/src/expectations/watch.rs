@@ -66,6 +66,10 @@ impl Watch {
     ///
     /// The run has to keep watching while the returned ruling [is open](Ruling::is_open).
     pub fn review(slot: &mut Option<Self>, ruling: Ruling, record: &Record<'_>) -> Ruling {
+        // The chain came back from the watched miss, and this later one is judged by itself.
+        if slot.as_ref().is_some_and(|watch| ruling.began_after(watch.missed_at_ms)) {
+            *slot = None;
+        }
         let Some(open) = ruling.open_miss() else {
             return match slot {
                 None => ruling,
@@ -74,10 +78,6 @@ impl Watch {
             };
         };
         let watch = slot.get_or_insert_with(|| Self::new(open));
-        // This miss began after the watched one, so the chain came back in between.
-        if open.delay.window.from_ms > watch.missed_at_ms {
-            return watch.excused();
-        }
         watch.excused = open.excused();
         watch.awaited.clone_from(&open.delay.awaited);
         let ruling = if watch.elapsed_ms < watch.length_ms { ruling } else { watch.conclude(open, record) };

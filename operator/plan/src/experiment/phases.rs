@@ -167,8 +167,8 @@ impl State {
         if settled && decided {
             self.closing.begin(log.now_ms, &self.nodes);
             if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
-                self.judge(log, true);
                 self.fail_for_stopped_nodes(log);
+                self.judge(log, true);
                 self.conclude(log);
             }
         }
@@ -211,7 +211,7 @@ impl State {
         });
     }
 
-    /// Also takes back a `recover` that was met before the node stopped.
+    /// Takes back a `recover` that was met, or Invalid, before the node stopped.
     fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
         self.with_all_judges(log.now_ms, true, |judge, record| {
             if judge.miss_for_stopped_nodes(record) {

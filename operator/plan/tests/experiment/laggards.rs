@@ -70,3 +70,18 @@ fn a_node_is_not_blamed_if_the_host_or_an_attack_may_have_stopped_it() {
     let without_honest_peers = World { conduct: ConductObserved::Byzantine(1), ..World::default() };
     assert_eq!(verdict(without_honest_peers, RECOVER, |_| 34).phase, Phase::Passed);
 }
+
+#[test]
+fn an_excused_delay_does_not_hide_a_node_that_stops_later() {
+    let is_busy = |now: u64| (9_000..16_000).contains(&now);
+    for (expect, reason) in
+        [(RECOVER, Reason::NotRecovered), ("progress: {within: 3s}", Reason::NoBlockFinalized)]
+    {
+        let host =
+            move |now| HostPressure { cpu_pressure: is_busy(now).then_some(1.0), ..HostPressure::default() };
+        let world = World { dead: Box::new(is_busy), host: Box::new(host), ..World::default() };
+        let verdict = verdict(world, expect, |_| 32);
+        assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![reason]));
+        assert!(verdict.reasons[0].contains("full-0 at 32 stopped following"), "{:?}", verdict.reasons);
+    }
+}

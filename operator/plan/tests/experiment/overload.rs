@@ -208,3 +208,12 @@ fn throughput_is_excused_only_if_the_missing_transfers_come_late() {
     });
     is_excused(&run(late, KILL, expect), "0 transfers finalized");
 }
+
+#[test]
+fn an_excused_time_without_a_peer_does_not_hide_a_later_eclipse() {
+    let world = overloaded(0, |now, seen| {
+        seen.nodes[5].has_honest_peer = now < 5_500 || (8_000..8_500).contains(&now);
+    });
+    let verdict = run(world, KILL, "honestPeer: {of: [full-1], within: 2s}").verdict;
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoHonestPeer]));
+}
