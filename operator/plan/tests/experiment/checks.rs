@@ -368,7 +368,7 @@ fn durability_needs_transactions_and_their_blocks() {
     fails(&of(9, false, &[Repeated(wrong())]), Reason::TransactionRepeated, "c0ffee, was final in block 12");
     is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");
     is_invalid(&of(9, false, &[Pruned]), Reason::BlocksNotRead, "no node keeps");
-    is_invalid(&of(0, false, &[]), Reason::NoLoad, "no transaction");
+    is_invalid(&of(0, false, &[]), Reason::NoTransferFinalized, "no transaction");
     is_invalid(&of(9, true, &[EachOnce]), Reason::TooManyTransactions, "more than");
     is_invalid(
         &run_in(World::default(), "durability", 6_000, recount(9, false, &[EachOnce])),

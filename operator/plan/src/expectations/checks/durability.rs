@@ -46,7 +46,7 @@ impl Durability {
                 "another operator took over, and does not know what was final before",
             ),
             None if recount.reported == 0 => {
-                Finding::lacks(Reason::NoLoad, "no transaction was reported final")
+                Finding::lacks(Reason::NoTransferFinalized, "no transaction was reported final")
             }
             None if recount.has_overflowed => Finding::lacks(
                 Reason::TooManyTransactions,
