@@ -88,7 +88,7 @@ impl Seen {
     fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
         if !self.could_go_on(record) {
             let text = "faults held every node, or others left no quorum: the silence proves no stall";
-            return Some(Problem::new(Reason::AllNodesHeld, text));
+            return Some(unless_away(record, fault, Problem::new(Reason::AllNodesHeld, text)));
         }
         let exited = || {
             let is_before_heal = |at_ms: u64| (record.zero_ms..=fault.to_ms).contains(&at_ms);
@@ -155,6 +155,11 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     let ends = others.filter_map(|(_, other)| Some(other.span(record.now_ms)?.to_ms));
     let since_ms = ends.chain(record.nodes.advanced_at_ms).fold(record.running_ms, u64::max);
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
+}
+
+/// Without an operator, blocks and the ends of other faults are seen late. A doubt about such a time names the gap.
+fn unless_away(record: &Record<'_>, span: Span, doubt: Problem) -> Problem {
+    doubt.unless(record.gaps.of_run(span).map(|gap| record.not_driven(gap)))
 }
 
 impl Stall {
@@ -264,7 +269,13 @@ impl Stall {
             let silent = seconds(seen.silent_before_ms);
             let text =
                 format!("the chain had stopped {silent} before the fault: the silence proves no stall");
-            return Some(Ruling::lacks(Problem::new(Reason::NoProgressInBaseline, text)));
+            let requested_ms = fault.requested_at_ms.unwrap_or(applied_ms);
+            let silence = Span::new(requested_ms.saturating_sub(seen.silent_before_ms), requested_ms);
+            return Some(Ruling::lacks(unless_away(
+                record,
+                silence,
+                Problem::new(Reason::NoProgressInBaseline, text),
+            )));
         }
         let evidence = match record.evidence(&[Need::Proof(self.fault), Need::Streams]) {
             // A stream that was just connected again may still deliver blocks.
@@ -280,6 +291,8 @@ impl Stall {
         // If other faults blocked the chain for a part of the time, only the rest shows what this one did.
         let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
         if let Some(doubt) = self.too_short(record, if was_blocked { seen.free_ms } else { silent_ms }) {
+            let doubt =
+                if was_blocked { unless_away(record, Span::new(applied_ms, heal_ms), doubt) } else { doubt };
             return Some(Ruling::lacks(doubt));
         }
         let silent = seconds(silent_ms);

@@ -261,6 +261,19 @@ fn time_without_an_operator_is_a_gap_and_no_overload() {
 }
 
 #[test]
+fn a_stall_names_the_takeover_that_made_the_chain_look_stopped() {
+    let fields = format!("faults: [{{at: 15s, for: 6s, {SPLIT}}}]\n  expect: [{{stall: {{within: 1s}}}}]");
+    let mut world = World {
+        asleep: Box::new(|now| (6_000..15_700).contains(&now)),
+        following: Box::new(|_, now| !(6_000..16_200).contains(&now)),
+        in_flight: 0,
+        ..World::default()
+    };
+    let verdict = world.run(&experiment(&fields), &|tick| tick * STEP == 5_900).verdict;
+    ends(&verdict, Phase::Invalid, &Reason::RunNotWatched, "no operator watched");
+}
+
+#[test]
 fn forks_that_one_operator_has_counted_count_under_the_next() {
     let valid = experiment_with(("pow", "miner"), "expect: [{forks: {deepest: 2}}]");
     let run = |deepest| {
