@@ -113,9 +113,13 @@ impl Tree {
         let branches: Vec<BTreeSet<_>> =
             honest.iter().map(|view| branch(view).map(|block| (block.height, block.id)).collect()).collect();
         let tip = branches.iter().filter_map(|branch| branch.last().copied()).max();
-        let shared = branches
-            .first()
-            .and_then(|first| first.iter().rfind(|block| branches.iter().all(|other| other.contains(block))));
+        // A block on the branch of a node that lags may be final on the others already.
+        let is_shared = |block: &&(u64, Id)| {
+            let is_final = || finals.iter().any(|known| (known.height, known.id) == **block);
+            let mut nodes = honest.iter().zip(&branches);
+            nodes.all(|(view, own)| own.contains(*block) || (block.0 <= view.final_height && is_final()))
+        };
+        let shared = branches.iter().filter_map(|own| own.iter().rfind(is_shared)).max();
         self.floor = self.floor.or(tip.map(|(height, _)| height));
         let known = self.blocks.len();
         for block in honest
@@ -274,6 +278,21 @@ mod tests {
             tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])], &[]),
             Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2, unseen: 0 }
         );
+    }
+
+    #[test]
+    fn a_block_that_is_final_on_some_nodes_and_unfinal_on_another_is_agreed() {
+        let mut ahead = NodeView { final_height: 4, ..node(&[1, 2, 3, 4, 5, 6]) };
+        std::sync::Arc::make_mut(&mut ahead.consensus).unfinal.drain(..4);
+        let finals = [4, 3, 2, 1].map(|height| ChainBlock {
+            height: height.into(),
+            id: Id([height; 32]),
+            transactions: 0,
+            final_at_ms: 0,
+            is_forked: false,
+        });
+        let agreed = |lagging: &[u8]| Tree::default().see(&[&ahead, &node(lagging)], &finals).agreed;
+        assert_eq!((agreed(&[1, 2, 3]), agreed(&[1, 2, 13])), (3, 2));
     }
 
     #[test]

@@ -114,8 +114,15 @@ impl Player {
     fn branches(&self, nodes: &[NodeObserved]) -> Branches {
         let followed = || nodes.iter().filter(|node| node.following);
         let finals = || followed().map(|node| node.final_height);
-        let is_shared = |block: &&BranchBlock| followed().all(|node| node.branch.contains(block));
-        let shared = followed().next().and_then(|first| first.branch.iter().find(is_shared));
+        let has = |index: usize, block: &BranchBlock| {
+            let is_final = block.height <= nodes[index].final_height
+                && self.chain.block_id(index, block.height).0 == block.id;
+            is_final || nodes[index].branch.contains(block)
+        };
+        let is_shared =
+            |block: &&BranchBlock| (0..nodes.len()).all(|index| !nodes[index].following || has(index, block));
+        let shared =
+            followed().flat_map(|node| &node.branch).filter(is_shared).max_by_key(|block| block.height);
         Branches {
             top: if self.chain.world.depth > 0 { self.chain.top } else { finals().max().unwrap_or(0) },
             agreed: shared.map(|block| block.height).or(finals().min()).unwrap_or(0),
