@@ -58,7 +58,10 @@ impl Converge {
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
         self.seen = observed.branches;
         let Some(healed_ms) = record.faults[self.fault].healed_at_ms else {
-            self.target = self.target.max(observed.branches.top);
+            // Branches are polled and may be stale. Final blocks are streamed, and each has `depth` blocks above it.
+            let depth = u64::from(record.finality.depth);
+            let implied = if depth > 0 { record.nodes.height + depth } else { 0 };
+            self.target = self.target.max(observed.branches.top).max(implied);
             return;
         };
         let stored_pause = self.excused_ms.take().map(|to_ms| Span::new(healed_ms, to_ms));

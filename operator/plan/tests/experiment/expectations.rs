@@ -165,6 +165,19 @@ fn converge_does_not_blame_a_node_whose_stream_returns_just_after_the_limit() {
 }
 
 #[test]
+fn converge_takes_no_block_from_before_the_heal_for_a_new_one() {
+    let valid = experiment_with(("pow", "miner"), &format!("{CUT}\n  expect: [{{{CONVERGE}}}]"));
+    // The chain stops with block 29 final. Its last mined block is first polled after the heal.
+    let head = 29 + u64::from(valid.finality.depth);
+    let stale = edited(move |now, observed| {
+        let shown = head - u64::from(now < 10_500);
+        (observed.branches.top, observed.branches.agreed) = (shown, shown);
+    });
+    let result = said_with(World { dead: Box::new(|now| now >= 10_000), ..stale }, &valid, 0);
+    assert!(result.starts_with("Failed NotConverged"), "{result}");
+}
+
+#[test]
 fn converge_needs_two_honest_nodes() {
     let World { edit: converge, .. } = converges_at(11_000);
     let alone = edited(move |now, observed| {
