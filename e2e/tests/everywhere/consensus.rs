@@ -1,6 +1,6 @@
 //! Miners and elected validators, in the examples.
 
-use netsplit_e2e::{Edit as _, exit, until};
+use netsplit_e2e::{Edit as _, exit, until, with_generous_limits};
 use serde_json::Value;
 
 use super::{Place, peers::passes_and_stays_up};
@@ -45,7 +45,10 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
 
 pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place) {
     let lab = place.lab();
-    passes_and_stays_up(lab, include_str!("../../../examples/stake.yaml"));
+    // The traitor may lose its seat before the baseline, so its attack counts only if the run starts the testnet.
+    let file = lab.write("stake.yaml", &with_generous_limits(include_str!("../../../examples/stake.yaml")));
+    let (code, outcome) = lab.start(&["run", &file, "--json", "--report", "report", "--keep"]).verdict();
+    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
     let candidate = |node: &str| {
         let printed = lab.json(&["stake"]);
         let mut all = printed["candidates"].as_array().into_iter().flatten();

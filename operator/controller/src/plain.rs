@@ -9,6 +9,8 @@ use netsplit_spec::{Experiment, FaultKind, Testnet, crd};
 
 /// The label of the Experiments that netsplit has made: `run`, `hand` or `restart`.
 pub const MADE_BY: &str = "netsplit.dev/made-by";
+/// The annotation of an Experiment for which `netsplit run` has started the testnet.
+pub const BEGINS_WITH_TESTNET: &str = "netsplit.dev/begins-with-testnet";
 
 /// A fault without an end of its own lasts for the longest time that a fault can: a day.
 pub const UNTIL_HEALED: Duration = Experiment::LONGEST_FAULT;

@@ -1,4 +1,6 @@
 //! Counts what Byzantine nodes do during a run. Their own counters begin with their processes, which may be much older.
+//!
+//! If the testnet was started for the run, all acts count: a validator may lose its seat before the baseline begins.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +17,14 @@ impl Collector for Attacks {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
         for (view, seen) in look.views.iter().zip(&mut observed.nodes) {
             if let ConductObserved::Byzantine(acts) = &mut seen.conduct {
-                *acts = self.0.entry(view.name.clone()).or_default().see(view, state.started_ms());
+                let counter = self.0.entry(view.name.clone());
+                let counter = counter.or_insert_with(|| Counter::new(look.valid.begins_with_testnet));
+                *acts = counter.see(view, state.started_ms());
             }
         }
     }
 }
 
-#[derive(Default)]
 struct Counter {
     /// The node's count in its newest answer during the run.
     last: Option<u64>,
@@ -29,7 +32,11 @@ struct Counter {
 }
 
 impl Counter {
-    /// Returns the acts since the node's first answer to a request that was made during the run.
+    fn new(begins_with_testnet: bool) -> Self {
+        Self { last: begins_with_testnet.then_some(0), in_run: 0 }
+    }
+
+    /// Returns the acts of the run so far. An answer to a request from before its start is ignored.
     fn see(&mut self, view: &NodeView, started_ms: u64) -> u64 {
         if view.answered_at_ms.is_some_and(|at_ms| at_ms >= started_ms)
             && let Some(before) = self.last.replace(view.attack_acts)
@@ -47,7 +54,10 @@ mod tests {
 
     /// The count of a run that began at 1,000 ms, after answers with these times and counts.
     fn counted(answers: &[(Option<u64>, u64)]) -> u64 {
-        let mut counter = Counter::default();
+        counted_by(Counter::new(false), answers)
+    }
+
+    fn counted_by(mut counter: Counter, answers: &[(Option<u64>, u64)]) -> u64 {
         for &(answered_at_ms, attack_acts) in answers {
             counter.see(&NodeView { answered_at_ms, attack_acts, ..NodeView::default() }, 1_000);
         }
@@ -60,6 +70,11 @@ mod tests {
         assert_eq!(counted(&[(Some(700), 30), (Some(1_200), 40)]), 0, "they may precede the start");
         assert_eq!(counted(&[(None, 0), (Some(1_200), 40)]), 0, "a new operator has no answer at first");
         assert_eq!(counted(&[(Some(1_200), 40), (Some(1_700), 43), (Some(1_700), 43)]), 3);
+    }
+
+    #[test]
+    fn all_acts_count_on_a_testnet_that_was_started_for_the_run() {
+        assert_eq!(counted_by(Counter::new(true), &[(Some(1_200), 40), (Some(1_700), 43)]), 43);
     }
 
     #[test]

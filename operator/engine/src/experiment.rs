@@ -59,7 +59,7 @@ pub trait Journal: Send {
 /// faults are healed in any case.
 pub async fn run(
     session: Arc<Session>,
-    valid: ValidExperiment,
+    mut valid: ValidExperiment,
     left: Option<State>,
     mut journal: impl Journal,
     events: mpsc::Sender<Progress>,
@@ -74,6 +74,8 @@ pub async fn run(
     let watch = session.watch(left.as_ref())?;
     if is_alone {
         session.set_experiment(&valid.name).await;
+        // Several experiments may have been applied together with the testnet.
+        valid.begins_with_testnet &= session.begin_run();
     }
     let state = if let Some(state) = left {
         experiment::resume(state)

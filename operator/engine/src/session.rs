@@ -3,7 +3,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex as SyncMutex, OnceLock, PoisonError},
+    sync::{
+        Arc, Mutex as SyncMutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -82,6 +85,8 @@ pub struct Session {
     observer: OnceLock<Arc<Observer>>,
     /// Locked by the running experiment, whose name is in the state.
     turn: Mutex<()>,
+    /// An experiment with expectations has begun in this session.
+    has_run: AtomicBool,
     state: RwLock<State>,
     last_run: SyncMutex<Option<RunView>>,
     /// By node, how often a user has asked for its restart.
@@ -126,6 +131,7 @@ impl Session {
             clients,
             observer: OnceLock::new(),
             turn: Mutex::new(()),
+            has_run: AtomicBool::new(false),
             state: RwLock::new(State {
                 phase: Phase::Starting,
                 problem: String::new(),
@@ -396,6 +402,11 @@ impl Session {
     /// The lock of a running experiment, if none runs.
     pub fn try_turn(&self) -> Option<MutexGuard<'_, ()>> {
         self.turn.try_lock().ok()
+    }
+
+    /// Records that an experiment with expectations begins. Returns whether it is the first of this session.
+    pub(crate) fn begin_run(&self) -> bool {
+        !self.has_run.swap(true, Ordering::Relaxed)
     }
 
     pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {

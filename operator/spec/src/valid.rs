@@ -43,6 +43,10 @@ pub struct ValidExperiment {
     /// See [`Testnet::extra_shutdown_time`](crate::Testnet::extra_shutdown_time).
     #[serde(default, with = "units::serde_duration", skip_serializing_if = "Duration::is_zero")]
     pub extra_shutdown_time: Duration,
+    /// The testnet was started for this run, so all that its nodes have done belongs to the run. Only the caller knows
+    /// that: the check leaves it false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub begins_with_testnet: bool,
 }
 
 /// What it takes for a block of a testnet to become final.

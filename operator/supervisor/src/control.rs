@@ -165,8 +165,9 @@ impl Control for Service {
             return Err(Status::invalid_argument(text));
         }
         experiment.folder = Some(request.folder.into());
-        let valid = crate::upgrades::validate(&experiment, &self.testnet.spec().await)
+        let mut valid = crate::upgrades::validate(&experiment, &self.testnet.spec().await)
             .map_err(|error| Status::invalid_argument(format!("{error:#}")))?;
+        valid.begins_with_testnet = request.begins_with_testnet;
         let testnet = Arc::clone(&self.testnet);
         let listed = self.runs.begin(request.run);
         let run = |sender| experiment::run(testnet, valid, listed, sender);

@@ -205,7 +205,7 @@ impl<'a> Run<'a> {
                 Err(error) => say(&format!("error: the report will lack the testnet's spec: {error:#}")),
             }
         }
-        let ended = self.follow(&*found.handle).await;
+        let ended = self.follow(&*found.handle, false).await;
         self.conclude(ended, &nodes).await
     }
 
@@ -228,18 +228,18 @@ impl<'a> Run<'a> {
             }
             signal = self.interrupt.asked() => return Ok(Ended::before_up(signal)),
         }
-        self.follow(&*launched.handle).await
+        self.follow(&*launched.handle, true).await
     }
 
     /// Runs the experiment and prints its timeline as it happens.
-    async fn follow(&mut self, handle: &dyn Handle) -> Result<Ended> {
+    async fn follow(&mut self, handle: &dyn Handle, begins_with_testnet: bool) -> Result<Ended> {
         self.is_up = true;
         match self.interrupt.unless_asked(page::for_run(handle)).await {
             Ok(address) => self.tell(&address),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }
         // A signal waits for this: an experiment that was made without our knowing could not be aborted.
-        let mut events = handle.run(self.asked).await?;
+        let mut events = handle.run(self.asked, begins_with_testnet).await?;
         let Self { story, options, interrupt, .. } = self;
         let judged = tokio::select! {
             judged = print_events(&mut events, story, options.output) => Ok(judged),

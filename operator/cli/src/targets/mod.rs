@@ -137,8 +137,12 @@ pub trait Handle {
     /// Applies a spec with other counts. Returns when its nodes run; the caller sets the deadline.
     async fn scale(&self, wanted: &Testnet) -> Result<()>;
 
-    /// Runs an experiment to its verdict, which is the last event.
-    async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>>;
+    /// Runs an experiment to its verdict, which is the last event. `begins_with_testnet`: the testnet was started for it.
+    async fn run(
+        &self,
+        requested: &RequestedExperiment,
+        begins_with_testnet: bool,
+    ) -> Result<Updates<ExperimentEvent>>;
 
     /// Requests the run's end; returns whether its events will still end with a verdict.
     async fn end_run(&self, _reason: &str) -> Result<bool> {

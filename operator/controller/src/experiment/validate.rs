@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use kube::{
-    ResourceExt as _,
+    Resource as _, ResourceExt as _,
+    api::ObjectMeta,
     runtime::reflector::{ObjectRef, Store},
 };
 use netsplit_backend::kubernetes::KubernetesBackend;
@@ -13,7 +14,13 @@ use netsplit_spec::{
     crd::{Experiment, ExperimentStatus},
 };
 
-use crate::fleet::{Fleet, Followed, Guarded, Key};
+use crate::{
+    fleet::{Fleet, Followed, Guarded, Key},
+    plain::BEGINS_WITH_TESTNET,
+};
+
+/// Objects of one `kubectl apply` are created within this time of each other. Their timestamps have whole seconds.
+const APPLIED_TOGETHER_SECONDS: i64 = 2;
 
 /// An experiment that can run now.
 pub struct Ready {
@@ -57,7 +64,7 @@ pub fn validate(
         return Err(Refused::Waits(awaited(&testnet, fleet, experiment)));
     };
     let session = Arc::clone(&followed.session);
-    let valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
+    let mut valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
         .and_then(|()| netsplit_spec::validate(&spec, &session.spec))
     {
         Ok(valid) => valid,
@@ -74,10 +81,14 @@ pub fn validate(
     // An experiment that has begun goes first; the session queues the others.
     if !has_begun
         && !valid.expect.is_empty()
-        && let Some(other) = unfinished(experiment, experiments)
+        && let Some(other) = other_run(experiment, experiments, |other| {
+            other.metadata.deletion_timestamp.is_none()
+                && other.status.as_ref().is_some_and(|status| status.finished_at.is_none())
+        })
     {
         return Err(Refused::Waits(format!("waits for experiment {other}, which runs on this testnet")));
     }
+    valid.begins_with_testnet = !has_begun && begins_with_testnet(experiment, &testnet, experiments, fleet);
     Ok(Ready {
         object: ObjectRef::from_obj(object),
         uid: experiment.uid().unwrap_or_default(),
@@ -125,18 +136,40 @@ fn awaited((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> S
     }
 }
 
-/// Another experiment on the same testnet that has begun, expects something and is not over.
-fn unfinished(of: &Experiment, experiments: &Store<Guarded<Experiment>>) -> Option<String> {
+/// Whether the testnet was started for this experiment: by `netsplit run`, or because both were applied together.
+fn begins_with_testnet(
+    experiment: &Experiment,
+    (namespace, name): &Key,
+    experiments: &Store<Guarded<Experiment>>,
+    fleet: &Fleet,
+) -> bool {
+    let created = |meta: &ObjectMeta| meta.creation_timestamp.as_ref().map(|time| time.0.as_second());
+    let testnet =
+        fleet.stores().and_then(|stores| stores.testnets.get(&ObjectRef::new(name).within(namespace)));
+    let Some(testnet_created) = testnet.and_then(|testnet| created(testnet.meta())) else { return false };
+    let is_with_testnet = experiment.annotations().contains_key(BEGINS_WITH_TESTNET)
+        || created(experiment.meta()).is_some_and(|own| own <= testnet_created + APPLIED_TOGETHER_SECONDS);
+    // An experiment that is older than the testnet's object has run on an earlier testnet of that name.
+    let is_of_this_testnet = |other: &Experiment| {
+        created(other.meta()).is_some_and(|other| other + APPLIED_TOGETHER_SECONDS >= testnet_created)
+    };
+    is_with_testnet && other_run(experiment, experiments, is_of_this_testnet).is_none()
+}
+
+/// The name of another experiment on the same testnet that has begun, expects something, and that `accepts`.
+fn other_run(
+    of: &Experiment,
+    experiments: &Store<Guarded<Experiment>>,
+    accepts: impl Fn(&Experiment) -> bool,
+) -> Option<String> {
     let found = experiments.find(|object| {
         object.0.as_ref().is_ok_and(|other| {
-            let status = other.status.clone().unwrap_or_default();
             other.namespace() == of.namespace()
                 && other.spec.testnet() == of.spec.testnet()
                 && other.uid() != of.uid()
-                && other.metadata.deletion_timestamp.is_none()
                 && other.spec.has_expectations()
-                && status.started_at.is_some()
-                && status.finished_at.is_none()
+                && other.status.as_ref().is_some_and(|status| status.started_at.is_some())
+                && accepts(other)
         })
     })?;
     Some(found.name_any())

@@ -264,6 +264,7 @@ impl World {
                 .collect(),
             without_after: Vec::new(),
             extra_shutdown_time: time(0),
+            begins_with_testnet: false,
             abort: None,
             allow_exits: self.allows_exits,
             finality: Finality {

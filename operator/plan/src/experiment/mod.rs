@@ -543,6 +543,7 @@ mod tests {
             allow_exits: false,
             finality: Finality::default(),
             extra_shutdown_time: std::time::Duration::ZERO,
+            begins_with_testnet: false,
         };
         let (state, _) = step(&start(&experiment, 10_000), 4_000, &Observed::default());
         assert_eq!((state.last_step_ms, state.zero_ms()), (10_000, Some(10_000)));

@@ -114,6 +114,7 @@ pub(crate) fn check(
         allow_exits: experiment.allow_exits,
         finality: context.table.finality.clone(),
         extra_shutdown_time: context.table.extra_shutdown_time,
+        begins_with_testnet: false,
     })
 }
 

@@ -390,8 +390,12 @@ impl Handle for Applied {
         }
     }
 
-    async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>> {
-        let (uid, events) = run::begin(&self.cluster, self.spec()?, requested).await?;
+    async fn run(
+        &self,
+        requested: &RequestedExperiment,
+        begins_with_testnet: bool,
+    ) -> Result<Updates<ExperimentEvent>> {
+        let (uid, events) = run::begin(&self.cluster, self.spec()?, requested, begins_with_testnet).await?;
         self.running.set(uid).ok().context("a command runs one experiment")?;
         Ok(events)
     }

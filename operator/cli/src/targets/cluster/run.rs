@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, pin::pin, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
-use netsplit_controller::plain::MADE_BY;
+use netsplit_controller::plain::{BEGINS_WITH_TESTNET, MADE_BY};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::{Testnet, crd};
 use tokio::{sync::mpsc, time::sleep};
@@ -33,6 +33,7 @@ pub async fn begin(
     cluster: &Cluster,
     testnet: &Testnet,
     requested: &RequestedExperiment,
+    begins_with_testnet: bool,
 ) -> Result<(String, Updates<ExperimentEvent>)> {
     let experiment = &requested.experiment;
     // Checked here, since the operator does not know the file's lines.
@@ -41,7 +42,14 @@ pub async fn begin(
         .map_err(|problems| Usage(problems.to_string()))?;
     operator::ensure(cluster).await?;
     delete_finished(cluster, &experiment.name).await?;
-    let object = object(experiment, "run")?;
+    let mut object = object(experiment, "run")?;
+    if begins_with_testnet {
+        object
+            .metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(BEGINS_WITH_TESTNET.to_owned(), "true".to_owned());
+    }
     let object = cluster.create(&cluster.experiments(), &object).await?;
     let uid = object.metadata.uid.context("an object of the API server has a UID")?;
     let (sender, receiver) = mpsc::channel(PENDING_EVENTS);

@@ -289,7 +289,11 @@ impl Handle for Supervised {
         answered(self.client.clone().scale(ChangeRequest { testnet }).await).map(drop)
     }
 
-    async fn run(&self, requested: &RequestedExperiment) -> Result<Updates<ExperimentEvent>> {
+    async fn run(
+        &self,
+        requested: &RequestedExperiment,
+        begins_with_testnet: bool,
+    ) -> Result<Updates<ExperimentEvent>> {
         self.wait_for_start().await?;
         let request = RunExperimentRequest {
             document: requested.document.clone(),
@@ -297,6 +301,7 @@ impl Handle for Supervised {
             name: requested.experiment.name.clone(),
             run: RUN.clone(),
             folder: requested.experiment.folder.clone().unwrap_or_default().display().to_string(),
+            begins_with_testnet,
         };
         updates(self.client.clone().run_experiment(request).await)
     }
