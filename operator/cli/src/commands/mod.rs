@@ -18,6 +18,7 @@ pub mod list;
 pub mod load;
 pub mod logs;
 pub mod page;
+mod patience;
 mod rebuilt;
 mod request;
 pub mod restart;

@@ -220,7 +220,7 @@ impl<'a> Run<'a> {
     }
 
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
-        let patience = self.options.timeout.unwrap_or_else(|| start::patience(self.target, testnet)).0;
+        let patience = start::patience(self.target, testnet, self.options.timeout);
         tokio::select! {
             state = start::wait_for_first_final(launched, patience, self.options.output == Output::Quiet) => {
                 let lasted = launched.since.elapsed().as_secs_f64();

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
 
-use super::up;
+use super::{patience::Patience, up};
 use crate::{
     cli::StartArgs,
     shutdown::Interrupt,
@@ -30,12 +30,12 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
         },
     };
     let launch = async |interrupt: &Interrupt| target.resume(&name, interrupt).await;
-    up::bring_up(target, launch, args.timeout, true).await
+    up::bring_up(target, launch, Patience::new(args.timeout, target.patience()), true).await
 }
 
 /// How long a new testnet may take until its first final block.
-pub fn patience(target: &dyn Target, testnet: &Testnet) -> units::Duration {
-    units::Duration(target.patience() + testnet.first_final())
+pub fn patience(target: &dyn Target, testnet: &Testnet, given: Option<units::Duration>) -> Patience {
+    Patience::new(given, target.patience() + testnet.first_final())
 }
 
 /// Names a rate of the links at which sessions take longer to open than nodes wait; empty for any other.
@@ -54,24 +54,25 @@ fn narrow_links(testnet: &Testnet) -> String {
 
 /// Waits until every node holds a final block, a new one where it had some already. Shows progress on
 /// standard error.
-pub async fn first_final(launched: &mut Launched, timeout: Duration) -> Result<State> {
-    wait_for_first_final(launched, timeout, false).await
+pub async fn first_final(launched: &mut Launched, patience: Patience) -> Result<State> {
+    wait_for_first_final(launched, patience, false).await
 }
 
 /// The same, and `is_quiet` shows no progress.
 pub async fn wait_for_first_final(
     launched: &mut Launched,
-    timeout: Duration,
+    patience: Patience,
     is_quiet: bool,
 ) -> Result<State> {
     let spinner = if is_quiet { ProgressBar::hidden() } else { spinner() };
-    let deadline = tokio::time::Instant::now() + timeout;
+    let began = tokio::time::Instant::now();
+    let mut deadline = patience.begin(began);
     let mut last = String::from("no state was received");
     let mut problem = String::new();
     let mut printed = String::new();
     let mut quiet_until = tokio::time::Instant::now();
     loop {
-        let next = tokio::time::timeout_at(deadline, launched.states.try_next()).await;
+        let next = tokio::time::timeout_at(deadline.at, launched.states.try_next()).await;
         let Ok(next) = next else {
             spinner.finish_and_clear();
             let why = if problem.is_empty() { problem } else { format!("{problem}\n") };
@@ -79,7 +80,7 @@ pub async fn wait_for_first_final(
             let testnet = launched.handle.current_spec().await.ok();
             bail!(
                 "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{}",
-                timeout.as_secs(),
+                (deadline.at - began).as_secs(),
                 testnet.as_ref().map(narrow_links).unwrap_or_default(),
                 launched.handle.diagnosis().await
             );
@@ -92,6 +93,7 @@ pub async fn wait_for_first_final(
             spinner.finish_and_clear();
             bail!("testnet `{}` cannot start: {}", state.name, state.problem);
         }
+        deadline.see(&state, tokio::time::Instant::now());
         problem.clone_from(&state.problem);
         if problem != printed && tokio::time::Instant::now() >= quiet_until {
             printed.clone_from(&problem);

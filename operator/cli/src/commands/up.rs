@@ -8,14 +8,13 @@ use netsplit_proto::control::Testnet as State;
 use netsplit_spec::Testnet;
 use netsplit_supervisor::options::Observe;
 
-use super::{agree, page, screen, start, status};
+use super::{agree, page, patience::Patience, screen, start, status};
 use crate::{
     cli::UpArgs,
     documents, output, overrides,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target, runs_already},
-    units,
 };
 
 /// How often a foreground testnet without a terminal prints a line.
@@ -49,8 +48,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let launch = async |interrupt: &Interrupt| {
         target.up(&testnet, !args.detach, args.fresh, args.observe, interrupt).await
     };
-    let timeout = args.timeout.unwrap_or_else(|| start::patience(target, &testnet));
-    bring_up(target, launch, Some(timeout), args.detach).await
+    bring_up(target, launch, start::patience(target, &testnet, args.timeout), args.detach).await
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.
@@ -67,7 +65,7 @@ async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testne
 pub async fn bring_up(
     target: &dyn Target,
     launch: impl AsyncFnOnce(&Interrupt) -> Result<Launched>,
-    timeout: Option<units::Duration>,
+    patience: Patience,
     detached: bool,
 ) -> Result<()> {
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
@@ -79,9 +77,8 @@ pub async fn bring_up(
             None => return Err(error),
         },
     };
-    let timeout = timeout.map_or(target.patience(), |given| given.0);
     let state = tokio::select! {
-        state = start::first_final(&mut launched, timeout) => state,
+        state = start::first_final(&mut launched, patience) => state,
         signal = interrupt.asked() => Err(Interrupted(signal).into()),
     };
     let state = match state {

@@ -25,7 +25,7 @@ use super::listeners;
 use crate::{
     chains,
     cli::ChainCheckArgs,
-    commands::start,
+    commands::{patience::Patience, start},
     documents,
     problem::{ChainFailed, Usage},
     shutdown::{Interrupt, Signal},
@@ -82,7 +82,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let noted = Arc::clone(&steps);
     let trace = Arc::new(move |step| note(&mut noted.lock().unwrap_or_else(PoisonError::into_inner), step));
     let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
-    let patience = args.timeout.unwrap_or_else(|| start::patience(target, &testnet)).0;
+    let patience = start::patience(target, &testnet, args.timeout);
 
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut launched = target.launch(&testnet, true, &interrupt).await?;
@@ -137,7 +137,7 @@ struct Trial<'a> {
     plan: TestnetPlan,
     chain: Declared,
     declaration: Arc<Declaration>,
-    patience: Duration,
+    patience: Patience,
     found: Findings,
 }
 
@@ -300,8 +300,8 @@ impl Trial<'_> {
         let first = async |client: &Arc<dyn ChainClient>| -> Result<Vec<BlockSeen>, ClientError> {
             client.blocks(query).await?.take(BLOCKS).try_collect().await
         };
-        let Ok(read) = timeout(self.patience, join_all(clients.iter().map(first))).await else {
-            let seconds = self.patience.as_secs();
+        let Ok(read) = timeout(self.patience.limit, join_all(clients.iter().map(first))).await else {
+            let seconds = self.patience.limit.as_secs();
             self.found.problems.push(format!(
                 "{}: not every node has {BLOCKS} final blocks after {seconds} s; a chain that makes blocks on demand needs `produce`",
                 self.declaration.place_of("height")
@@ -347,11 +347,11 @@ impl Trial<'_> {
             }
             Ok(())
         };
-        match timeout(self.patience, arrives).await {
+        match timeout(self.patience.limit, arrives).await {
             Ok(ended) => ended,
             Err(_) => bail!(
                 "its value is in `block.transactions` of no final block after {} s",
-                self.patience.as_secs()
+                self.patience.limit.as_secs()
             ),
         }
     }

@@ -1,0 +1,81 @@
+//! How long a command waits for a testnet's first final block.
+
+use std::time::Duration;
+
+use netsplit_plan::experiment::limits::MAX_UNFINAL_BLOCKS;
+use netsplit_proto::control::Testnet as State;
+use tokio::time::Instant;
+
+use crate::units;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    pub limit: Duration,
+    /// The limit counts from the last new head, because a chain with epochs finalizes its first block only after
+    /// many others. A limit that the user has set counts from the start.
+    follows_head: bool,
+}
+
+impl Patience {
+    pub fn new(given: Option<units::Duration>, default: Duration) -> Self {
+        Self { limit: given.map_or(default, |given| given.0), follows_head: given.is_none() }
+    }
+
+    pub fn begin(self, now: Instant) -> Deadline {
+        Deadline { patience: self, at: now + self.limit, head: 0 }
+    }
+}
+
+#[derive(Debug)]
+pub struct Deadline {
+    patience: Patience,
+    pub at: Instant,
+    /// The highest head so far.
+    head: u64,
+}
+
+impl Deadline {
+    /// Moves the deadline while the head advances and no node has a new final block yet.
+    pub fn see(&mut self, state: &State, now: Instant) {
+        let head = state.nodes.iter().map(|node| node.height).max().unwrap_or(0);
+        let awaits_first_step = state.nodes.iter().all(|node| node.final_height <= state.resumed_height);
+        // Further ahead, finality is stuck and not just waiting for the end of an epoch.
+        let is_in_reach = head.saturating_sub(state.resumed_height) <= MAX_UNFINAL_BLOCKS;
+        // The first height that nodes report is no advance.
+        let has_advanced = self.head > 0 && head > self.head;
+        if self.patience.follows_head && has_advanced && awaits_first_step && is_in_reach {
+            self.at = now + self.patience.limit;
+        }
+        self.head = self.head.max(head);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_proto::control::Node;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_mins(1);
+
+    /// The deadline in seconds, after one state a second with these heads and final heights of one node.
+    fn deadline(given: Option<Duration>, heights: &[(u64, u64)]) -> u64 {
+        let start = Instant::now();
+        let mut deadline = Patience::new(given.map(units::Duration), LIMIT).begin(start);
+        for (second, &(height, final_height)) in (1..).zip(heights) {
+            let nodes = vec![Node { height, final_height, ..Node::default() }, Node::default()];
+            deadline.see(&State { nodes, ..State::default() }, start + Duration::from_secs(second));
+        }
+        (deadline.at - start).as_secs()
+    }
+
+    #[test]
+    fn the_default_limit_counts_from_the_last_new_head_before_the_first_final_block() {
+        let advancing = [(1, 0), (2, 0), (3, 0), (3, 0)];
+        assert_eq!(deadline(None, &advancing), 63);
+        assert_eq!(deadline(Some(LIMIT), &advancing), 60);
+        assert_eq!(deadline(None, &[(1, 0), (1, 0)]), 60);
+        assert_eq!(deadline(None, &[(1, 0), (2, 1), (3, 2)]), 60, "only the other node is behind");
+        assert_eq!(deadline(None, &[(1, 0), (MAX_UNFINAL_BLOCKS + 1, 0)]), 60);
+    }
+}
