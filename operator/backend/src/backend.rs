@@ -252,7 +252,7 @@ pub type SettingsSeen = BTreeMap<String, SettingSeen>;
 /// The settings that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettingSeen {
-    /// The node's answer without times. The setting is filled in for nodes of older releases.
+    /// The node's answer, without the time that its lease has left. The setting is filled in for nodes of older releases.
     pub node: NodeReport,
     /// The node lost the given setting: the lease was not renewed, or another program changed it. It is not
     /// set again until the desired setting changes, and stays reported until a new setting follows the default one.
@@ -264,7 +264,7 @@ impl SettingSeen {
         let offset_ms = node.offset_ms;
         let setting = node.setting.unwrap_or(Setting { offset_ms, ..Setting::default() });
         let setting = Some(Setting { lease_ms: 0, ..setting });
-        Self { node: NodeReport { time_ms: 0, lease_left_ms: 0, setting, ..node }, strayed }
+        Self { node: NodeReport { lease_left_ms: 0, setting, ..node }, strayed }
     }
 
     pub fn setting(&self) -> Setting {

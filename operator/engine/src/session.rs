@@ -289,7 +289,8 @@ impl Session {
     }
 
     /// To be called before a user's restart of a node, so that no experiment takes its exit for a crash.
-    pub fn expect_restart(&self, node: &str) {
+    pub async fn expect_restart(&self, node: &str) {
+        self.faults.confirm_settings(&[node.to_owned()]).await;
         let mut restarts = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
         *restarts.entry(node.to_owned()).or_default() += 1;
     }

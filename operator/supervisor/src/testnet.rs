@@ -272,7 +272,7 @@ impl Testnet {
 
     /// Ends a node if it runs, in order or as a crash would, and starts it again.
     pub async fn restart(&self, node: &str, kill: bool) -> Result<()> {
-        self.session().expect_restart(node);
+        self.session().expect_restart(node).await;
         let backend = &self.session().backend;
         if kill {
             let nodes = backend.nodes().await?;

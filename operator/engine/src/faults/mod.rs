@@ -6,6 +6,7 @@
 
 mod adopt;
 mod by_hand;
+mod confirmation;
 mod ends;
 mod evidence;
 mod fault;
@@ -15,6 +16,7 @@ mod settings;
 mod shape;
 mod shutdowns;
 mod upgrades;
+mod upkeep;
 
 use std::{
     collections::BTreeMap,
@@ -25,8 +27,8 @@ use std::{
 pub use adopt::Adopted;
 use anyhow::{Result, bail};
 pub use fault::Fault;
-use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence, Observed};
-use netsplit_observe::{NodeView, Observer};
+use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence};
+use netsplit_observe::Observer;
 use netsplit_plan::{CutFault, Effect, LinkFault, experiment::FaultObserved};
 pub use shape::Shape;
 use tokio::{
@@ -34,7 +36,6 @@ use tokio::{
     time::Instant,
 };
 
-use self::{evidence::take_cuts, nodes::take_nodes};
 use crate::{
     links::{LinkBook, LinksNow, Review, SeenLink},
     unix_ms,
@@ -42,13 +43,6 @@ use crate::{
 
 /// Renewals per lease.
 const RENEWALS: u32 = 5;
-/// How often due faults are healed and evidence is read, while there are faults.
-const TICK: Duration = Duration::from_millis(100);
-/// How often links are measured while there are no faults.
-const CALM_TICK: Duration = Duration::from_secs(1);
-/// After links were measured, the pause is this many times as long as that took, up to [`CALM_TICK`]: very
-/// many links take a while.
-const MEASURE_REST: u32 = 9;
 /// Healed faults that are kept, at most. An experiment has fewer.
 const MAX_HEALED: usize = 128;
 /// Active faults, at most.
@@ -74,6 +68,8 @@ struct Entries {
     shaped: bool,
     /// The settings given to nodes, until the nodes report that they are unset.
     given: BTreeMap<String, settings::Given>,
+    /// By node, why it did not confirm its setting before a hold. The next observation holds that against its faults.
+    losses: BTreeMap<String, String>,
     /// The newest measurements of links.
     links: LinksEvidence,
     links_at: Option<Instant>,
@@ -158,12 +154,13 @@ impl FaultTable {
 
     /// Applies a fault by hand. Returns its id once it is in force.
     pub async fn add(&self, shape: Shape, lasts: Option<Duration>) -> Result<String> {
+        let effect = Effect::of(&shape.kind(), None);
+        self.confirm_settings(held_by(&effect)).await;
         let mut entries = self.entries.lock().await;
         if let Some(same) = entries.active.iter().find(|fault| fault.shape.as_ref() == Some(&shape)) {
             bail!("this fault is active already ({}): heal it first", same.id);
         }
         entries.next += 1;
-        let effect = Effect::of(&shape.kind(), None);
         let fault = Fault {
             description: shape.to_string(),
             shape: Some(shape),
@@ -176,6 +173,8 @@ impl FaultTable {
 
     /// Applies faults of an experiment, in one change. Safe to repeat.
     pub async fn ensure(&self, owner: &str, mut wanted: Vec<Wanted>) -> Result<()> {
+        let held: Vec<String> = wanted.iter().flat_map(|wanted| held_by(&wanted.effect)).cloned().collect();
+        self.confirm_settings(&held).await;
         let mut entries = self.entries.lock().await;
         let known = || entries.active.iter().chain(&entries.healed).filter(|fault| fault.owner == owner);
         wanted.retain(|wanted| !known().any(|fault| fault.name == wanted.name));
@@ -335,116 +334,6 @@ impl FaultTable {
         self.publish(&entries);
     }
 
-    /// Heals due faults, renews leases and reads evidence for as long as the testnet runs.
-    pub async fn keep(self: Arc<Self>) {
-        let Some(observer) = self.observer.get().cloned() else { return };
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut renewed = Instant::now();
-        let mut measure_from = Instant::now();
-        let mut was_measured = true;
-        loop {
-            tick.tick().await;
-            let (active, shaped, generation) = {
-                let mut entries = self.entries.lock().await;
-                let is_calm = entries.active.is_empty()
-                    && entries.healed.iter().all(Fault::is_open)
-                    && entries.given.is_empty();
-                let is_due = || entries.links_at.is_none_or(|at| at.elapsed() >= CALM_TICK);
-                if is_calm && !(entries.shaped && is_due()) {
-                    continue;
-                }
-                self.heal_due(&mut entries).await;
-                let grown: Vec<bool> = entries.active.iter_mut().map(|fault| fault.grow(unix_ms())).collect();
-                if grown.contains(&true)
-                    && let Err(error) = self.apply_all(&mut entries).await
-                {
-                    tracing::error!(%error, "cannot apply the next step of a ramp");
-                }
-                (!entries.active.is_empty(), entries.shaped, entries.generation)
-            };
-            // The lock is free during these calls, since the backend may be slow.
-            if active && renewed.elapsed() >= self.lease / RENEWALS {
-                renewed = Instant::now();
-                if let Err(error) = self.backend.renew().await {
-                    tracing::error!(%error, "cannot renew the leases");
-                }
-            }
-            if self.has_only_faults_of_links().await {
-                self.take(self.backend.observe_cuts().await, generation, &[]).await;
-            } else {
-                self.take(self.backend.observe().await, generation, &observer.nodes()).await;
-            }
-            let started = Instant::now();
-            if shaped && started >= measure_from {
-                let measured = self.backend.links().await;
-                // Once: a machine that is lost stays so for minutes.
-                if let (true, Err(error)) = (was_measured, &measured) {
-                    tracing::warn!(%error, "cannot measure the links");
-                }
-                was_measured = measured.is_ok();
-                match measured {
-                    Ok(seen) => {
-                        let mut entries = self.entries.lock().await;
-                        self.heal_due(&mut entries).await;
-                        if entries.generation == generation {
-                            self.take_measures(&mut entries, seen).await;
-                        }
-                    }
-                    Err(error) => self.cannot_measure(&error),
-                }
-                measure_from = Instant::now() + rest_after(started.elapsed());
-            }
-        }
-    }
-
-    async fn has_only_faults_of_links(&self) -> bool {
-        let entries = self.entries.lock().await;
-        let is_of_links = |fault: &Fault| fault.effect.cut().is_some() || fault.effect.link().is_some();
-        entries.given.is_empty() && entries.active.iter().chain(&entries.healed).all(is_of_links)
-    }
-
-    /// To be called before evidence is judged, too: a fault that has ended by itself at its time is not violated.
-    async fn heal_due(&self, entries: &mut Entries) {
-        let now = Instant::now();
-        let is_due = |fault: &Fault| fault.applied_at_ms.and(fault.until).is_some_and(|(at, _)| at <= now);
-        if let Err(error) = self.remove(entries, is_due).await {
-            tracing::error!(%error, "cannot heal a fault that is due; it expires with its lease");
-        }
-    }
-
-    /// Judges the faults by an observation. `generation` was in force when it began: after a change, what it
-    /// says about nodes is outdated.
-    async fn take(&self, observed: Observed, generation: u64, views: &[NodeView]) {
-        let Observed { cuts, nodes, settings } = observed;
-        let mut entries = self.entries.lock().await;
-        self.heal_due(&mut entries).await;
-        let mut expired = match cuts {
-            Ok(all) => take_cuts(&mut entries, all),
-            Err(error) => {
-                tracing::warn!(%error, "cannot observe the cuts");
-                Vec::new()
-            }
-        };
-        match (nodes, settings) {
-            (Ok(nodes), Ok(settings)) if entries.generation == generation => {
-                expired.extend(take_nodes(&mut entries, &nodes, views));
-                self.begin_after_shutdowns(&mut entries, &nodes, views).await;
-                expired.extend(self.take_settings(&mut entries, &settings, &nodes, views));
-                self.settle_settings(&mut entries).await;
-            }
-            (Err(error), _) | (_, Err(error)) => tracing::warn!(%error, "cannot observe the nodes"),
-            (Ok(_), Ok(_)) => {}
-        }
-        // An expired fault is dropped: the next change would apply it again unnoticed.
-        if !expired.is_empty()
-            && let Err(error) = self.remove(&mut entries, |fault| expired.contains(&fault.id)).await
-        {
-            tracing::error!(%error, "cannot drop an expired fault");
-        }
-        self.publish(&entries);
-    }
-
     /// Applies the whole desired state.
     async fn apply_all(&self, entries: &mut Entries) -> Result<()> {
         entries.generation += 1;
@@ -489,9 +378,9 @@ impl FaultTable {
     }
 }
 
-/// The pause after measurements that `took` so long. Bounded, since this process may have been stopped.
-fn rest_after(took: Duration) -> Duration {
-    took.saturating_mul(MEASURE_REST).min(CALM_TICK)
+/// The nodes that an effect pauses or ends, as a whole or in part.
+fn held_by(effect: &Effect<String>) -> &[String] {
+    effect.process().map_or(&[], |held| &held.nodes)
 }
 
 fn cuts(faults: &[Fault]) -> impl Iterator<Item = (&Fault, &CutFault<String>)> {

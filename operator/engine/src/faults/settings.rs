@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{
-    CutState, Hold, NodeState, NodeStatus, Proof, Setting, SettingSeen, Settings, SettingsSeen,
+    CutState, NodeState, NodeStatus, Proof, Setting, SettingSeen, Settings, SettingsSeen,
 };
 use netsplit_observe::NodeView;
 use netsplit_plan::{ClockFault, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
@@ -19,24 +19,6 @@ use tokio::time::Instant;
 use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence};
 use crate::unix_ms;
 
-/// A silence on the admin socket that is shorter than this may be the time that netsplit needs to connect again after
-/// a pause, or to learn that a node has ended.
-const BRIEF_SILENCE: Duration = Duration::from_millis(500);
-
-/// Whether the current process of a node reports its setting.
-#[derive(Clone, Copy, Debug)]
-enum Contact {
-    /// No process runs, or the new one has not reported yet.
-    Awaited,
-    Reporting,
-    /// The process has reported before, runs, and does not answer. The times are those of the first and the latest
-    /// observation that showed this.
-    Silent {
-        first: Instant,
-        latest: Instant,
-    },
-}
-
 /// The newest setting given to a node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
@@ -44,50 +26,29 @@ pub(super) struct Given {
     at_ms: u64,
     /// When the node last reported, or was not running.
     read_at: Instant,
-    contact: Contact,
+    /// Whether the current process has reported. One that is still starting has no setting that it could lose.
+    pub has_reported: bool,
 }
 
 impl Given {
     fn now(setting: Setting) -> Self {
-        Self { setting, at_ms: unix_ms(), read_at: Instant::now(), contact: Contact::Awaited }
+        Self { setting, at_ms: unix_ms(), read_at: Instant::now(), has_reported: false }
     }
 
     fn is_set(&self) -> bool {
         self.setting != Setting::default()
     }
 
-    /// Records one observation of the node. If a fault has paused or ended its process during a silence, returns how
-    /// long that had lasted: only the next answer of a running process shows that it kept its setting meanwhile.
-    ///
-    /// Before any other exit, such as that of a deleted pod, the silence is just the node's shutdown.
-    fn interrupted_silence(
-        &mut self,
-        reports: bool,
-        status: Option<&NodeStatus>,
-        now: Instant,
-    ) -> Option<Duration> {
-        let before = self.contact;
-        let held = status.and_then(|status| status.held);
-        let is_up = status.is_some_and(is_up);
-        self.contact = match before {
-            _ if reports && is_up => Contact::Reporting,
-            Contact::Awaited => Contact::Awaited,
-            Contact::Reporting if is_up => Contact::Silent { first: now, latest: now },
-            Contact::Silent { first, .. } if is_up => Contact::Silent { first, latest: now },
-            _ if held == Some(Hold::Paused) => Contact::Reporting,
-            _ => Contact::Awaited,
-        };
-        match before {
-            Contact::Silent { first, latest } if !reports && held.is_some() => {
-                Some(latest - first).filter(|lasted| *lasted >= BRIEF_SILENCE)
-            }
-            _ => None,
-        }
+    /// A sentence about a node whose report has [strayed](SettingSeen::strayed).
+    pub fn describe_loss(&self, node: &str, seen: &SettingSeen) -> String {
+        let what = difference(node, seen.setting(), self.setting);
+        let what = what.unwrap_or_else(|| format!("{node} lost its setting for a time"));
+        format!("{what}: its lease ended before it was renewed, or another program changed it")
     }
 }
 
 /// Whether the node runs, and no fault holds it.
-fn is_up(status: &NodeStatus) -> bool {
+pub(super) fn is_up(status: &NodeStatus) -> bool {
     status.held.is_none() && status.state == NodeState::Running
 }
 
@@ -140,7 +101,7 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
         let setting = settings.get(&node).copied().unwrap_or_default();
         let given = entries.given.entry(node).or_insert_with(|| Given::now(setting));
         if given.setting != setting {
-            *given = Given { contact: given.contact, ..Given::now(setting) };
+            *given = Given { has_reported: given.has_reported, ..Given::now(setting) };
         }
     }
 }
@@ -171,10 +132,9 @@ impl FaultTable {
             return Vec::new();
         }
         let seen = Seen { read, nodes, views };
-        let lost = seen.strays(&mut entries.given, self.lease, Instant::now());
-        let loss = |fault: &Fault| {
-            lost.iter().find(|(node, _)| fault.nodes().contains(node)).map(|(_, what)| what.clone())
-        };
+        let mut lost = std::mem::take(&mut entries.losses);
+        lost.extend(seen.strays(&mut entries.given, self.lease, Instant::now()));
+        let loss = |fault: &Fault| fault.nodes().iter().find_map(|node| lost.get(node)).cloned();
         let mut expired = Vec::new();
         for fault in &mut entries.active {
             let Some((proof, measured)) = seen.judge(&fault.effect, &entries.given) else { continue };
@@ -239,25 +199,11 @@ impl Seen<'_> {
     ) -> Vec<(String, String)> {
         let mut lost = Vec::new();
         for (node, given) in all.iter_mut() {
-            let reports = self.read.contains_key(node);
-            if let Some(silent) = given.interrupted_silence(reports, self.status(node), now) {
-                let silent = silent.as_secs_f64();
-                let what = format!(
-                    "{node} had not reported its setting for {silent:.1} s when another fault paused or ended \
-                     it, so nothing shows that it still had it"
-                );
-                lost.push((node.clone(), what));
-            }
+            let runs = self.status(node).is_some_and(|status| status.state == NodeState::Running);
+            given.has_reported = runs && (given.has_reported || self.read.contains_key(node));
             let silent = now - given.read_at;
             match self.read.get(node) {
-                Some(seen) if seen.strayed => {
-                    let what = difference(node, seen.setting(), given.setting);
-                    let what = what.unwrap_or_else(|| format!("{node} lost its setting for a time"));
-                    let what = format!(
-                        "{what}: its lease ended before it was renewed, or another program changed it"
-                    );
-                    lost.push((node.clone(), what));
-                }
+                Some(seen) if seen.strayed => lost.push((node.clone(), given.describe_loss(node, seen))),
                 None if self.status(node).is_some_and(is_up) => {
                     // The process that renews the lease may be gone as well.
                     if given.is_set() && silent >= lease * (RENEWALS - 1) / RENEWALS {

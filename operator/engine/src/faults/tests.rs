@@ -5,7 +5,7 @@ use std::sync::Mutex as SyncMutex;
 use async_trait::async_trait;
 use netsplit_backend::{
     BackendError, Counters, ExecExit, ExecStdio, LinkEvidence, LinkRequest, LinksRequest, NodeArtifacts,
-    NodePlace, NodeSignal, NodeStatus, NodeStream,
+    NodePlace, NodeSignal, NodeStatus, NodeStream, Observed,
 };
 use netsplit_spec::Document;
 
@@ -149,10 +149,4 @@ async fn wrongly_applied_links_are_found_by_measuring() {
     let (base, fault) = measured(|link| std::mem::swap(&mut link.from, &mut link.to)).await;
     assert_eq!(base.as_deref(), Some("packets from v-1 to v-0 take 30.00 ms, not 70.00 ms"));
     assert_eq!(fault, "applying: the link from v-0 to v-2 is not measured");
-}
-
-#[test]
-fn the_pause_between_measurements_is_at_most_a_calm_tick() {
-    assert_eq!(rest_after(Duration::from_millis(20)), Duration::from_millis(180));
-    assert_eq!(rest_after(Duration::from_secs(18)), CALM_TICK);
 }

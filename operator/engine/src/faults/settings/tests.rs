@@ -1,4 +1,4 @@
-use netsplit_backend::NodeReport;
+use netsplit_backend::{Hold, NodeReport};
 use netsplit_observe::ToldTime;
 use netsplit_plan::DiskFault;
 use netsplit_spec::FaultKind;
@@ -42,10 +42,9 @@ fn report(offset_ms: i64, strayed: bool) -> SettingSeen {
 }
 
 fn judge(read: &SettingsSeen, status: &NodeStatus, view: &NodeView) -> Result<String, String> {
-    let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
     let effect = Effect::Clock(ClockFault { nodes: vec!["a-0".to_owned()], offset: Offset::millis(2_000) });
     let all = BTreeMap::from([("a-0".to_owned(), given())]);
-    let seen = Seen { read, nodes, views };
+    let seen = Seen { read, nodes: std::slice::from_ref(status), views: std::slice::from_ref(view) };
     match seen.judge(&effect, &all).unwrap() {
         (Proof::Proven, words) => Ok(words),
         (Proof::Unproven(what) | Proof::Violated(what), _) => Err(what),
@@ -114,32 +113,17 @@ fn a_setting_that_strayed_or_is_not_reported_is_lost() {
 }
 
 #[test]
-fn a_setting_is_lost_if_a_fault_holds_its_node_during_a_silence() {
-    // One letter for each observation, 100 ms apart: the node reports, is silent, is paused, is killed, or has exited.
-    let is_lost = |observations: &str| {
-        let mut all = BTreeMap::from([("a-0".to_owned(), given())]);
-        let mut now = Instant::now();
-        observations.chars().any(|letter| {
-            now += Duration::from_millis(100);
-            let read = if letter == 'r' { reading(2_000) } else { SettingsSeen::new() };
-            let held = match letter {
-                'p' => Some(Hold::Paused),
-                'k' => Some(Hold::Killed),
-                _ => None,
-            };
-            let exited = NodeState::Exited { code: Some(0), signal: None };
-            let state = if letter == 'e' { exited } else { NodeState::Running };
-            let seen = Seen { read: &read, nodes: &[NodeStatus { state, held, ..status() }], views: &[] };
-            !seen.strays(&mut all, Duration::from_secs(15), now).is_empty()
-        })
+fn a_process_has_reported_until_it_ends() {
+    let mut all = BTreeMap::from([("a-0".to_owned(), given())]);
+    let mut has_reported = |read: SettingsSeen, state: NodeState| {
+        let seen = Seen { read: &read, nodes: &[NodeStatus { state, ..status() }], views: &[] };
+        assert_eq!(seen.strays(&mut all, Duration::from_secs(15), Instant::now()), []);
+        all["a-0"].has_reported
     };
-    assert!(is_lost("rssssssk"));
-    assert!(is_lost("rssssssp"));
-    assert!(is_lost("rppssssssk"), "it did not answer after its pause");
-    assert!(!is_lost("rssssssrk"), "it has confirmed its setting since");
-    assert!(!is_lost("rppppppppssk"), "a pause explains a silence");
-    assert!(!is_lost("rsssssse"), "it was shutting down");
-    assert!(!is_lost("rkssssssssk"), "the new process was still starting");
+    assert!(has_reported(reading(2_000), NodeState::Running));
+    assert!(has_reported(SettingsSeen::new(), NodeState::Running), "it is only silent");
+    assert!(!has_reported(reading(2_000), NodeState::Exited { code: Some(0), signal: None }));
+    assert!(!has_reported(SettingsSeen::new(), NodeState::Running), "the next one is starting");
 }
 
 #[test]
