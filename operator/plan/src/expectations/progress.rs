@@ -52,7 +52,7 @@ impl Progress {
     /// The pause that has not ended.
     fn open_pause(record: &Record<'_>) -> Pause {
         let since =
-            |at_ms: Option<u64>| Span::new(at_ms.unwrap_or_default().max(record.zero_ms), record.now_ms);
+            |at_ms: Option<u64>| Span::new(at_ms.unwrap_or_default().max(record.started_ms), record.now_ms);
         Pause {
             most: since(record.nodes.advanced_earliest_ms()),
             least_ms: since(record.nodes.advanced_at_ms).lasts_ms(),

@@ -55,22 +55,24 @@ impl State {
                 continue;
             }
             self.nodes.height = block.height;
-            let earliest_before_ms = self.nodes.advanced_earliest_ms().max(self.zero_ms);
-            let before_ms = self.nodes.advanced_at_ms.max(self.zero_ms);
+            // The run's zero moves with a long baseline, and must not shorten a pause that began in it.
+            let earliest_before_ms = self.nodes.advanced_earliest_ms().unwrap_or(0).max(self.started_ms);
+            let before_ms = self.nodes.advanced_at_ms.unwrap_or(0).max(self.started_ms);
             // Nodes may report blocks out of order; the time of the last one must not decrease.
             let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
-            let earliest_ms = block.earliest_ms.max(earliest_before_ms.unwrap_or(0));
+            let earliest_ms = block.earliest_ms.max(earliest_before_ms);
             self.nodes.advanced_at_ms = Some(at_ms);
             self.nodes.advanced_earliest_ms = Some(earliest_ms).filter(|earliest_ms| *earliest_ms < at_ms);
             // Until the baseline, streams may still deliver the chain's history.
             if self.phase != Phase::Pending {
                 let calm_since_ms = self.calm_since_ms();
-                self.pace.see_block(block, self.block_time_ms, before_ms.unwrap_or(at_ms), calm_since_ms);
+                let watched_since_ms = before_ms.max(self.zero_ms.unwrap_or(0));
+                self.pace.see_block(block, self.block_time_ms, watched_since_ms, calm_since_ms);
             }
             if matches!(self.phase, Phase::Running | Phase::Recovering) {
                 let pause = Pause {
-                    most: Span::new(earliest_before_ms.unwrap_or(at_ms), at_ms),
-                    least_ms: earliest_ms.saturating_sub(before_ms.unwrap_or(at_ms)),
+                    most: Span::new(earliest_before_ms, at_ms),
+                    least_ms: earliest_ms.saturating_sub(before_ms),
                 };
                 self.expect.iter_mut().for_each(|judge| judge.advanced(pause));
             }
