@@ -46,7 +46,7 @@ pub(super) struct Troubles {
 impl State {
     /// The limit of `abort` that the chain has exceeded since the baseline.
     pub(super) fn exceeded_abort(&self, now_ms: u64) -> Option<Problem> {
-        let abort = self.abort.filter(|_| matches!(self.phase, Phase::Running | Phase::Recovering))?;
+        let abort = self.abort.filter(|_| self.phase.is_after_baseline())?;
         let limit_ms = abort.silent?.as_millis() as u64;
         let last_ms = self.nodes.advanced_at_ms.max(self.zero_ms)?;
         let silent_ms = now_ms.saturating_sub(last_ms);

@@ -69,7 +69,7 @@ impl State {
                 let watched_since_ms = before_ms.max(self.zero_ms.unwrap_or(0));
                 self.pace.see_block(block, self.block_time_ms, watched_since_ms, calm_since_ms);
             }
-            if matches!(self.phase, Phase::Running | Phase::Recovering) {
+            if self.phase.is_after_baseline() {
                 let pause = Pause {
                     most: Span::new(earliest_before_ms, at_ms),
                     least_ms: earliest_ms.saturating_sub(before_ms),

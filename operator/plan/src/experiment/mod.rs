@@ -409,16 +409,10 @@ impl State {
         self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
-        if matches!(self.phase, Phase::Running | Phase::Recovering) {
+        if self.phase.is_after_baseline() {
             let top = if self.finality.depth > 0 { observed.branches.top } else { highest_head(observed) };
             self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
-            let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(log.now_ms));
-            if let Some(load) = observed.load.as_ref().filter(|_| self.closing.began_ms.is_none()) {
-                let affected = self.record(log.now_ms, false).affected();
-                self.load.see_send_errors(log.now_ms, load, &self.nodes, &affected);
-            }
-            self.load.see_silence(silent_ms, observed.load.as_ref(), self.closing.began_ms.is_some());
-            self.load.see(log.now_ms, observed.load.as_ref(), self.closing.began_ms);
+            self.see_load(log.now_ms, observed);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
             self.see_watches(log, observed, watched_ms);
         }
@@ -427,9 +421,12 @@ impl State {
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
         self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
-            let was_pending = self.phase == Phase::Pending;
+            let phase_before = self.phase;
             self.move_on(log, height_before, observed);
-            if was_pending && self.phase != Phase::Pending && !self.is_plain() {
+            if !phase_before.is_after_baseline() && self.phase.is_after_baseline() {
+                self.see_load(log.now_ms, observed);
+            }
+            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.is_plain() {
                 for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
                     log.note(TimelineKind::Note, earlier);
                 }
@@ -443,6 +440,18 @@ impl State {
             fault.act(log);
         }
         self.finish(log, watched_ms)
+    }
+
+    /// To be called at each step from the one that ends the baseline.
+    fn see_load(&mut self, now_ms: u64, observed: &Observed) {
+        let is_closing = self.closing.began_ms.is_some();
+        if let Some(load) = observed.load.as_ref().filter(|_| !is_closing) {
+            let affected = self.record(now_ms, false).affected();
+            self.load.see_send_errors(now_ms, load, &self.nodes, &affected);
+        }
+        let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(now_ms));
+        self.load.see_silence(silent_ms, observed.load.as_ref(), is_closing);
+        self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
     }
 
     /// Whether a plain fault that was proven concerns a node that does not answer now. It also holds in a new

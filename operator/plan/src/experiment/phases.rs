@@ -29,7 +29,7 @@ impl State {
         if self.phase == Phase::Baseline {
             self.baseline(log, observed);
         }
-        if matches!(self.phase, Phase::Running | Phase::Recovering)
+        if self.phase.is_after_baseline()
             && let Some(zero_ms) = self.zero_ms
         {
             self.see_heights_of_faults(log, zero_ms, could_begin_faults.then_some(height_before));

@@ -3,7 +3,7 @@
 //! A miss fails the run unless the faults, the links or the machine may have been unsound when it happened.
 
 use super::{
-    Outcome, Phase, State,
+    Outcome, State,
     ending::End,
     faults::FaultState,
     limits::UNNOTICED_MS,
@@ -39,7 +39,7 @@ impl State {
     /// The end of a run that has failed before these problems. A miss that they may have caused becomes Invalid.
     pub(super) fn earlier_failure(&mut self, now_ms: u64, problems: &[Problem]) -> Option<End> {
         let unsound = self.first_unsound(now_ms, problems);
-        let has_begun = matches!(self.phase, Phase::Running | Phase::Recovering);
+        let has_begun = self.phase.is_after_baseline();
         if has_begun && !self.record(now_ms, false).catches_up() {
             let sound_until_ms = unsound.as_ref().map_or(now_ms, |unsound| unsound.since_ms);
             self.with_judges(now_ms, false, |judge, record| judge.fail_if_missed_by(record, sound_until_ms));

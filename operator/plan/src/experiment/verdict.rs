@@ -27,6 +27,11 @@ pub enum Phase {
 }
 
 impl Phase {
+    /// Whether the baseline is over, and the run is not.
+    pub(super) fn is_after_baseline(self) -> bool {
+        matches!(self, Self::Running | Self::Recovering)
+    }
+
     pub fn is_final(self) -> bool {
         matches!(self, Self::Passed | Self::Failed | Self::Invalid | Self::Aborted)
     }

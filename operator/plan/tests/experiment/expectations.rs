@@ -283,7 +283,7 @@ fn throughput_blames_the_chain_only_for_what_it_was_offered() {
         });
         said(world, "throughput: {atLeast: 20/s}")
     };
-    assert_eq!(with(100, 100), "Passed met: 20.0/s: 142 transfers finalized in 7.10s");
+    assert_eq!(with(100, 100), "Passed met: 20.0/s: 144 transfers finalized in 7.20s");
     assert!(with(100, 95).starts_with("Failed ThroughputTooLow: 19.0/s"));
     assert!(with(50, 47).starts_with("Invalid LoadNotSent: netsplit could send only 10.0/s; 9."));
     assert!(with(50, 43).starts_with("Failed ThroughputTooLow"));
@@ -303,7 +303,7 @@ fn latency_says_what_it_could_not_measure() {
     let unsent = loaded(|_, due, load| (load.not_sent, load.committed) = (due, 0));
     assert_eq!(said(unsent, LATENCY), "Invalid LoadNotSent: netsplit could send no transfer");
     let failing = loaded(|_, due, load| (load.failed, load.committed) = (due, 0));
-    let none = "Failed NoTransferFinalized: no transfer was finalized; 142 more failed in their blocks";
+    let none = "Failed NoTransferFinalized: no transfer was finalized; 144 more failed in their blocks";
     assert_eq!(said(failing, LATENCY), none);
     let ended = edited(|now, observed| observed.load = (now < 8_000).then(LoadObserved::default));
     assert!(said(ended, LATENCY).starts_with("Invalid LoadReplaced"));
@@ -314,7 +314,7 @@ fn latency_says_what_it_could_not_measure() {
     );
     let backlog = loaded(|_, due, load| load.held_back = due / 2);
     assert!(
-        said(backlog, LATENCY).ends_with("but 71 more were not sent, behind a backlog or during a stall")
+        said(backlog, LATENCY).ends_with("but 72 more were not sent, behind a backlog or during a stall")
     );
 }
 
