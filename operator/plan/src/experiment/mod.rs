@@ -29,6 +29,7 @@
 //! flight.
 
 mod acceptance;
+mod advance;
 mod affected;
 pub(crate) mod agreement;
 mod checked;
@@ -84,20 +85,17 @@ use crate::faults::{Effect, PlannedFault};
 use acceptance::Acceptance;
 use agreement::Agreement;
 use closing::Closing;
-use ending::{Ending, Troubles};
+use ending::Ending;
 use falls::Falls;
-use finality::highest_head;
-use gaps::{Gap, Gaps};
+use gaps::Gaps;
 use laggards::Laggards;
 use late_links::LateLinks;
-use limits::{PROOF_MS, STEP_GAP_MS};
 use load::LoadSeen;
-use log::{Log, Timeline, seconds};
-use nodes::{Books, Hold, NodeState, Nodes};
+use log::{Log, Timeline};
+use nodes::Nodes;
 use others::Others;
 use pace::Pace;
 use pressure::Pressure;
-use span::Span;
 use validity::Validity;
 
 /// The state of a run. Opaque: persist it (serde), hand it back.
@@ -357,177 +355,6 @@ impl State {
     /// Without expectations a run waits for no node and says nothing about the chain.
     fn is_plain(&self) -> bool {
         self.expect.is_empty()
-    }
-
-    fn advance(&mut self, log: &mut Log, observed: &Observed) -> Option<Verdict> {
-        for text in std::mem::take(&mut self.notes) {
-            log.note(TimelineKind::Note, text);
-        }
-        self.see_host(log, observed);
-        let watched_ms = log.now_ms.saturating_sub(self.last_step_ms).min(STEP_GAP_MS);
-        let mut invalid = Vec::new();
-        // As of the step before: the step that shows a node running again also shows the restart by its
-        // fault.
-        let hold = |node| Hold {
-            is_held: self.faults.iter().any(|fault| fault.holds(node)),
-            is_ended: self.faults.iter().any(|fault| fault.ends(node)),
-            stays_ended: false,
-        };
-        let mut holds: Vec<Hold> = (0..self.nodes.list.len()).map(hold).collect();
-        let had_faults = !self.faults.iter().all(FaultState::is_over);
-        for n in 0..self.faults.len() {
-            let up = self.seen_up(observed, n);
-            let watched_ms = if self.awaits_its_node(n) { 0 } else { watched_ms };
-            let fault = &mut self.faults[n];
-            let healing = fault.heal_requested_at_ms.is_some();
-            invalid.extend(fault.see(log, watched_ms, observed, &up));
-            if !healing && fault.heal_requested_at_ms.is_some() {
-                self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
-            }
-        }
-        for (node, hold) in holds.iter_mut().enumerate() {
-            hold.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
-        }
-        // A fault by hand continues whatever other links do.
-        if !self.is_plain() {
-            self.others.see(log, self.started_ms, &observed.other_faults);
-            self.others.see_restarts(log, &self.nodes, &observed.nodes);
-            invalid.extend(self.see_emulation(observed));
-            invalid.extend(self.see_links(log, watched_ms, observed));
-        }
-        let books =
-            Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
-        let fresh = self.nodes.see(log, observed, &holds, books);
-        self.note_answers(log.now_ms);
-        self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
-        self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
-        if !self.is_plain() && self.phase != Phase::Pending {
-            self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
-        }
-        self.acceptance.see(observed.accepted.as_ref());
-        let height_before = self.nodes.height;
-        self.note_head(log.now_ms, observed);
-        self.note_finality(log, &fresh);
-        self.note_election(log, &observed.validators);
-        if self.phase.is_after_baseline() {
-            let top = if self.finality.depth > 0 { observed.branches.top } else { highest_head(observed) };
-            self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
-            self.see_load(log.now_ms, observed);
-            self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
-            self.see_watches(log, observed, watched_ms);
-        }
-        invalid.extend(self.without_effect());
-        let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));
-        let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
-        self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
-        if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
-            let phase_before = self.phase;
-            self.move_on(log, height_before, observed);
-            if !phase_before.is_after_baseline() && self.phase.is_after_baseline() {
-                self.see_load(log.now_ms, observed);
-            }
-            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.is_plain() {
-                for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
-                    log.note(TimelineKind::Note, earlier);
-                }
-            }
-            self.note_affected();
-        }
-        if self.ending.is_some() {
-            self.faults.iter_mut().for_each(|fault| fault.heal(log.now_ms));
-        }
-        for fault in &mut self.faults {
-            fault.act(log);
-        }
-        self.finish(log, watched_ms)
-    }
-
-    /// To be called at each step from the one that ends the baseline.
-    fn see_load(&mut self, now_ms: u64, observed: &Observed) {
-        let is_closing = self.closing.began_ms.is_some();
-        if let Some(load) = observed.load.as_ref().filter(|_| !is_closing) {
-            let affected = self.record(now_ms, false).affected();
-            self.load.see_send_errors(now_ms, load, &self.nodes, &affected);
-        }
-        let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(now_ms));
-        self.load.see_silence(silent_ms, observed.load.as_ref(), is_closing);
-        self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
-    }
-
-    /// Whether a plain fault that was proven concerns a node that does not answer now. It also holds in a new
-    /// pod, which may take longer to start than a proof may.
-    fn awaits_its_node(&self, fault: usize) -> bool {
-        let fault = &self.faults[fault];
-        let kind = fault.plan.effect.kind();
-        let is_away = |node: &usize| !self.nodes.list[*node].is_watched();
-        // The pod of a node that a fault has ended is still there, and proves its links.
-        let has_no_pod = |node: &usize| is_away(node) && !self.nodes.list[*node].is_down_as_asked();
-        let mut ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-        self.is_plain()
-            && fault.is_active()
-            && fault.was_proven()
-            && fault.plan.effect.process().is_none()
-            && (kind.nodes().iter().any(is_away) || ends.any(has_no_pod))
-    }
-
-    /// Notes why this step is late, if it is.
-    fn see_host(&mut self, log: &mut Log, observed: &Observed) {
-        let mut from_ms = self.last_step_ms;
-        if std::mem::take(&mut self.is_resumed) {
-            let span = Span::new(from_ms, log.now_ms);
-            self.gaps.add(Gap { node: None, span });
-            self.nodes.unwatched_since(from_ms, log.now_ms);
-            log.note_at(from_ms, TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
-            from_ms = log.now_ms;
-        }
-        if let Some(text) = self.pressure.record(from_ms, log.now_ms, &observed.host) {
-            log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));
-        }
-    }
-
-    /// By node, whether it runs; `None` for a node that another fault holds, or that has exited at its start.
-    /// Empty for a fault that waits for no node.
-    fn seen_up(&self, observed: &Observed, fault: usize) -> Vec<Option<bool>> {
-        if !self.faults[fault].waits_for_nodes() {
-            return Vec::new();
-        }
-        let runs = |name: &str| observed.nodes.iter().any(|seen| seen.name == name && seen.up);
-        let others = || self.faults.iter().enumerate().filter(|(other, _)| *other != fault);
-        let nodes = self.nodes.list.iter().enumerate();
-        let is_awaited = |n: usize, node: &NodeState| {
-            !node.has_failed_to_return() && !others().any(|(_, other)| other.has(n))
-        };
-        nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
-    }
-
-    /// An error of the link emulation since the run began: it lost packets, or let them pass unshaped.
-    fn see_emulation(&mut self, observed: &Observed) -> Option<Problem> {
-        let errors = observed.emulation_faults.as_ref()?;
-        let earlier = self.earlier_emulation_faults.get_or_insert_with(|| errors.clone());
-        let new = errors.iter().find(|error| !earlier.contains(error))?;
-        let text = format!("the link emulation failed: {new}");
-        Some(Problem::new(Reason::LinkEmulationFailed, text))
-    }
-
-    /// A link that has differed from the testnet's `links` for more than [`PROOF_MS`], unless a busy host made it late.
-    fn see_links(&mut self, log: &mut Log, watched_ms: u64, observed: &Observed) -> Option<Problem> {
-        self.late_links.see(watched_ms, observed);
-        let step = Span::new(log.now_ms - watched_ms, log.now_ms);
-        if let Some(problem) = observed.link_problem.as_ref().filter(|_| self.late_links.is_overload())
-            && let Some(text) = self.pressure.record_late_link(step, problem)
-        {
-            log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));
-        }
-        let Some(problem) = observed.link_problem.as_ref().filter(|_| !self.late_links.is_explained()) else {
-            self.links_off_ms = 0;
-            return None;
-        };
-        self.links_off_ms = self.links_off_ms.saturating_add(watched_ms);
-        (self.links_off_ms > PROOF_MS).then(|| {
-            let lasted = seconds(PROOF_MS);
-            let text = format!("a link differed from the testnet's `links` for {lasted}: {problem}");
-            Problem::new(Reason::LinkNotAsConfigured, text)
-        })
     }
 }
 
