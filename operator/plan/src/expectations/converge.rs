@@ -113,12 +113,6 @@ impl Converge {
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let healed_ms = record.faults[self.fault].healed_at_ms?;
         let since_heal = Span::new(healed_ms, record.now_ms);
-        if since_heal.lasts_ms() > self.within_ms
-            && record.honest().all(|(node, _)| self.pauses.counted_ms(node, since_heal) == 0)
-        {
-            let detail = "other faults held every node, or left no quorum: none could converge";
-            return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
-        }
         let free = self.free_nodes(record, healed_ms);
         let took = |(node, used_ms): (&NodeIndex, &u64)| (*node, *self.took_ms.get(node).unwrap_or(used_ms));
         let late = free.iter().map(took).filter(|(_, used_ms)| *used_ms > self.within_ms);
@@ -153,7 +147,9 @@ impl Converge {
         let converged_ms = self.pauses.window(*slowest, healed_ms, *took_ms).to_ms;
         let origin = self.pauses.origin(*slowest, Span::new(healed_ms, converged_ms));
         let detail = self.agreement(&format!("{} after {origin}", seconds(*took_ms)));
-        Some(Ruling::passed(evidence, detail, Some(*took_ms)))
+        let limit = Span::new(healed_ms, healed_ms + self.within_ms);
+        let passed = Ruling::passed(evidence, detail, Some(*took_ms));
+        Some(self.pauses.unless_all_held(record, limit, "converge", passed))
     }
 
     fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::span::Span;
+use super::ruling::Ruling;
+use crate::experiment::{Reason, record::Record, span::Span};
 
 /// By node, the times that do not count, in order. Adjacent ones are merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +54,17 @@ impl Pauses {
             window.to_ms += pause.lasts_ms();
         }
         window
+    }
+
+    /// Turns a pass into Invalid if other faults paused every node for the whole limit after the heal: the chain then got
+    /// over those faults, and not over this one. A miss stands, since the nodes still had all of their time.
+    pub fn unless_all_held(&self, record: &Record<'_>, limit: Span, verb: &str, ruling: Ruling) -> Ruling {
+        let was_held = |(node, _)| self.window(node, limit.from_ms, limit.lasts_ms()).from_ms > limit.to_ms;
+        if ruling.is_met() && record.honest().all(was_held) {
+            let detail = format!("other faults held every node, or left no quorum: none could {verb}");
+            return Ruling::invalid(Reason::AllNodesHeld, detail);
+        }
+        ruling
     }
 
     /// Names the start of the node's time, for a sentence about this time since a heal.

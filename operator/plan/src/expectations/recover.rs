@@ -134,10 +134,6 @@ impl Recover {
             }
         };
         let all: Vec<Comeback> = record.honest().map(comeback).collect();
-        if all.iter().all(|one| one.window.from_ms > healed_ms + self.within_ms) {
-            let detail = "other faults held every node, or left no quorum: none could recover";
-            return Some(Ruling::invalid(Reason::AllNodesHeld, detail));
-        }
         let left: Vec<Comeback> = all.iter().copied().filter(|one| !one.is_in_time()).collect();
         if left.is_empty() {
             return self.passed(record, &all, healed_ms);
@@ -156,7 +152,9 @@ impl Recover {
         if all.iter().any(|one| one.window.to_ms > healed_ms + self.within_ms) {
             detail.push_str(", or after the other faults that held it");
         }
-        Some(Ruling::passed(evidence, detail, Some(slowest_ms)))
+        let limit = Span::new(healed_ms, healed_ms + self.within_ms);
+        let passed = Ruling::passed(evidence, detail, Some(slowest_ms));
+        Some(self.pauses.unless_all_held(record, limit, "recover", passed))
     }
 
     /// `due` are the nodes whose time is over.

@@ -232,8 +232,21 @@ fn a_chain_that_another_fault_stops_proves_no_stall_and_misses_no_recovery() {
                   {name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";
     for word in ["stall", "recover", "converge"] {
         let fields = format!("{faults}\n  expect: [{{{word}: {{within: 2s, after: cut}}}}]");
-        ends(&verdict(World::default(), &fields), Phase::Invalid, &Reason::AllNodesHeld, "no quorum");
+        let edit = Box::new(|_, observed: &mut Observed| {
+            observed.branches.agreed = observed.nodes.iter().map(|node| node.final_height).min().unwrap_or(0);
+        });
+        let sound = verdict(World { edit, ..World::default() }, &fields);
+        ends(&sound, Phase::Invalid, &Reason::AllNodesHeld, "no quorum");
     }
+}
+
+#[test]
+fn a_fault_that_stops_the_chain_hides_no_node_that_never_comes_back() {
+    let fields = "faults: [{at: 2s, for: 20s, kill: [validator-0, validator-1]}, \
+                  {name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]\n  \
+                  expect: [{recover: {within: 2s, after: cut}}]";
+    let world = World { lost_node: Some(4), ..World::default() };
+    ends(&verdict(world, fields), Phase::Failed, &Reason::NotRecovered, "full-0");
 }
 
 #[test]

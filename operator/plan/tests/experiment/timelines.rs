@@ -410,7 +410,8 @@ fn recoveries() {
             format!("{{at: 6s, for: 15s, cut: {{from: [{side}], to: [validator-2, validator-3, full]}}}}");
         mined(&format!("{SPLIT}, {fault}"), within)
     };
-    runs.add("miners stay split in halves", &apart("validator-0, validator-1"), back(10_000));
+    runs.add("miners stay split in halves", &apart("validator-0, validator-1"), w());
+    runs.add("and are late then", &apart("validator-0, validator-1"), back(10_000));
     runs.add("a cut that gossip goes around", &apart("validator-0"), back(3_000));
     let alone =
         "{at: 6s, for: 15s, partition: [[validator-0], [validator-1, validator-2, validator-3, full]]}";
