@@ -24,9 +24,9 @@ pub fn check(past: &Past<'_>, check: &Check) -> Finding {
         Kind::Query => past.is_excused(past.settled_ms..past.end_ms, is_violated),
         _ => false,
     };
-    // These checks wait until the nodes have caught up.
+    // These checks wait until the nodes have caught up, and a fork of miners under overload ends the run before that.
     let is_at_end = matches!(kind, Kind::MetricAtEnd | Kind::Query | Kind::Script | Kind::Durability);
-    let may_not_have_run = is_at_end && !run::final_blocks(past).doubts.is_empty();
+    let may_not_have_run = is_at_end && !run::final_blocks(past).and(run::forks(past)).doubts.is_empty();
     let has_nothing_to_count =
         kind == Kind::Durability && !past.history.transfers.is_empty() && is_none_final(past);
     Finding::default()

@@ -140,7 +140,9 @@ fn waits_for_peer(past: &Past<'_>, node: usize, unseen_ms: u64) -> Vec<Wait> {
         if has_honest_peer(past.world, &faults, node, at_ms) {
             continue;
         }
-        let current = waits.pop_if(|last| at_ms <= last.time.end + unseen_ms);
+        // A peer that returns at the very moment at which a fault begins was there until the fault took effect.
+        let had_one = unseen_ms == 0 && has_honest_peer(past.world, &past.faults_at(at_ms - 1), node, at_ms);
+        let current = waits.pop_if(|last| at_ms <= last.time.end + unseen_ms && !had_one);
         let mut wait =
             current.unwrap_or(Wait { time: at_ms..at_ms, counted: Vec::new(), is_for_good: false });
         let added = steps(wait.time.end..at_ms + STEP_MS);

@@ -142,8 +142,10 @@ fn could_unsent_be_slow(past: &Past<'_>, slowest_ms: u64) -> bool {
     };
     let turns_away = |silence: &Range<u64>| {
         past.history.transfers.iter().any(|transfer| {
-            matches!(transfer.fate, Fate::RefusedWhenCutOff | Fate::RefusedAsDuplicate)
+            // Under a fault, the defect's refusals look the same as those of a correct node.
+            transfer.fate.error().is_some()
                 && silence.contains(&transfer.sent_ms)
+                && !is_refused_without_fault(past, transfer)
         })
     };
     let mut long_silences =
