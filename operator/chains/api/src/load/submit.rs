@@ -5,6 +5,29 @@ use bytes::Bytes;
 
 use crate::client::{ChainClient, ClientError, Id};
 
+/// Whole phrases of common nodes. A single word would also match an answer that quotes the transaction or names another
+/// problem, and would hide the chain's own refusals.
+const DUPLICATE: [&str; 8] = [
+    "already known",
+    "already imported",
+    "already in mempool",
+    "already in the mempool",
+    "already in block chain",
+    "already exists in cache",
+    "duplicate transaction",
+    "duplicate tx",
+];
+const WRONG_NONCE: [&str; 8] = [
+    "nonce too low",
+    "nonce too high",
+    "invalid nonce",
+    "incorrect nonce",
+    "wrong nonce",
+    "nonce mismatch",
+    "sequence mismatch",
+    "replacement transaction underpriced",
+];
+
 /// What the load needs of a node beside its blocks.
 #[async_trait]
 pub trait Submitter: ChainClient {
@@ -60,11 +83,11 @@ impl RefusalKind {
     pub(super) fn of_message(message: &str) -> Self {
         // The message may begin with the request, whose fields must not be taken for the reason.
         let answer = message.rsplit_once(" was answered with ").map_or(message, |(_, answer)| answer);
-        let answer = answer.to_lowercase();
+        let answer = answer.to_lowercase().replace(['-', '_'], " ");
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
-        if has_any(&["duplicate", "already known", "already exists", "already in ", "already-"]) {
+        if has_any(&DUPLICATE) {
             Self::Duplicate
-        } else if has_any(&["nonce", "sequence mismatch", "replacement transaction"]) {
+        } else if has_any(&WRONG_NONCE) {
             Self::StaleNonce
         } else if has_any(&["insufficient funds"]) {
             Self::Funds
@@ -91,6 +114,26 @@ impl RefusalKind {
             Self::WrongChain => "wrong chain",
             Self::Malformed => "malformed",
             Self::Other => "other",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_in_another_sense_does_not_blame_the_load() {
+        for (answer, kind) in [
+            ("txn-already-in-mempool", RefusalKind::Duplicate),
+            ("tx already exists in cache", RefusalKind::Duplicate),
+            ("account sequence mismatch, expected 3", RefusalKind::StaleNonce),
+            (r#"mempool is full: {"nonce": 7}"#, RefusalKind::Other),
+            ("cannot read the nonce: database is closed", RefusalKind::Other),
+            ("a compaction is already in progress", RefusalKind::Other),
+            ("duplicate key in the index", RefusalKind::Other),
+        ] {
+            assert_eq!(RefusalKind::of_message(answer), kind, "{answer}");
         }
     }
 }
