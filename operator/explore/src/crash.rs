@@ -23,7 +23,21 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
     let is_mark = |word: &str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
     let words = marked.unwrap_or(lines.last()?).split_whitespace();
     let words = words.skip_while(|word| marked.is_none() && !is_mark(word));
-    // Times, heights, hashes and the names of nodes have digits.
+    without_numbers(words)
+}
+
+/// Like [`message`], but the same in any build. The line of a Rust panic moves, so its file and its text count instead.
+pub(crate) fn message_in_any_build(lines: &[String]) -> Option<String> {
+    let Some(first) = lines.iter().position(|line| line.contains(RUST_PANIC)) else { return message(lines) };
+    let place = message(lines)?;
+    let file = place.trim_end_matches(|one: char| one.is_ascii_digit() || one == ':');
+    let text = lines.get(first + 1).filter(|_| lines[first].ends_with(':'));
+    let text = text.and_then(|line| without_numbers(line.split_whitespace()));
+    Some(text.map_or_else(|| file.to_owned(), |text| format!("{file}: {text}")))
+}
+
+/// Times, heights, hashes and the names of nodes have digits.
+fn without_numbers<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
     let steady: Vec<&str> =
         words.filter(|word| !word.contains(|one: char| one.is_ascii_digit())).take(MAX_WORDS).collect();
     (!steady.is_empty()).then(|| steady.join(" "))

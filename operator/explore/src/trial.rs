@@ -3,6 +3,8 @@
 use netsplit_plan::experiment::{EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::crash;
+
 /// These fail a run whatever it expects.
 const UNCONDITIONAL: [Reason; 4] =
     [Reason::Fork, Reason::StatesDiffer, Reason::FinalBlocksLost, Reason::NodeExited];
@@ -75,11 +77,24 @@ impl Trial {
 
     /// Tells crashes with the same exit status apart. `lines_of` gives a node's errors and last lines, by its name.
     #[must_use]
-    pub fn with_crash_messages<'a>(mut self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
+    pub fn with_crash_messages<'a>(self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
+        self.describe_crashes(|node| crash::message(lines_of(node)?))
+    }
+
+    /// The same for runs of different builds, between which source lines move.
+    #[must_use]
+    pub fn with_crash_messages_of_any_build<'a>(
+        self,
+        lines_of: impl Fn(&str) -> Option<&'a [String]>,
+    ) -> Self {
+        self.describe_crashes(|node| crash::message_in_any_build(lines_of(node)?))
+    }
+
+    fn describe_crashes(mut self, message_of: impl Fn(&str) -> Option<String>) -> Self {
         let Self::Failed(failures) = &mut self else { return self };
         for failure in failures.iter_mut().filter(|failure| failure.symptom.reason == Reason::NodeExited) {
             let node = failure.detail.split(' ').next().unwrap_or_default();
-            if let Some(message) = lines_of(node).and_then(crate::crash::message) {
+            if let Some(message) = message_of(node) {
                 failure.symptom.what = format!("{}, {message}", failure.symptom.what);
             }
         }

@@ -7,8 +7,6 @@ use serde_json::Value;
 
 /// The words by which a verdict says that a node crashed while it was being stopped.
 const IN_SHUTDOWN: &str = "in its shutdown";
-/// A source location follows these words.
-const RUST_PANIC: &str = "panicked at ";
 
 /// The ways in which the runs of one experiment failed. Two failures are the same if they are for `explore`: they
 /// have the same reason code, and the same expectation or the same exit status and crash message.
@@ -41,9 +39,9 @@ impl Failures {
             .filter_map(|log| Some((log["node"].as_str()?, Vec::deserialize(&log["lines"]).ok()?)))
             .collect();
         let lines_of = |node: &str| logs.iter().find(|(name, _)| *name == node).map(|(_, lines)| &lines[..]);
-        if let Trial::Failed(failures) = Trial::of(&verdict).with_crash_messages(lines_of) {
+        if let Trial::Failed(failures) = Trial::of(&verdict).with_crash_messages_of_any_build(lines_of) {
             for failure in failures {
-                self.insert(symptom_across_builds(failure));
+                self.insert(symptom_of(failure));
             }
         }
         self.expectations.extend(verdict.expectations.into_iter().map(|result| result.text));
@@ -81,18 +79,11 @@ impl Failures {
     }
 }
 
-/// Adapts the symptom of a crash to a comparison of two builds. The line of a panic moves between builds, so only
-/// its file counts. A known crash in the shutdown must not hide one with the same status during the run.
-fn symptom_across_builds(failure: Failure) -> Symptom {
+/// A known crash in the shutdown must not hide one with the same status during the run.
+fn symptom_of(failure: Failure) -> Symptom {
     let Failure { mut symptom, detail, .. } = failure;
-    if symptom.reason == Reason::NodeExited {
-        if symptom.what.contains(RUST_PANIC) {
-            let length = symptom.what.trim_end_matches(|c: char| c.is_ascii_digit() || c == ':').len();
-            symptom.what.truncate(length);
-        }
-        if detail.contains(IN_SHUTDOWN) {
-            symptom.what = format!("{}, {IN_SHUTDOWN}", symptom.what);
-        }
+    if symptom.reason == Reason::NodeExited && detail.contains(IN_SHUTDOWN) {
+        symptom.what = format!("{}, {IN_SHUTDOWN}", symptom.what);
     }
     symptom
 }

@@ -76,12 +76,13 @@ fn failed(code: &str, reason: &str, missed: Option<&str>, line: &str) -> Value {
         let (outcome, reason) = if Some(text) == missed { ("Failed", Some(code)) } else { ("Passed", None) };
         json!({"text": text, "outcome": outcome, "reason": reason, "detail": ""})
     });
+    let lines: Vec<&str> = line.lines().collect();
     json!({
         "experiment": "split",
         "verdict": {
             "phase": "Failed", "expectations": expectations, "reasons": [reason], "reasonCodes": [code], "lastedMs": 1,
         },
-        "logs": [{"node": "v-1", "lines": [line]}, {"node": "v-2", "lines": [line]}],
+        "logs": [{"node": "v-1", "lines": lines}, {"node": "v-2", "lines": lines}],
     })
 }
 
@@ -91,15 +92,24 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
     let logged = |text| failed("LineLogged", "a line", Some(text), "");
     let exit = |how: &str, line: &str| failed("NodeExited", how, None, line);
     let crash = |line| exit("v-1 crashed in its shutdown, at 3.0 s: exited (101)", line);
-    let known = || crash("panicked at src/store.rs:3:9:");
-    let moved = exit("v-2 crashed in its shutdown, at 4.5 s: exited (101)", "panicked at src/store.rs:17:5:");
+    let known = || crash("panicked at src/store.rs:3:9:\nno block 7");
+    let moved = exit(
+        "v-2 crashed in its shutdown, at 4.5 s: exited (101)",
+        "panicked at src/store.rs:17:5:\nno block 9",
+    );
     let midway = exit("v-1 exited during the run without a fault, at 3.0 s: exited (101)", "");
     let without_codes = || run("Failed", None, 100.0);
     for (what, old, new, code) in [
         ("a fork in place of a crash", known(), fork(7), ExitCode::Failed),
         ("a fork at another height", fork(7), fork(9), ExitCode::Passed),
         ("the same panic in another build", known(), moved, ExitCode::Passed),
-        ("another panic", known(), crash("panicked at src/votes.rs:3:9:"), ExitCode::Failed),
+        ("another panic", known(), crash("panicked at src/votes.rs:3:9:\nno block 7"), ExitCode::Failed),
+        (
+            "another panic in that file",
+            known(),
+            crash("panicked at src/store.rs:40:9:\nno key"),
+            ExitCode::Failed,
+        ),
         ("the same status during the run", crash(""), midway, ExitCode::Failed),
         ("the same expectation", logged("log never `a`"), logged("log never `a`"), ExitCode::Passed),
         ("another expectation", logged("log never `a`"), logged("log never `b`"), ExitCode::Failed),
