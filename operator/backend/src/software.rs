@@ -57,6 +57,9 @@ pub struct Runs {
     /// The exits of the node's processes, oldest first. They stay after a restart, until another process exits.
     #[serde(skip)]
     pub exits: Vec<Exit>,
+    /// The pod's agent has yet to report them, so `exits` may lack earlier ones.
+    #[serde(skip)]
+    pub are_exits_unknown: bool,
 }
 
 impl Runs {

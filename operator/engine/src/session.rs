@@ -374,6 +374,7 @@ impl Session {
                 let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.exits = crate::exits::of(status);
+                seen.are_exits_unknown = status.runs.are_exits_unknown;
                 seen.is_held_down = status.held.is_some_and(Hold::is_down);
             }
             seen.crash_in_shutdown = crashes.remove(&seen.name);

@@ -71,6 +71,9 @@ pub(crate) struct NodeState {
     /// The id of the newest exit of one of its processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_exit_id: Option<u64>,
+    /// The backend has not known its exits since the run began.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    awaits_earlier_exits: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts_by_hand: Option<u32>,
     /// Since when it runs, and its blocks are not observed.
@@ -304,11 +307,13 @@ impl NodeState {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
-    /// What is recorded before the node was first seen running is not from this run.
+    /// What is recorded before the node was first seen running, or before its exits were first known, is not from this run.
     fn new_exits<'a>(&mut self, seen: &'a NodeObserved) -> &'a [ExitObserved] {
         let new = exits::after(self.last_exit_id, &seen.exits);
         self.last_exit_id = new.last().map(|newest| newest.id).or(self.last_exit_id);
-        if self.was_up { new } else { &[] }
+        let are_earlier = !self.was_up || self.awaits_earlier_exits;
+        self.awaits_earlier_exits = are_earlier && seen.are_exits_unknown;
+        if are_earlier { &[] } else { new }
     }
 
     /// A process that exits by itself counts at once: the node may still run for long while its other processes are

@@ -80,6 +80,9 @@ pub struct NodeObserved {
     /// the run.
     #[serde(default)]
     pub exits: Vec<ExitObserved>,
+    /// The backend has yet to learn of them.
+    #[serde(default)]
+    pub are_exits_unknown: bool,
     /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
     #[serde(default)]
     pub is_held_down: bool,

@@ -92,6 +92,16 @@ fn a_crash_does_not_count_before_the_run_with_allowed_exits_or_on_a_byzantine_no
 }
 
 #[test]
+fn an_old_crash_that_a_late_agent_reports_is_not_from_this_run() {
+    let World { edit: report, .. } = reporting(3_000, exit("node", ExitCause::Shutdown, true));
+    let edit = Box::new(move |now, observed: &mut Observed| {
+        report(now, observed);
+        observed.nodes[2].are_exits_unknown = now < 3_000;
+    });
+    assert_eq!(run(World { edit, ..World::default() }, RESTART).verdict.phase, Phase::Passed);
+}
+
+#[test]
 fn a_sidecar_that_exits_fails_the_run_while_its_node_still_shuts_down() {
     let world = reporting(3_000, exit("signer", ExitCause::ByItself, false));
     let verdict = run(world, "expect: [agreement]").verdict;

@@ -127,6 +127,7 @@ impl ObservedNode {
             upgrade: self.upgrade(),
             processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
             exits: self.exits.clone(),
+            are_exits_unknown: self.status.is_none(),
             ..pod.runs
         };
         NodeStatus {
