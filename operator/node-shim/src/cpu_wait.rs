@@ -41,8 +41,8 @@ pub struct Meter {
 
 impl Meter {
     /// Reads the threads of these processes, and returns the new totals. It blocks while it reads `/proc`.
-    pub fn sample(&mut self, pids: impl Iterator<Item = u32>, now: Instant) -> CpuWait {
-        self.add(pids.flat_map(threads).collect(), now)
+    pub fn sample(&mut self, pids: impl IntoIterator<Item = Pid>, now: Instant) -> CpuWait {
+        self.add(pids.into_iter().flat_map(threads).collect(), now)
     }
 
     fn add(&mut self, threads: Threads, now: Instant) -> CpuWait {
@@ -66,8 +66,7 @@ impl Meter {
             return Ok(());
         }
         let below = kernel::ProcessTable::read().families([Pid::this()]).into_iter().skip(1);
-        let CpuWait { measured_ms, waited_ms } =
-            self.sample(below.map(|pid| pid.as_raw().cast_unsigned()), now);
+        let CpuWait { measured_ms, waited_ms } = self.sample(below, now);
         processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))
     }
 }
@@ -82,7 +81,7 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
 }
 
 /// Leaves out the threads that end meanwhile, and all of them if the kernel keeps no statistics.
-fn threads(pid: u32) -> impl Iterator<Item = (u32, u64)> {
+fn threads(pid: Pid) -> impl Iterator<Item = (u32, u64)> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
         Some((id, waited_ns(&fs::read_to_string(entry.path().join("schedstat")).ok()?)?))
@@ -106,7 +105,8 @@ mod tests {
 
     #[test]
     fn the_waits_of_threads_add_up_to_at_most_the_time_that_has_passed() {
-        let (mut meter, start) = (Meter::default(), Instant::now());
+        let mut meter = Meter::default();
+        let start = Instant::now();
         let mut add = |second: u64, waits_ms: &[(u32, u64)]| {
             let threads = waits_ms.iter().map(|(id, ms)| (*id, ms * 1_000_000)).collect();
             let totals = meter.add(threads, start + Duration::from_secs(second));

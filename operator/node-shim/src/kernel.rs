@@ -24,7 +24,8 @@ pub(crate) fn name_of_running(pid: Pid) -> Option<String> {
 }
 
 /// Every process with its parent, at one time.
-pub(crate) struct ProcessTable(Vec<(Pid, Pid)>);
+#[derive(Debug)]
+pub struct ProcessTable(Vec<(Pid, Pid)>);
 
 impl ProcessTable {
     pub fn read() -> Self {

@@ -26,8 +26,7 @@ impl Meters {
             let mut meters = locked(&meters);
             let mut totals = BTreeMap::new();
             for (name, family) in families::of(&nodes) {
-                let pids = family.iter().map(|process| process.pid);
-                let total = meters.entry(name.clone()).or_default().sample(pids, Instant::now());
+                let total = meters.entry(name.clone()).or_default().sample(family, Instant::now());
                 totals.insert(name, total);
             }
             totals

@@ -1,6 +1,8 @@
 //! The memory that nodes hold, as the kernel counts it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fs};
+
+use nix::unistd::Pid;
 
 use super::families;
 use crate::NodeStatus;
@@ -8,7 +10,15 @@ use crate::NodeStatus;
 /// Resident bytes of each node that runs, with all processes that it has started. It blocks while it reads `/proc`.
 pub(super) fn of(nodes: &[NodeStatus]) -> BTreeMap<String, u64> {
     let families = families::of(nodes).into_iter();
-    families.map(|(name, family)| (name, family.iter().map(|process| process.resident_bytes).sum())).collect()
+    let sums = families.map(|(name, family)| (name, family.into_iter().filter_map(resident_bytes).sum()));
+    sums.filter(|(_, bytes)| *bytes > 0).collect()
+}
+
+/// `None` if the process has ended.
+fn resident_bytes(pid: Pid) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 #[cfg(test)]
