@@ -2,6 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
+use netsplit_node_shim::cpu_wait::CpuWait;
 use tokio::sync::watch;
 
 /// Takes what a node logs. No method may block.
@@ -73,6 +74,13 @@ pub trait ScriptSink: Send + Sync {
 
     /// The next bytes of its standard output and error.
     fn wrote(&self, bytes: &[u8]);
+
+    /// Asked at its deadline. If so, it is not killed, and runs until it ends or the caller gives it up. A backend that
+    /// cannot measure whether the script is starved does not ask.
+    fn may_overrun(&self) -> bool;
+
+    /// It still runs after its deadline, and has waited for a processor for so long since.
+    fn overruns(&self, waited: CpuWait);
 }
 
 /// How a script that was started has ended.

@@ -223,9 +223,10 @@ struct Download(Option<Trial>);
 
 impl Collector for Download {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        if matches!(state.phase(), Phase::Running | Phase::Recovering) {
-            observed.downloaded =
-                self.0.get_or_insert_with(|| Trial::start(look.session, look.valid)).ending();
+        if !state.awaits_download() {
+            self.0 = None;
+        } else if matches!(state.phase(), Phase::Running | Phase::Recovering) {
+            observed.downloaded = self.0.get_or_insert_with(|| Trial::start(look.session, look.valid)).news();
         }
     }
 }

@@ -18,14 +18,15 @@ impl Trial {
             .find_map(|one| if let ValidExpectation::Download(wanted) = one { Some(*wanted) } else { None });
         if let Some((wanted, sharing)) = wanted.zip(session.extras.sharing.clone()) {
             tokio::spawn(async move {
-                let ended = sharing.download(wanted, Box::pin(tell.closed())).await;
+                let overdue = |overdue| drop(tell.send_replace(Some(overdue)));
+                let ended = sharing.download(wanted, &overdue, Box::pin(tell.closed())).await;
                 tell.send_replace(ended);
             });
         }
         Self(told)
     }
 
-    pub fn ending(&self) -> Option<Downloaded> {
+    pub fn news(&self) -> Option<Downloaded> {
         self.0.borrow().clone()
     }
 }

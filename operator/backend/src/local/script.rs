@@ -5,10 +5,15 @@ use std::{
     net::Ipv4Addr,
     os::{fd::OwnedFd, unix::process::CommandExt as _},
     process::Stdio,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::{StreamExt as _, future::join_all};
+use netsplit_node_shim::{
+    cpu_wait::{CpuWait, Meter},
+    kernel::ProcessTable,
+};
+use nix::unistd::Pid;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader, copy_bidirectional},
     net::{TcpListener, TcpStream},
@@ -26,6 +31,8 @@ const MAX_CONNECTIONS: usize = 256;
 const END_LIMIT: Duration = Duration::from_secs(5);
 /// After a failed accept, such as without file descriptors, so that it does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Between two measurements of a script that overruns its deadline. Short, because the commands of a shell script may be.
+const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(
     backend: &LocalBackend,
@@ -112,23 +119,46 @@ async fn attend(
 
     next().await?;
     sink.started();
-    let ended = timeout(script.deadline.unwrap_or(Duration::MAX), async {
-        tokio::select! {
-            ended = next() => ended,
-            never = async { copying.as_mut().await; std::future::pending().await } => never,
-        }
-    });
-    let ended = ended.await;
+    let ended = tokio::select! {
+        biased;
+        ended = next() => Some(ended),
+        never = async { copying.as_mut().await; std::future::pending().await } => never,
+        expired = expire(script.deadline, warden.id(), sink) => expired.map(|()| None)?,
+    };
     drop(lifeline);
     let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(warden.wait(), copying) })
         .await
         .map_err(|_| BackendError::Failed("a process of the script could not be ended".to_owned()))?;
     gone.map_err(io_error("wait for the script's warden"))?;
     match ended {
-        Ok(code) => code?
+        Some(code) => code?
             .map(ScriptExit::Code)
             .ok_or_else(|| BackendError::Failed("the script started twice".to_owned())),
-        Err(_) => Ok(ScriptExit::Late),
+        None => Ok(ScriptExit::Late),
+    }
+}
+
+/// Returns when the script has to be killed. One that may overrun its deadline is measured instead, without end.
+async fn expire(
+    deadline: Option<Duration>,
+    warden: Option<u32>,
+    sink: &dyn ScriptSink,
+) -> Result<(), BackendError> {
+    sleep(deadline.unwrap_or(Duration::MAX)).await;
+    let Some(warden) = warden.filter(|_| sink.may_overrun()) else { return Ok(()) };
+    sink.overruns(CpuWait::default());
+    let mut meter = Meter::default();
+    loop {
+        let sample = move || {
+            let family = ProcessTable::read().families([Pid::from_raw(warden.cast_signed())]);
+            (meter.sample(family, Instant::now()), meter)
+        };
+        let sampled = tokio::task::spawn_blocking(sample).await;
+        let waited;
+        (waited, meter) = sampled
+            .map_err(|error| BackendError::Failed(format!("cannot read the script's threads: {error}")))?;
+        sink.overruns(waited);
+        sleep(SAMPLE_PAUSE).await;
     }
 }
 

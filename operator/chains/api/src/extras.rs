@@ -80,8 +80,13 @@ pub trait Sharing: Send + Sync {
     async fn files_of(&self, node: usize) -> Result<Vec<SharedFile>, ClientError>;
 
     /// One node gets a file, and the others fetch it. `None` if `cancel` has ended it; the file is removed
-    /// either way.
-    async fn download(&self, wanted: Download, cancel: BoxFuture<'_, ()>) -> Option<Downloaded>;
+    /// either way. It goes on after its limit, and then reports [`Downloaded::Overdue`] through `overdue`.
+    async fn download(
+        &self,
+        wanted: Download,
+        overdue: &(dyn Fn(Downloaded) + Sync),
+        cancel: BoxFuture<'_, ()>,
+    ) -> Option<Downloaded>;
 }
 
 /// A file at one node. Keys are stable: add, never rename.

@@ -1,6 +1,9 @@
 //! The download that an experiment expects: the first honest node gets a file, and all others fetch it.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::{Duration, SystemTime},
+};
 
 use async_trait::async_trait;
 use futures::future::{BoxFuture, join_all, try_join_all};
@@ -44,8 +47,19 @@ impl Sharing for Swarm {
         Ok(files.list().await?.into_iter().map(shown).collect())
     }
 
-    async fn download(&self, wanted: Download, cancel: BoxFuture<'_, ()>) -> Option<Downloaded> {
-        let trial = Trial { nodes: &self.0, wanted, last: watch::Sender::default() };
+    async fn download(
+        &self,
+        wanted: Download,
+        overdue: &(dyn Fn(Downloaded) + Sync),
+        cancel: BoxFuture<'_, ()>,
+    ) -> Option<Downloaded> {
+        let trial = Trial {
+            nodes: &self.0,
+            wanted,
+            last: watch::Sender::default(),
+            overdue,
+            fetched: AtomicU64::new(0),
+        };
         let ended = tokio::select! {
             ended = trial.compare() => Some(ended.unwrap_or_else(|early| early)),
             () = cancel => None,
@@ -70,6 +84,9 @@ struct Trial<'a> {
     wanted: Download,
     /// The id of the newest file.
     last: watch::Sender<String>,
+    overdue: &'a (dyn Fn(Downloaded) + Sync),
+    /// The bytes that honest nodes have fetched, in all rounds.
+    fetched: AtomicU64,
 }
 
 fn leeches(node: &PlannedNode) -> bool {
@@ -106,7 +123,9 @@ impl Trial<'_> {
         try_join_all(attackers.iter().chain(leechers).map(|node| node.fetch(&id)))
             .await
             .map_err(not_begun)?;
-        let speeds = try_join_all(honest.iter().map(|node| self.speed(node, &id, began))).await?;
+        // A node that is late must not end the wait for one that never gets the file.
+        let speeds = join_all(honest.iter().map(|node| self.speed(node, &id, began))).await;
+        let speeds: Vec<f64> = speeds.into_iter().collect::<Result<_, _>>()?;
         let took = began.elapsed();
         let leeched = try_join_all(leechers.iter().map(|node| node.fetch(&id))).await.map_err(not_begun)?;
         let leeched: Vec<_> = leeched.iter().map(|file| file.bytes as f64 / took.as_secs_f64()).collect();
@@ -115,21 +134,31 @@ impl Trial<'_> {
 
     /// The node may be down for a while.
     async fn speed(&self, node: &Files, id: &str, began: Instant) -> Result<f64, Downloaded> {
-        let (size, mut seen) = (self.wanted.size.0, String::new());
-        while began.elapsed() <= self.wanted.within {
-            seen = match node.fetch(id).await {
+        let size = self.wanted.size.0;
+        let mut most_bytes = 0;
+        let mut seen = format!("{} has not answered", node.node);
+        loop {
+            let is_overdue = began.elapsed() > self.wanted.within;
+            if is_overdue {
+                let bytes = self.fetched.load(Ordering::Relaxed);
+                (self.overdue)(Downloaded::Overdue { detail: seen.clone(), bytes });
+            }
+            let answer = match node.fetch(id).await {
+                Ok(file) if file.is_whole && is_overdue => return Err(Downloaded::Late(seen)),
                 Ok(file) if file.is_whole => return Ok(size as f64 / began.elapsed().as_secs_f64()),
-                Ok(file) => format!(
-                    "{} had {}% of it: {}",
-                    node.node,
-                    100 * file.bytes / size,
-                    file.problem.unwrap_or_else(|| format!("{} of its peers had any", file.peers))
-                ),
+                Ok(file) => {
+                    self.fetched.fetch_add(file.bytes.saturating_sub(most_bytes), Ordering::Relaxed);
+                    most_bytes = most_bytes.max(file.bytes);
+                    let why = file.problem.unwrap_or_else(|| format!("{} of its peers had any", file.peers));
+                    format!("{} had {}% of it: {why}", node.node, 100 * file.bytes / size)
+                }
                 Err(error) => error.to_string(),
             };
+            if !is_overdue {
+                seen = answer;
+            }
             sleep(POLL).await;
         }
-        Err(Downloaded::Late(seen))
     }
 
     async fn clear(&self) {

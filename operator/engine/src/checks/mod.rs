@@ -126,10 +126,16 @@ impl Collector for Checks {
             work.has_been_due |= is_due;
             // Asked first: a task may send its news and end in between.
             let has_ended = work.news.is_closed();
-            let news: Vec<Checked> = std::iter::from_fn(|| work.news.try_recv().ok()).collect();
-            if !(has_ended && news.is_empty()) {
-                observed.checks.insert(index, news);
+            let mut news: Vec<Checked> = std::iter::from_fn(|| work.news.try_recv().ok()).collect();
+            if has_ended && news.is_empty() {
+                continue;
             }
+            if let Some(output) = self.outputs.get(&index) {
+                output.allow_overrun(state.may_overrun(index));
+                // Asked after the news, so that a late end is never taken for one in time.
+                news.extend(output.overrun());
+            }
+            observed.checks.insert(index, news);
         }
     }
 

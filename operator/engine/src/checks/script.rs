@@ -6,8 +6,8 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use netsplit_backend::{ScriptExit, ScriptRequest, ScriptSink};
-use netsplit_plan::experiment::ScriptEnd;
+use netsplit_backend::{CpuWait, ScriptExit, ScriptRequest, ScriptSink};
+use netsplit_plan::experiment::{self, Checked, ScriptEnd};
 use netsplit_spec::checks::{Script, ValidScript};
 
 use super::shown;
@@ -22,6 +22,8 @@ pub(crate) struct Output(Mutex<Written>);
 #[derive(Default)]
 struct Written {
     has_started: bool,
+    may_overrun: bool,
+    overrun: Option<CpuWait>,
     end: VecDeque<u8>,
     /// Bytes before those.
     dropped: usize,
@@ -59,6 +61,14 @@ impl ScriptSink for Output {
         end.drain(..excess);
         *dropped += excess;
     }
+
+    fn may_overrun(&self) -> bool {
+        self.lock().may_overrun
+    }
+
+    fn overruns(&self, waited: CpuWait) {
+        self.lock().overrun = Some(waited);
+    }
 }
 
 /// Without a deadline.
@@ -88,6 +98,16 @@ pub(super) async fn check(session: &Session, wanted: &ValidScript, output: &Outp
 impl Output {
     pub fn has_started(&self) -> bool {
         self.lock().has_started
+    }
+
+    pub fn allow_overrun(&self, is_allowed: bool) {
+        self.lock().may_overrun = is_allowed;
+    }
+
+    /// `None` unless it was left running after its deadline.
+    pub fn overrun(&self) -> Option<Checked> {
+        let CpuWait { measured_ms, waited_ms } = self.lock().overrun?;
+        Some(Checked::ScriptOverdue(experiment::CpuWait { measured_ms, waited_ms }))
     }
 
     /// Until it is started again.

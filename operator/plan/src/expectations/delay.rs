@@ -17,21 +17,17 @@ pub(super) struct Delay {
     pub awaited: Vec<NodeIndex>,
     /// The limit, from which the length of a watch follows.
     pub limit_ms: u64,
-    /// The awaited nodes are still fetching blocks, so they are slow and have not stopped.
-    pub is_catching_up: bool,
+    /// Why the delay does not show that the chain has stopped, even if its nodes can work.
+    pub hindrance: Option<&'static str>,
 }
+
+/// The [hindrance](Delay::hindrance) of nodes that are slow, and have not stopped.
+pub(super) const CATCHING_UP: &str = "the late nodes are still catching up";
 
 impl Delay {
     /// A delay that has ended by now.
     pub fn new(record: &Record<'_>, window: Span, by_ms: u64) -> Self {
-        Self {
-            window,
-            by_ms,
-            until_ms: record.now_ms,
-            awaited: Vec::new(),
-            limit_ms: 0,
-            is_catching_up: false,
-        }
+        Self { window, by_ms, until_ms: record.now_ms, awaited: Vec::new(), limit_ms: 0, hindrance: None }
     }
 
     /// For work that was ended at its limit. It might have finished a moment later, so any overload explains that.

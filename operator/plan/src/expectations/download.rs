@@ -3,13 +3,28 @@
 use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Downloaded, Reason, Speeds, evidence::Need, record::Record};
+use super::{
+    delay::{CATCHING_UP, Delay},
+    ruling::Ruling,
+};
+use crate::experiment::{
+    Downloaded, Reason, Speeds, evidence::Need, limits::CLOSING_MS, record::Record, span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Download {
-    pub wanted: netsplit_spec::Download,
-    pub seen: Option<Downloaded>,
+    wanted: netsplit_spec::Download,
+    seen: Option<Downloaded>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overrun: Option<Overrun>,
+}
+
+/// The time after the limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Overrun {
+    from_ms: u64,
+    /// When the nodes last fetched anything.
+    advanced_at_ms: u64,
 }
 
 pub(super) fn text(wanted: netsplit_spec::Download) -> String {
@@ -22,18 +37,65 @@ pub(super) fn text(wanted: netsplit_spec::Download) -> String {
 }
 
 impl Download {
+    pub fn new(wanted: netsplit_spec::Download) -> Self {
+        Self { wanted, seen: None, overrun: None }
+    }
+
+    /// Whether it has ended, or its limit has expired.
+    pub fn has_finding(&self) -> bool {
+        self.seen.is_some()
+    }
+
+    pub fn see(&mut self, now_ms: u64, news: Option<&Downloaded>) {
+        let Some(news) = news.filter(|news| Some(*news) != self.seen.as_ref()) else { return };
+        match (&mut self.seen, news) {
+            (None, _) => {
+                self.seen = Some(news.clone());
+                self.overrun = Some(Overrun { from_ms: now_ms, advanced_at_ms: now_ms });
+            }
+            (Some(Downloaded::Overdue { bytes, .. }), Downloaded::Overdue { bytes: now, .. }) => {
+                let has_advanced = std::mem::replace(bytes, *now) != *now;
+                if let Some(overrun) = self.overrun.as_mut().filter(|_| has_advanced) {
+                    overrun.advanced_at_ms = now_ms;
+                }
+            }
+            // Also if a new operator has begun again, and that attempt was in time.
+            (Some(Downloaded::Overdue { detail, .. }), _) => {
+                self.seen = Some(Downloaded::Late(detail.clone()));
+            }
+            (Some(_), _) => {}
+        }
+    }
+
+    fn late(&self, record: &Record<'_>, detail: String, goes_on: bool) -> Ruling {
+        let now_ms = record.now_ms;
+        let Overrun { from_ms, advanced_at_ms } =
+            self.overrun.unwrap_or(Overrun { from_ms: now_ms, advanced_at_ms: now_ms });
+        let within_ms = self.wanted.within.as_millis() as u64;
+        let window = Span::new(from_ms.saturating_sub(within_ms), from_ms);
+        let delay = Delay {
+            hindrance: (advanced_at_ms + CLOSING_MS > now_ms).then_some(CATCHING_UP),
+            ..Delay::new(record, window, now_ms - from_ms).awaiting_chain(record, within_ms, goes_on)
+        };
+        Ruling::late(record, delay, Reason::NotDownloaded, detail)
+    }
+
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
-        let missed =
-            |reason, detail| Ruling::late(record, Delay::unknown(record, record.so_far()), reason, detail);
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
-            Downloaded::Late(detail) => missed(Reason::NotDownloaded, detail),
+            Downloaded::Overdue { detail, .. } => self.late(record, detail, true),
+            Downloaded::Late(detail) => self.late(record, detail, false),
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
                 (true, detail) => match record.evidence(&[Need::Streams]) {
                     Ok(evidence) => Ruling::passed(evidence, detail, Some(speeds.took_ms)),
                     Err(lack) => record.at_end.then(|| Ruling::lacks(lack))?,
                 },
-                (false, detail) => missed(Reason::LeechersNotChoked, detail),
+                (false, detail) => Ruling::late(
+                    record,
+                    Delay::unknown(record, record.so_far()),
+                    Reason::LeechersNotChoked,
+                    detail,
+                ),
             },
         })
     }
@@ -65,7 +127,7 @@ mod tests {
         )
         .unwrap();
         let holds = |(honest, leechers)| {
-            Download { wanted, seen: None }.compare(Speeds { honest, leechers, took_ms: 1 }, Some(100)).0
+            Download::new(wanted).compare(Speeds { honest, leechers, took_ms: 1 }, Some(100)).0
         };
         assert_eq!([(90, 27), (89, 0), (90, 28)].map(holds), [true, false, false]);
     }

@@ -101,7 +101,7 @@ impl Judge {
             }
             ValidExpectation::Forks(limits) => (forks::text(limits), Rule::Forks(Forks::new(limits))),
             ValidExpectation::Download(wanted) => {
-                (download::text(wanted), Rule::Download(Download { wanted, seen: None }))
+                (download::text(wanted), Rule::Download(Download::new(wanted)))
             }
             ValidExpectation::Check(ref check) => {
                 (checks::text(check, fault_ids), Rule::Check(Box::new(Check::new(index, check))))
@@ -169,7 +169,7 @@ impl Judge {
             Rule::Converge(rule) => rule.see(record, observed),
             Rule::Forks(rule) => rule.see(observed.branches),
             Rule::Check(check) => check.see(record, observed),
-            Rule::Download(rule) => rule.seen = rule.seen.take().or_else(|| observed.downloaded.clone()),
+            Rule::Download(rule) => rule.see(record.now_ms, observed.downloaded.as_ref()),
             _ => {}
         }
     }
@@ -328,11 +328,15 @@ impl Judge {
         matches!(self.rule, Rule::Latency(_))
     }
 
+    pub fn awaits_download(&self) -> bool {
+        self.result.is_none() && matches!(self.rule, Rule::Download(_))
+    }
+
     /// It is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {
             Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
-            Rule::Download(rule) => rule.seen.is_some(),
+            Rule::Download(rule) => rule.has_finding(),
             Rule::Check(check) => check.turn() != Turn::Own,
             Rule::HonestPeer(rule) => rule.can_end(),
             _ => true,

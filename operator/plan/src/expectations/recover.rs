@@ -6,7 +6,11 @@ use std::{collections::BTreeMap, time::Duration};
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
+use super::{
+    delay::{CATCHING_UP, Delay},
+    pauses::Pauses,
+    ruling::Ruling,
+};
 use crate::experiment::{
     Reason,
     evidence::Need,
@@ -214,7 +218,9 @@ impl Recover {
         Delay {
             awaited: awaited().map(|(index, _)| index).collect(),
             limit_ms: self.within_ms,
-            is_catching_up: awaited().all(|(_, node)| node.last_final_at_ms > Some(lately_ms)),
+            hindrance: awaited()
+                .all(|(_, node)| node.last_final_at_ms > Some(lately_ms))
+                .then_some(CATCHING_UP),
             ..Delay::new(record, worst.window, by_ms)
         }
     }

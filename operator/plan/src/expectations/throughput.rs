@@ -1,6 +1,9 @@
 //! `throughput`: the chain finalizes at least so many of the load's transfers a second.
 
-use super::{delay::Delay, ruling::Ruling};
+use super::{
+    delay::{CATCHING_UP, Delay},
+    ruling::Ruling,
+};
 use crate::experiment::{Reason, evidence::Need, limits::CLOSING_MS, log::seconds, record::Record};
 
 /// A chain keeps up with a load if it finalizes this share of it: some transfers are always on their way.
@@ -39,7 +42,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
         let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));
         let lately_ms = record.now_ms.saturating_sub(CLOSING_MS.max(record.finality_ms()));
         let delay = Delay {
-            is_catching_up: record.load.has_finalized_straggler_since(lately_ms),
+            hindrance: record.load.has_finalized_straggler_since(lately_ms).then_some(CATCHING_UP),
             ..Delay::new(record, window.span, by_ms).awaiting_chain(record, record.finality_ms(), goes_on)
         };
         let ruling = Ruling::late(record, delay, Reason::ThroughputTooLow, detail.clone());

@@ -120,8 +120,7 @@ impl Watch {
         let elapsed = seconds(self.elapsed_ms);
         let mut running = self.awaited.iter().filter(|node| !record.nodes.list[**node].is_known_down());
         let hindrance = running.find_map(|node| self.hindrance(*node, record));
-        let hindrance = hindrance
-            .or_else(|| open.delay.is_catching_up.then(|| "the late nodes are still catching up".to_owned()));
+        let hindrance = hindrance.or_else(|| open.delay.hindrance.map(str::to_owned));
         if let Some(hindrance) = hindrance {
             let Problem { reason, text } = &self.excused;
             return Ruling::invalid(
@@ -144,7 +143,7 @@ impl Watch {
             Some(format!("{name} did not answer for {}", seconds(unanswered_ms)))
         } else if 2 * cpu.measured_ms < self.elapsed_ms {
             Some(format!("it cannot measure whether {name} was starved"))
-        } else if 2 * cpu.waited_ms > cpu.measured_ms {
+        } else if cpu.is_starved() {
             let percent = 100 * cpu.waited_ms / cpu.measured_ms.max(1);
             Some(format!("{name} was starved: it waited for a processor {percent} % of that time"))
         } else {

@@ -3,6 +3,8 @@
 use netsplit_spec::{NodeIndex, SeriesValue};
 use serde::{Deserialize, Serialize};
 
+use super::CpuWait;
+
 /// News for one check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Checked {
@@ -11,6 +13,8 @@ pub enum Checked {
     Sample(Sample),
     Round(Round),
     Script(ScriptEnd),
+    /// A script goes on after its deadline, and has waited for a processor for so long since.
+    ScriptOverdue(CpuWait),
     Recount(Recount),
 }
 

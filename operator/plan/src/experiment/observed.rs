@@ -148,6 +148,13 @@ pub struct CpuWait {
     pub waited_ms: u64,
 }
 
+impl CpuWait {
+    /// Whether the processes spent most of the measured time waiting.
+    pub(crate) fn is_starved(self) -> bool {
+        2 * self.waited_ms > self.measured_ms
+    }
+}
+
 /// A block that is not final yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BranchBlock {
@@ -190,7 +197,7 @@ pub struct Branches {
     pub unseen: u64,
 }
 
-/// How the run's download has ended.
+/// How the run's download has ended, or that it is overdue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Downloaded {
     /// With leechers it is repeated: `alone` is the speed of the honest nodes without them.
@@ -198,7 +205,12 @@ pub enum Downloaded {
         speeds: Speeds,
         alone: Option<u64>,
     },
-    /// What a node has, as a sentence.
+    /// It goes on after its limit. `bytes` is what the honest nodes have fetched so far.
+    Overdue {
+        detail: String,
+        bytes: u64,
+    },
+    /// It has ended after its limit. The sentence says what a node had at the limit.
     Late(String),
     NotBegun(String),
 }

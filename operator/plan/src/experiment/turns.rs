@@ -1,6 +1,6 @@
 //! When each check becomes due.
 
-use super::{State, evidence::Need};
+use super::{State, evidence::Need, span::Span};
 use crate::expectations::{Judge, Turn};
 
 impl State {
@@ -10,6 +10,17 @@ impl State {
     pub fn due_checks(&self) -> Vec<usize> {
         let undecided = self.expect.iter().filter(|judge| judge.result.is_none() && self.ending.is_none());
         undecided.filter_map(|judge| judge.check()?.due()).collect()
+    }
+
+    /// Whether the script of this expectation may go on after its deadline, because an overload may excuse that.
+    pub fn may_overrun(&self, index: usize) -> bool {
+        let due_ms = self.expect.get(index).and_then(|judge| judge.check()?.due_ms());
+        due_ms.is_some_and(|due_ms| self.pressure.overload_in(Span::new(due_ms, self.last_step_ms)).is_some())
+    }
+
+    /// Whether the caller has to keep the run's download going.
+    pub fn awaits_download(&self) -> bool {
+        self.expect.iter().any(Judge::awaits_download)
     }
 
     /// Those of the closing wait until the nodes have caught up, or will not.

@@ -1,15 +1,17 @@
 //! Missed time limits on an overloaded host.
 
 use netsplit_plan::experiment::{
-    Answer, Checked, CpuWait, HostPressure, LoadObserved, LogLine, LogRead, Observed, Outcome, Phase, Reason,
-    Round, SendErrors,
+    Answer, Checked, CpuWait, Downloaded, HostPressure, LoadObserved, LogLine, LogRead, Observed, Outcome,
+    Phase, Reason, Round, ScriptEnd, SendErrors,
 };
+use netsplit_spec::{ValidExpectation, ValidExperiment};
 
 use crate::world::{EPOCH, Run, STEP, World, experiment};
 
 /// It is healed at 7.2 s.
 const KILL: &str = "{name: kill, at: 5s, for: 2s, kill: [full-0]}";
 const RECOVER: &str = "recover: {within: 5s, after: kill}";
+const SCRIPT: &str = "script: {run: ./check, within: 5s}";
 const NEVER: u64 = u64::MAX;
 
 /// The host is overloaded all the time, and each node waits for a processor for this part of each step.
@@ -121,6 +123,50 @@ fn no_truth(now: u64, is_back: bool, observed: &mut Observed) {
     observed.checks.insert(0, vec![Checked::Round(round)]);
 }
 
+/// Its deadline is at 14 s. From 25 s on it has ended with this code, if any.
+fn slow_script(now: u64, code: Option<i32>, waited_ms: u64, observed: &mut Observed) {
+    let overdue = (now >= 14_000).then_some(Checked::ScriptOverdue(CpuWait { measured_ms: 100, waited_ms }));
+    let end = code.filter(|_| now >= 25_000).map(|code| ScriptEnd::Exited { code, last_line: String::new() });
+    observed.checks.insert(0, end.map(Checked::Script).into_iter().chain(overdue).collect());
+}
+
+fn no_end(now: u64, is_back: bool, observed: &mut Observed) {
+    slow_script(now, is_back.then_some(0), 0, observed);
+}
+
+#[test]
+fn an_overdue_script_fails_by_its_code_and_is_not_blamed_if_it_was_starved() {
+    let with = |code, waited_ms| {
+        run(overloaded(0, move |now, seen| slow_script(now, code, waited_ms, seen)), KILL, SCRIPT)
+    };
+    assert_eq!(with(Some(3), 90).verdict.reason_codes[0], Reason::ScriptFailed);
+    is_excused(&with(None, 90), "the script was starved");
+}
+
+#[test]
+fn an_overdue_download_fails_only_if_it_stands_still() {
+    let wanted = serde_json::from_str(r#"{"size": "1MB", "within": "5s"}"#).unwrap();
+    let valid = ValidExperiment {
+        expect: vec![ValidExpectation::Download(wanted)],
+        ..experiment("expect: [agreement]")
+    };
+    let with = |news: fn(u64) -> Downloaded| {
+        overloaded(0, move |now, seen| seen.downloaded = (now >= 10_000).then(|| news(now)))
+            .run(&valid, &|_| false)
+    };
+    let stuck = with(|_| Downloaded::Overdue { detail: "half".to_owned(), bytes: 7 }).verdict;
+    assert_eq!((stuck.phase, stuck.reason_codes), (Phase::Failed, vec![Reason::NotDownloaded]));
+    is_excused(
+        &with(|now| Downloaded::Overdue { detail: "half".to_owned(), bytes: now }),
+        "still catching up",
+    );
+    let late = with(|now| match now {
+        ..20_000 => Downloaded::Overdue { detail: "half".to_owned(), bytes: 7 },
+        _ => Downloaded::Late("half".to_owned()),
+    });
+    is_excused(&late, "half");
+}
+
 /// Ten transfers are sent at 6 s.
 fn no_transfer(now: u64, is_back: bool, observed: &mut Observed) {
     let mut load = LoadObserved::default();
@@ -134,7 +180,7 @@ fn no_transfer(now: u64, is_back: bool, observed: &mut Observed) {
 
 #[test]
 fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
-    let limits: [(&str, Defect, Reason); 8] = [
+    let limits: [(&str, Defect, Reason); 9] = [
         (RECOVER, no_blocks, Reason::NotRecovered),
         (RECOVER, one_node_stops, Reason::NotRecovered),
         ("progress: {within: 2s}", no_blocks, Reason::NoBlockFinalized),
@@ -142,6 +188,7 @@ fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
         ("honestPeer: {of: [full-1], within: 2s}", no_peer, Reason::NoHonestPeer),
         ("log: {seen: ready, within: 8s, of: [full-1]}", no_line, Reason::LineNotLogged),
         ("query: {holds: a, within: 2s}", no_truth, Reason::QueryFalse),
+        (SCRIPT, no_end, Reason::ScriptTimedOut),
         ("latency: {p50: 1s}", no_transfer, Reason::NoTransferFinalized),
     ];
     for (expect, defect, reason) in limits {

@@ -133,6 +133,11 @@ impl Check {
         }
     }
 
+    /// When the caller began its work.
+    pub fn due_ms(&self) -> Option<u64> {
+        self.due_ms
+    }
+
     /// Its index, while the caller has to work for it.
     pub fn due(&self) -> Option<usize> {
         (self.due_ms.is_some() && (self.finding.is_none() || self.is_overdue())).then_some(self.index)
@@ -143,7 +148,8 @@ impl Check {
         let can_be_late = match &self.kind {
             Kind::Log(log) => log.has_deadline(),
             Kind::Query(_) => true,
-            Kind::Metric(_) | Kind::Script(_) | Kind::Durability(_) => false,
+            Kind::Script(script) => script.is_overdue(),
+            Kind::Metric(_) | Kind::Durability(_) => false,
         };
         can_be_late && !self.is_delay_over && matches!(self.finding, Some(Finding::Missed { .. }))
     }
@@ -154,7 +160,12 @@ impl Check {
             // A new operator has not read the earlier lines.
             Kind::Log(log) => !self.is_resumed && log.is_still_missed(record, news),
             Kind::Query(query) => query.is_still_missed(record, news),
-            Kind::Metric(_) | Kind::Script(_) | Kind::Durability(_) => false,
+            Kind::Script(script) => {
+                let step = Step { record, news, due_ms: self.due_ms, is_resumed: self.is_resumed };
+                self.finding = script.see_overrun(&step).or(self.finding.take());
+                script.is_overdue()
+            }
+            Kind::Metric(_) | Kind::Durability(_) => false,
         });
         self.is_delay_over = !goes_on;
     }
@@ -227,11 +238,13 @@ impl Check {
                     .missed_at(window.to_ms)
             }
             Finding::Missed { problem, window } => {
-                let delay = if matches!(self.kind, Kind::Script(_)) {
-                    Delay::unknown(record, window)
-                } else {
-                    let delay = Delay::new(record, window, record.now_ms.saturating_sub(window.to_ms));
-                    delay.awaiting_chain(record, window.lasts_ms(), self.is_overdue())
+                let delay = Delay::new(record, window, record.now_ms.saturating_sub(window.to_ms));
+                let delay = delay.awaiting_chain(record, window.lasts_ms(), self.is_overdue());
+                let delay = match &self.kind {
+                    Kind::Script(script) if script.is_overdue() => {
+                        Delay { hindrance: script.hindrance(), ..delay }
+                    }
+                    _ => delay,
                 };
                 Ruling::late(record, delay, problem.reason, problem.text)
             }

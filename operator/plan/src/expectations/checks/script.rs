@@ -4,30 +4,68 @@ use netsplit_spec::checks::ValidScript;
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step};
-use crate::experiment::{Checked, Reason, ScriptEnd, log::seconds, span::Span};
+use crate::experiment::{Checked, CpuWait, Reason, ScriptEnd, log::seconds, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Script {
     /// On the run's clock; without it, in the closing.
     pub at_ms: Option<u64>,
     within_ms: u64,
+    /// Present while it runs on after its deadline: how long it has waited for a processor since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overrun: Option<CpuWait>,
 }
 
 impl Script {
     pub fn new(wanted: &ValidScript) -> Self {
-        Self { at_ms: wanted.at.map(|at| at.as_millis() as u64), within_ms: wanted.within.as_millis() as u64 }
+        Self {
+            at_ms: wanted.at.map(|at| at.as_millis() as u64),
+            within_ms: wanted.within.as_millis() as u64,
+            overrun: None,
+        }
     }
 
-    pub fn see(&self, step: &Step<'_>) -> Option<Finding> {
+    pub fn is_overdue(&self) -> bool {
+        self.overrun.is_some()
+    }
+
+    /// Why a script that never ends may say nothing about the chain.
+    pub fn hindrance(&self) -> Option<&'static str> {
+        let cpu = self.overrun?;
+        if cpu.measured_ms == 0 {
+            return Some("it cannot measure whether the script was starved");
+        }
+        cpu.is_starved().then_some("the script was starved")
+    }
+
+    /// To be called after the deadline was missed. Returns the finding that replaces that miss if the script has ended with
+    /// an error, which no overload excuses.
+    pub fn see_overrun(&mut self, step: &Step<'_>) -> Option<Finding> {
+        self.see(step).filter(|finding| {
+            matches!(finding, Finding::Missed { problem, .. } if problem.reason == Reason::ScriptFailed)
+        })
+    }
+
+    pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
         let window = Span::new(step.due_ms?, step.record.now_ms);
-        let end = step
-            .news
-            .iter()
-            .find_map(|news| if let Checked::Script(end) = news { Some(end) } else { None })?;
+        let mut end = None;
+        for news in step.news {
+            match news {
+                Checked::ScriptOverdue(cpu) => self.overrun = Some(*cpu),
+                Checked::Script(ended) => end = Some(ended),
+                _ => {}
+            }
+        }
+        let was_overdue = self.is_overdue();
+        self.overrun = self.overrun.filter(|_| end.is_none());
+        if was_overdue && matches!(end, None | Some(ScriptEnd::Exited { code: 0, .. })) {
+            let what = format!("it had not ended after {}", seconds(self.within_ms));
+            return Some(Finding::missed(Reason::ScriptTimedOut, what, window));
+        }
         let with = |what: String, last_line: &str| {
             if last_line.is_empty() { what } else { format!("{what}: {last_line}") }
         };
-        Some(match end {
+        Some(match end? {
             ScriptEnd::Exited { code: 0, last_line } => {
                 Finding::Met { detail: with("it ended with code 0".to_owned(), last_line), measured_ms: None }
             }
