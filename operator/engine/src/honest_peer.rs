@@ -34,7 +34,7 @@ pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
     views.iter().filter(|view| !view.identity.is_empty()).find_map(|view| {
         let first = owners.insert(&view.identity, &view.name)?;
         let text = format!(
-            "{first} and {} both report the identity `{}`, so `honestPeer` cannot tell who a peer is: \
+            "{first} and {} both report the identity `{}`, so `honestPeer` cannot identify peers: \
              `identity` must give each node a name of its own",
             view.name, view.identity
         );

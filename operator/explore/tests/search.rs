@@ -378,7 +378,8 @@ fn a_failure_of_every_third_run_is_shrunk_too_but_not_a_missed_stall() {
 #[test]
 fn a_check_that_fails_on_a_busy_host_is_reported_only_if_it_fails_alone_too() {
     let busy = Trial::Failed(vec![Failure { is_on_busy_host: true, ..failure(Reason::LineLogged) }]);
-    let (testnet, generator) = (testnet(BFT), generator(BFT, 0));
+    let testnet = testnet(BFT);
+    let generator = generator(BFT, 0);
     let limits = Limits { jobs: 3, ..HOUR };
     for (second_try, findings) in [(Trial::Passed, 0), (busy.clone(), 1)] {
         let mut search = Search::default();

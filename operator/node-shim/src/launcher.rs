@@ -274,7 +274,8 @@ impl Launcher<'_> {
         if let Some(index) = self.members.iter().position(|member| member.pid == Some(pid)) {
             let cause = self.cause(index, status);
             let member = &mut self.members[index];
-            (member.pid, member.status) = (None, Some(status));
+            member.pid = None;
+            member.status = Some(status);
             return Some(Exit::new(&member.name, status, cause, &member.tail));
         }
         let position = self.children.iter().position(|child| child.pid == pid)?;

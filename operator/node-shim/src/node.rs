@@ -132,7 +132,9 @@ impl Node {
 
     /// Ends the process that runs. It is started again once no hold keeps it down.
     fn end(&mut self, now: Instant) {
-        (self.needs_start, self.is_ending, self.kill_at) = (true, true, Some(now + self.shutdown_limit));
+        self.needs_start = true;
+        self.is_ending = true;
+        self.kill_at = Some(now + self.shutdown_limit);
         self.send("stop", control::stop);
     }
 
@@ -154,7 +156,8 @@ impl Node {
             say(format_args!("cannot end what is left of the node: {errno}"));
         }
         let Started { pid, upgrade, shutdown_limit } = self.program.start()?;
-        (self.upgrade, self.shutdown_limit) = (upgrade, shutdown_limit);
+        self.upgrade = upgrade;
+        self.shutdown_limit = shutdown_limit;
         self.needs_start = false;
         self.restarts += u32::from(self.pid.is_some());
         (self.child, self.pid, self.state) = (Some(pid), Some(pid), State::Running);

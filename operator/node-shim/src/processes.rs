@@ -64,7 +64,8 @@ pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
 /// The first line is the launcher's process id, since the file outlasts it.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
     let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts, pid }: &Process| {
-        let (held, pid) = (held.map_or("none", Hold::word), pid.unwrap_or_default());
+        let held = held.map_or("none", Hold::word);
+        let pid = pid.unwrap_or_default();
         format!("{name} {runs} {is_stopped} {held} {has_lapsed} {restarts} {pid}\n")
     };
     let lines: String = processes.iter().map(line).collect();

@@ -16,7 +16,8 @@ fn a_testnet_by_hand() {
     let doctor = lab.ok(&["doctor"]);
     assert!(doctor.contains("leads") && doctor.contains("every command works"), "{doctor}");
     let _volumes = by_hand::NODES.map(|node| {
-        let (namespace, name) = (place.here.namespace.name.as_str(), format!("data-hand-{node}"));
+        let namespace = place.here.namespace.name.as_str();
+        let name = format!("data-hand-{node}");
         place.here.cluster.volume(&Claim { namespace, name: &name, class: "standard", size: "64Mi" })
     });
     let before = by_hand::is_brought_up_once(&place);

@@ -35,7 +35,8 @@ fn every_panel_has_data_of_an_experiment() {
     for key in ["url", "token", "prometheus", "grafanaCommand", "targetsFile"] {
         assert!(up.contains(text(&addresses[key])), "{key} is not in {up}");
     }
-    let (prometheus, file) = (text(&addresses["prometheus"]), text(&addresses["targetsFile"]));
+    let prometheus = text(&addresses["prometheus"]);
+    let file = text(&addresses["targetsFile"]);
     let targets: Vec<Value> = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
     let labels = json!({"testnet": "seen", "node": "validator-0", "group": "validator", "role": "validator", "region": ""});
     assert_eq!(targets[1]["labels"], labels);

@@ -73,7 +73,8 @@ fn the_example_of_the_whole_world_passes() {
         let found = outcome.faults.iter().find(|fault| fault.id.ends_with(name));
         found.unwrap_or_else(|| panic!("{name}: {:?}", outcome.faults))
     };
-    let (cable, slow) = (fault("/cable"), fault("/slow-spot"));
+    let cable = fault("/cable");
+    let slow = fault("/slow-spot");
     assert!(cable.proven && cable.links == 2 * 2 * 5, "{cable:?}");
     assert!(slow.proven && slow.links == 2 * 2, "{slow:?}");
     lab.assert_nothing_left();
@@ -107,7 +108,8 @@ fn links_between_regions_are_what_the_pack_says() {
     }
     for (from, to) in [(0, 1), (2, 3)] {
         let both = half(from, to) + half(to, from);
-        let (from, to) = (format!("validator-{from}"), format!("validator-{to}"));
+        let from = format!("validator-{from}");
+        let to = format!("validator-{to}");
         for (from, to) in [(&from, &to), (&to, &from)] {
             assert_connects_within(&lab, "peers", from, to, both - 3.0..both + 15.0);
         }

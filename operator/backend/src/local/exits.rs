@@ -72,7 +72,8 @@ mod tests {
     fn an_exit_has_the_lines_of_its_own_process_and_the_panic_of_its_own_shutdown() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
-        let (earlier, running) = ("an earlier process\n", "panic: survived\n");
+        let earlier = "an earlier process\n";
+        let running = "panic: survived\n";
         let exit = |during: &str| {
             fs::write(&log, format!("{earlier}{running}{during}")).unwrap();
             let start = earlier.len() as u64;

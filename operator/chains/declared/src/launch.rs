@@ -91,7 +91,8 @@ impl Launch for Declared {
 impl Declared {
     /// Renders all templates for sample addresses, and refuses more than a start does.
     pub(crate) fn validate_templates(&self) -> Result<(), ArtifactsError> {
-        let (chain, plan) = (&self.0.declaration, &self.0.plan);
+        let chain = &self.0.declaration;
+        let plan = &self.0.plan;
         let hosts = sample_hosts(plan);
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
         self.render_ceremony(plan, &hosts, &Templates::validating(chain)).map(drop)

@@ -124,9 +124,9 @@ fn early_exit(node: &Node) -> Option<String> {
     if node.pid == 0 || !has_ended {
         return None;
     }
-    let who = if node.final_height == 0 { "it" } else { "every node" };
+    let subject = if node.final_height == 0 { "it" } else { "every node" };
     let cause = if node.exit.is_empty() { String::new() } else { format!(": {}", node.exit) };
-    Some(format!("{} {} before {who} held a final block{cause}", node.name, node.state))
+    Some(format!("{} {} before {subject} held a final block{cause}", node.name, node.state))
 }
 
 fn progress(state: &State) -> String {

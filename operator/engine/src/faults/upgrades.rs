@@ -198,7 +198,8 @@ mod tests {
     }
 
     fn answer(version: &str, at_ms: u64) -> [NodeView; 1] {
-        let (name, version) = ("a-0".to_owned(), version.to_owned());
+        let name = "a-0".to_owned();
+        let version = version.to_owned();
         [NodeView { name, version, answered_at_ms: Some(at_ms), ..NodeView::default() }]
     }
 

@@ -111,7 +111,8 @@ impl LinkBook {
     /// For a link without faults that differs from its configuration: `Some` if it is only slightly late.
     fn lateness(&self, pair: Pair, link: &LinkEvidence, chance: f64) -> Option<Lateness> {
         let (from, to) = pair;
-        let (latency, jitter) = (self.expected.latency(&[], from, to), self.expected.jitter(&[], from, to));
+        let latency = self.expected.latency(&[], from, to);
+        let jitter = self.expected.jitter(&[], from, to);
         let tolerance = expected::tolerance(latency);
         let most = self.block_time / LATE_LINK_PARTS;
         // A wrong table of the agent would make packets late, too, so it is compared with the spec directly.

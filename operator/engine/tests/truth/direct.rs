@@ -148,7 +148,8 @@ impl Player {
         let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };
         let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();
         self.reported[index] += new_blocks.len();
-        let (chain, world) = (&self.chain, &self.chain.world);
+        let chain = &self.chain;
+        let world = &self.chain.world;
         let shows_branch =
             following && world.expect.iter().any(|expect| matches!(expect, Expect::Converge(_)));
         let branch = if shows_branch { chain.shown_unfinal(index) } else { 0..0 };

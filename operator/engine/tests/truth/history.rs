@@ -27,7 +27,7 @@ pub struct History {
 pub struct Transfer {
     pub account: u8,
     pub nonce: u64,
-    /// Who got it, and when.
+    /// The node that got it, and when.
     pub node: usize,
     pub sent_ms: u64,
     pub fate: Fate,

@@ -147,6 +147,7 @@ fn the_state_machine_accounts_for_everything_on_any_host() {
 
 #[test]
 fn the_engine_accounts_for_everything_on_any_host() {
-    let (worlds, codes) = (worlds() / ENGINE_COSTS, [Reason::HostOverloaded]);
+    let worlds = worlds() / ENGINE_COSTS;
+    let codes = [Reason::HostOverloaded];
     try_worlds("extended worlds, engine", worlds, World::draw_extended, driven::play, &codes);
 }

@@ -115,7 +115,8 @@ impl Reference {
             Expect::Throughput(at_least) => load::throughput(past, at_least),
         };
         let of_check = world.check.iter().map(|check| checks::check(past, check));
-        let (faults, record) = (run::faults(past), run::record(past));
+        let faults = run::faults(past);
+        let record = run::record(past);
         let is_sound = faults.doubts.is_empty() && record.doubts.is_empty();
         let mut run = vec![
             ("faults", faults),

@@ -21,7 +21,9 @@ pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
 /// enough to miss a limit.
 fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay {
     let all = (window.measured() + window.never_final()).max(1) as f64;
-    let (mut by_ms, mut largest_ms, mut goes_on) = (0, 0, false);
+    let mut by_ms = 0;
+    let mut largest_ms = 0;
+    let mut goes_on = false;
     let mut is_missed_before_closing = false;
     for (_, share, limit) in limits.given() {
         let limit_ms = limit.as_millis() as u64;

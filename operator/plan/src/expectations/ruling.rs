@@ -22,16 +22,20 @@ pub(super) struct Ruling {
 }
 
 impl Ruling {
-    pub fn passed(_: Evidence, detail: impl Into<String>, measured_ms: Option<u64>) -> Self {
+    fn new(outcome: Outcome, reason: Option<Reason>, detail: String) -> Self {
         Self {
-            outcome: Outcome::Passed,
-            reason: None,
-            detail: detail.into(),
-            measured_ms,
+            outcome,
+            reason,
+            detail,
+            measured_ms: None,
             missed_at_ms: None,
             limit_from_ms: None,
             open: None,
         }
+    }
+
+    pub fn passed(_: Evidence, detail: impl Into<String>, measured_ms: Option<u64>) -> Self {
+        Self::new(Outcome::Passed, None, detail.into()).measured(measured_ms)
     }
 
     /// Passed, or Invalid if the record lacks one of these.
@@ -47,15 +51,7 @@ impl Ruling {
     }
 
     pub fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
-        Self {
-            outcome: Outcome::Invalid,
-            reason: Some(reason),
-            detail: detail.into(),
-            measured_ms: None,
-            missed_at_ms: None,
-            limit_from_ms: None,
-            open: None,
-        }
+        Self::new(Outcome::Invalid, Some(reason), detail.into())
     }
 
     pub fn lacks(Problem { reason, text }: Problem) -> Self {
@@ -64,15 +60,7 @@ impl Ruling {
 
     /// Failed on any host.
     pub fn broken(reason: Reason, detail: String) -> Self {
-        Self {
-            outcome: Outcome::Failed,
-            reason: Some(reason),
-            detail,
-            measured_ms: None,
-            missed_at_ms: None,
-            limit_from_ms: None,
-            open: None,
-        }
+        Self::new(Outcome::Failed, Some(reason), detail)
     }
 
     /// A missed time limit: Failed, or Invalid if the record has an excuse for the delay.

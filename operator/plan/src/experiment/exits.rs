@@ -178,7 +178,8 @@ mod tests {
         for n in 0..=2 * MAX_EXITS {
             exits.add(&mut Log::new(n as u64), "a-0", &exit(n == 0));
         }
-        let (first, last) = (&exits.events()[0], &exits.events()[MAX_EXITS - 1]);
+        let first = &exits.events()[0];
+        let last = &exits.events()[MAX_EXITS - 1];
         assert_eq!((exits.events().len(), first.exit.crashed), (MAX_EXITS, true));
         assert_eq!(last.at_ms, 2 * MAX_EXITS as u64);
     }

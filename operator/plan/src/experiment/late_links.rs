@@ -21,7 +21,8 @@ impl LateLinks {
     /// To be called at each step, which `watched_ms` of observed time have preceded.
     pub fn see(&mut self, watched_ms: u64, observed: &Observed) {
         let Some((problem, lateness)) = observed.link_problem.as_ref().zip(observed.link_lateness) else {
-            (self.lasted_ms, self.busy_ms) = (0, 0);
+            self.lasted_ms = 0;
+            self.busy_ms = 0;
             return;
         };
         self.lasted_ms += watched_ms;

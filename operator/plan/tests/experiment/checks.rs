@@ -114,7 +114,8 @@ fn a_forbidden_line_fails_also_in_the_baseline_and_in_a_log_with_holes() {
 fn the_criteria_of_the_user_fail_on_a_busy_host_and_the_verdict_says_that_it_was_busy() {
     let host = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
     let busy = || World { host: Box::new(move |_| host), ..World::default() };
-    let (never, script) = ("log: {never: panic}", "script: {run: ./check}");
+    let never = "log: {never: panic}";
+    let script = "script: {run: ./check}";
     let line = || logs(None, &[6_000], |_| ());
     let metric = "metric: {series: errors, atMost: 0}";
     for (run, reason) in [

@@ -171,7 +171,8 @@ fn converge_takes_no_block_from_before_the_heal_for_a_new_one() {
     let head = 29 + u64::from(valid.finality.depth);
     let stale = edited(move |now, observed| {
         let shown = head - u64::from(now < 10_500);
-        (observed.branches.top, observed.branches.agreed) = (shown, shown);
+        observed.branches.top = shown;
+        observed.branches.agreed = shown;
     });
     let result = said_with(World { dead: Box::new(|now| now >= 10_000), ..stale }, &valid, 0);
     assert!(result.starts_with("Failed NotConverged"), "{result}");

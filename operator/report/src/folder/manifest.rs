@@ -1,4 +1,4 @@
-//! Tracks the files whose content does not show who wrote them: logs and specs.
+//! Tracks the files whose content does not show which program wrote them: logs and specs.
 
 use std::{
     collections::BTreeSet,

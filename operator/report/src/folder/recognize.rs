@@ -1,5 +1,5 @@
 //! Recognizes the files of a report by their content. Their names are common ones, so a name alone does not show
-//! who wrote a file. Each test here must also accept what earlier releases wrote.
+//! which program wrote a file. Each test here must also accept what earlier releases wrote.
 
 use std::{
     fs::File,

@@ -13,7 +13,8 @@ const SPLIT_BRAIN: &str = include_str!("../../../../examples/split-brain.yaml");
 
 fn documents(text: &str) -> (Vec<Testnet>, Vec<Experiment>) {
     let documents = parse(text, "test.yaml").unwrap_or_else(|problems| panic!("{problems}"));
-    let (mut testnets, mut experiments) = (Vec::new(), Vec::new());
+    let mut testnets = Vec::new();
+    let mut experiments = Vec::new();
     for document in documents {
         match document {
             Document::Testnet(testnet) => testnets.push(testnet),

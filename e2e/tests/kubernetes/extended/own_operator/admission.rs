@@ -240,7 +240,8 @@ pub fn refuses_invalid_objects(cluster: &Cluster) {
     std::fs::write(file.path(), documents.chain(good).collect::<String>()).expect("it can be written");
     let mut kubectl = namespace.kubectl(&["apply", "--dry-run=server", "--filename"]);
     let answer = kubectl.arg(file.path()).output().expect("kubectl can be started");
-    let (taken, said) = (String::from_utf8_lossy(&answer.stdout), String::from_utf8_lossy(&answer.stderr));
+    let taken = String::from_utf8_lossy(&answer.stdout);
+    let said = String::from_utf8_lossy(&answer.stderr);
     assert_eq!(taken.lines().count(), 2, "{taken}\n{said}");
     let missing = |Refused { kind, name, spec, says }: &Refused| {
         let is_it = |line: &&str| line.contains(&format!("\"{name}\" is invalid")) && line.contains(kind);

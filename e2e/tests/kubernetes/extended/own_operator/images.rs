@@ -58,7 +58,9 @@ fn finality_goes_on_while_the_image_is_upgraded() {
         let output = format!("--output=jsonpath={{range .items[*]}}{pod}{{\"\\n\"}}{{end}}");
         here.namespace.ok(&["get", "pods", "--selector=netsplit.dev/testnet=net", &output])
     };
-    let (mut height, mut since, mut longest) = (0, Instant::now(), Duration::ZERO);
+    let mut height = 0;
+    let mut since = Instant::now();
+    let mut longest = Duration::ZERO;
     until("every pod has the other image", PATIENCE, || {
         let pods = look();
         let ready = pods.lines().filter(|pod| pod.ends_with("True")).count();
@@ -67,7 +69,8 @@ fn finality_goes_on_while_the_image_is_upgraded() {
             here.heights(&["net-a-0", "net-a-1", "net-b-0", "net-b-1"]).into_iter().max().unwrap_or_default();
         if seen > height {
             longest = longest.max(since.elapsed());
-            (height, since) = (seen, Instant::now());
+            height = seen;
+            since = Instant::now();
         }
         ready == 4 && pods.lines().all(|pod| pod.starts_with(&node))
     });

@@ -27,7 +27,8 @@ impl Drop for Forward {
 #[test]
 fn the_leader_serves_the_page_and_the_metrics_of_its_testnets() {
     let Some(place) = Namespaced::with_own_operator("page", &["replicas=2"]) else { return };
-    let (lab, here) = (place.lab(), &place.here);
+    let lab = place.lab();
+    let here = &place.here;
     if !here.cluster.is_at_least_or(34, "its kubectl may hang after a reload (kubernetes/kubernetes#74551)") {
         return;
     }

@@ -9,7 +9,8 @@ use crate::{everywhere::Place as _, installed::experiment, namespaced::Namespace
 #[test]
 fn an_upgrade_keeps_pod_and_data_and_outlasts_both_operator_and_pod() {
     let Some(place) = Namespaced::with_own_operator("upgrade", &[]) else { return };
-    let (here, lab) = (&place.here, place.lab());
+    let here = &place.here;
+    let lab = place.lab();
     let image =
         here.cluster.image_with(&[&programs().join("netsplit-node"), Path::new("/usr/bin/sleep")], "");
     let volume = |name| {

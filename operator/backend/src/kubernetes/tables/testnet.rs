@@ -26,6 +26,7 @@ use netsplit_links::{
     tracker::Tracker,
 };
 use netsplit_node_shim::cpu_wait::CpuWait;
+use netsplit_node_shim::exits::Exit;
 use netsplit_proto::agent as wire;
 use tokio::sync::watch;
 
@@ -42,6 +43,7 @@ use super::{pairs::Pairs, wire as convert};
 use crate::{
     backend::{BackendError, CutRequest, SettingSeen},
     desired::Ends,
+    software::decode_exits,
 };
 
 /// Older reports prove nothing about the present; even an idle agent sends one per second.
@@ -124,6 +126,7 @@ struct Agent {
     /// The last reports of its launcher.
     processes: String,
     exits: String,
+    decoded_exits: Vec<Exit>,
     /// The last totals of its shim.
     cpu_wait: Option<CpuWait>,
     /// The setting that its node reported last.
@@ -326,6 +329,7 @@ impl TestnetState {
             shaped: known_report.map(|agent| agent.shaped.clone()).unwrap_or_default(),
             shim,
             processes: String::new(),
+            decoded_exits: decode_exits(&exits),
             exits,
             cpu_wait: None,
             setting: None,
@@ -365,7 +369,10 @@ impl TestnetState {
         agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
         let shim = message.node;
         agent.processes.clone_from(&message.processes);
-        agent.exits.clone_from(&message.exits);
+        if agent.exits != message.exits {
+            agent.exits.clone_from(&message.exits);
+            agent.decoded_exits = decode_exits(&message.exits);
+        }
         agent.cpu_wait = message.cpu_wait.map(convert::node::read_cpu_wait);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
         let mut report = convert::read_report(message);

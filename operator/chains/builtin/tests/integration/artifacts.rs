@@ -120,7 +120,8 @@ fn nodes_may_listen_at_another_address_than_their_host() {
     ];
     let built = Netsplit.build(&plan, &hosts).unwrap();
     let config = |node| NodeConfig::from_toml(text(node, "node.toml"), Path::new("node.toml")).unwrap();
-    let (first, second) = (config(&built[0]), config(&built[1]));
+    let first = config(&built[0]);
+    let second = config(&built[1]);
     assert!(first.peer.listen.ip().is_unspecified() && first.api.listen.ip().is_unspecified());
     assert_eq!((first.admin, &built[0].admin_socket), (None, &None), "no client could open it");
     let socket = Path::new("/shared/admin.sock");

@@ -148,7 +148,8 @@ async fn refused_transfers_are_counted_and_sent_again() {
     until(&load, "200 refusals", |report| report.refused.get("full").is_some_and(|count| *count >= 200))
         .await;
     net.chain.set_capacity(None);
-    let (before, since) = (load.live().borrow().committed, Instant::now());
+    let before = load.live().borrow().committed;
+    let since = Instant::now();
     until(&load, "1,000 more", |report| report.committed >= before + 1_000).await;
     // They are sent again at once, not after a check for lost transfers.
     assert!(since.elapsed() < Duration::from_secs(6), "{:?}", since.elapsed());

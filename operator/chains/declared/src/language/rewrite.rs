@@ -64,7 +64,8 @@ impl Rewritten {
     fn print(&mut self, expr: &Expr<'_>, optional: Optional, wanted: Binding) -> String {
         let (mut text, mut binding) = self.unguarded(expr, optional);
         if let Some((guard, what)) = guard_of(expr, optional) {
-            (text, binding) = (format!("{text}|{guard}({})", quoted(&what)), Binding::Filter);
+            text = format!("{text}|{guard}({})", quoted(&what));
+            binding = Binding::Filter;
         }
         if binding < wanted { format!("({text})") } else { text }
     }
@@ -199,7 +200,9 @@ impl Rewritten {
     }
 
     fn check(&mut self, kind: Kind, name: &str, arguments: &[CallArg<'_>], span: Span) {
-        let (mut positional, mut keywords, mut has_splat) = (Vec::new(), Vec::new(), false);
+        let mut positional = Vec::new();
+        let mut keywords = Vec::new();
+        let mut has_splat = false;
         for argument in arguments {
             match argument {
                 CallArg::Pos(value) => positional.push(constant_text(value)),

@@ -192,7 +192,8 @@ impl Follower {
     }
 
     async fn take(&mut self, block: Block) -> Result<(), ClientError> {
-        let (height, parent) = (block.seen.height, block.parent);
+        let height = block.seen.height;
+        let parent = block.parent;
         let below = height - 1;
         if self.id_at(below) == Some(block.seen.id) {
             let what = format!("blocks {below} and {height} have the same id, so it names no block");

@@ -156,7 +156,8 @@ fn could_unsent_be_slow(past: &Past<'_>, slowest_ms: u64) -> bool {
 }
 
 fn longest_hang_ms(past: &Past<'_>, node: usize) -> u64 {
-    let (mut hang_ms, mut longest_ms) = (0_u64, 0_u64);
+    let mut hang_ms = 0_u64;
+    let mut longest_ms = 0_u64;
     for at_ms in steps(past.from_ms..past.healed_ms + STEP_MS) {
         let is_paused = past.faults_at(at_ms).iter().any(|what| what.pauses(node));
         hang_ms = if is_paused { hang_ms + STEP_MS } else { 0 };

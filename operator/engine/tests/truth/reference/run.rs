@@ -60,7 +60,7 @@ pub fn record(past: &Past<'_>) -> Finding {
     let was_cut = world.stream_break.as_ref().is_some_and(|it| it.during.start <= past.end_ms);
     let was_hidden = world.check.as_ref().is_some_and(|check| check.was_hidden(past.end_ms));
     let of_check: Vec<Reason> = world.check.iter().map(|check| missing_evidence(check.kind)).collect();
-    // Without an operator, nobody applies, proves, renews or heals a fault.
+    // Without an operator, no fault is applied, proven, renewed or healed.
     let of_faults = [
         Reason::FaultNotApplied,
         Reason::FaultNotProven,
@@ -83,7 +83,8 @@ pub fn record(past: &Past<'_>) -> Finding {
 
 /// A run cannot begin on a chain that the defect or the host has stopped already.
 pub fn baseline(past: &Past<'_>) -> Finding {
-    let (world, end_ms) = (past.world, past.end_ms);
+    let world = past.world;
+    let end_ms = past.end_ms;
     let is_stopped = |node: usize| world.is_stuck(node, end_ms) || world.is_delayed(Some(node), end_ms);
     let has_not_begun =
         past.history.baseline_end_ms.is_none() && (world.is_halted(end_ms) || (0..NODES).any(is_stopped));

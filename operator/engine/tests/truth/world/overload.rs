@@ -16,7 +16,7 @@ pub struct Overload {
     sign: Sign,
 }
 
-/// Who gets no blocks during the overload.
+/// What gets no blocks during the overload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Victim {
     Nobody,
@@ -69,7 +69,7 @@ impl Overload {
         if is_victim { self.during.start + BLOCK_MS..self.during.end } else { 0..0 }
     }
 
-    /// Whether nodes are starved, or nobody can tell.
+    /// Whether nodes are starved, or that cannot be measured.
     pub fn may_starve(&self) -> bool {
         self.processors != Processors::Enough
     }

@@ -15,7 +15,7 @@ use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::{
     backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus},
     kubernetes::tables::wire::node as convert,
-    software::{ProcessStatus, Runs, decode_exits},
+    software::{ProcessStatus, Runs},
 };
 
 /// All desired holds, and their lease.
@@ -254,7 +254,7 @@ impl TestnetState {
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
-            let exits = decode_exits(node.agent.as_ref().map_or("", |agent| &agent.exits));
+            let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
             (name.clone(), ObservedNode { status, held, restarts, processes, exits })
         };
         self.nodes.iter().map(observed).collect()
