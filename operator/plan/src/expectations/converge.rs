@@ -33,6 +33,9 @@ pub(super) struct Converge {
     /// The nodes that have converged, in time or not, and how long each took.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     took_ms: BTreeMap<NodeIndex, u64>,
+    /// The last step at which a new operator could judge nothing, because it lacked this node's blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unread: Option<(NodeIndex, u64)>,
     /// Earlier releases stored this instead of `pauses`: until when other faults held any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
@@ -51,12 +54,17 @@ impl Converge {
             seen: Branches::default(),
             pauses: Pauses::default(),
             took_ms: BTreeMap::new(),
+            unread: None,
             excused_ms: None,
         }
     }
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
         self.seen = observed.branches;
+        if record.catches_up() {
+            let unread = record.honest().find(|(_, node)| node.backlog.is_some());
+            self.unread = unread.map(|(node, _)| (node, record.now_ms));
+        }
         let Some(healed_ms) = record.faults[self.fault].healed_at_ms else {
             // Branches are polled and may be stale. Final blocks are streamed, and each has `depth` blocks above it.
             let depth = u64::from(record.finality.depth);
@@ -120,7 +128,8 @@ impl Converge {
             let window =
                 Span::new(self.pauses.window(node, healed_ms, self.within_ms).from_ms, record.now_ms);
             let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
-            let goes_on = free.keys().any(|node| !self.took_ms.contains_key(node));
+            // Also for a node that a fault still holds, or this miss would hide that it never converges.
+            let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
             let delay = self.delay(record, window, used_ms, goes_on);
             return Some(self.missed(record, &having_had(&free, used_ms), delay, &after));
         }
@@ -160,7 +169,10 @@ impl Converge {
     fn missed(&self, record: &Record<'_>, group: &[NodeIndex], delay: Delay, after: &str) -> Ruling {
         let nodes = || group.iter().map(|node| &record.nodes.list[*node]);
         // A node whose stream has only just returned may have agreed in time.
-        let has_just_returned = || nodes().find(|node| node.backlog.is_some());
+        let unread = self.unread.filter(|(_, at_ms)| *at_ms >= record.last_step_ms);
+        let has_just_returned = || {
+            nodes().find(|node| node.backlog.is_some()).or(unread.map(|(node, _)| &record.nodes.list[node]))
+        };
         let unwatched = nodes().find(|node| !node.is_watched());
         let detail = match unwatched
             .or_else(|| has_just_returned().filter(|_| record.interference(delay.window).is_none()))
