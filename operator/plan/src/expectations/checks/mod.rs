@@ -240,13 +240,12 @@ impl Check {
             Finding::Missed { problem, window } => {
                 let delay = Delay::new(record, window, record.now_ms.saturating_sub(window.to_ms));
                 let delay = delay.awaiting_chain(record, window.lasts_ms(), self.is_overdue());
-                let delay = match &self.kind {
-                    Kind::Script(script) if script.is_overdue() => {
-                        Delay { hindrance: script.hindrance(), ..delay }
-                    }
-                    _ => delay,
+                let hindrance = match &self.kind {
+                    Kind::Script(script) => script.hindrance(),
+                    Kind::Query(query) => query.hindrance(),
+                    _ => None,
                 };
-                Ruling::late(record, delay, problem.reason, problem.text)
+                Ruling::late(record, Delay { hindrance, ..delay }, problem.reason, problem.text)
             }
             Finding::Broken(problem) => Ruling::broken(problem.reason, problem.text),
             Finding::Lacks(problem) => Ruling::lacks(problem),

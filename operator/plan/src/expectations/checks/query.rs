@@ -11,7 +11,7 @@ pub(super) struct Query {
     is_compared: bool,
     within_ms: u64,
     of: Vec<NodeIndex>,
-    /// That of the last round in time.
+    /// That of the latest round.
     last: Option<Finding>,
 }
 
@@ -47,14 +47,22 @@ impl Query {
         None
     }
 
-    /// After the limit: whether each new round misses it, too.
-    pub fn is_still_missed(&self, record: &Record<'_>, news: &[Checked]) -> bool {
-        news.iter().all(|news| match news {
-            Checked::Round(round) => {
-                matches!(self.of_round(record, round, Span::default()), Finding::Missed { .. })
+    /// After the limit: whether no new round meets it. One without usable answers does not end the wait, since a busy host
+    /// causes those.
+    pub fn is_still_missed(&mut self, record: &Record<'_>, news: &[Checked]) -> bool {
+        for news in news {
+            let Checked::Round(round) = news else { continue };
+            match self.of_round(record, round, Span::default()) {
+                Finding::Met { .. } => return false,
+                other => self.last = Some(other),
             }
-            _ => true,
-        })
+        }
+        true
+    }
+
+    /// Why a miss that never ends may say nothing about the chain.
+    pub fn hindrance(&self) -> Option<&'static str> {
+        matches!(self.last, Some(Finding::Lacks(_))).then_some("the last answers were missing or unusable")
     }
 
     fn of_round(&self, record: &Record<'_>, round: &Round, window: Span) -> Finding {
