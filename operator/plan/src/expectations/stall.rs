@@ -291,9 +291,7 @@ impl Stall {
         // If other faults blocked the chain for a part of the time, only the rest shows what this one did.
         let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
         if let Some(doubt) = self.too_short(record, if was_blocked { seen.free_ms } else { silent_ms }) {
-            let doubt =
-                if was_blocked { unless_away(record, Span::new(applied_ms, heal_ms), doubt) } else { doubt };
-            return Some(Ruling::lacks(doubt));
+            return Some(Ruling::lacks(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
         }
         let silent = seconds(silent_ms);
         let detail = if self.last_ms.is_some() {
