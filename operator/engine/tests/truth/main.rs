@@ -29,6 +29,11 @@ use crate::{
 const WORLDS: u64 = 2_000;
 /// The engine is tried on one world in so many: it takes about that much longer.
 const ENGINE_COSTS: u64 = 20;
+/// Extended worlds in which the judge or the reference has been wrong. They are too rare for the default number.
+const RARE_WORLDS: [u64; 15] = [
+    11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 45_372, 59_832, 95_626, 226_187, 284_646,
+    398_582, 431_329, 442_920,
+];
 /// Far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
@@ -143,6 +148,16 @@ fn the_state_machine_accounts_for_everything_on_any_host() {
         Reason::HostOverloaded,
     ];
     try_worlds("extended worlds, state machine", worlds(), World::draw_extended, direct::play, &codes);
+}
+
+#[test]
+fn rare_worlds_get_the_right_verdict() {
+    let mistake = |seed| {
+        let world = World::draw_extended(seed);
+        compare(seed, &world, &direct::play(&world)).mistake.map(|(_, description)| description)
+    };
+    let wrong: Vec<String> = RARE_WORLDS.into_iter().filter_map(mistake).collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]

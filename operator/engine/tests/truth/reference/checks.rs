@@ -18,19 +18,22 @@ pub fn check(past: &Past<'_>, check: &Check) -> Finding {
     };
     let needs_one_operator = matches!(kind, Kind::Never | Kind::Durability);
     let is_taken_over = past.world.takeover.as_ref().is_some_and(|away| is_early(away.start));
-    // The line of `seen` comes late, while a wrong answer stays. The other checks are not about time.
+    let is_unseen_at_end = check.hidden.as_ref().is_some_and(|hidden| hidden.contains(&past.end_ms));
+    // The line of `seen` comes late, while a wrong answer stays, as far as it can be seen. The other checks are not about time.
     let is_excused = match kind {
         Kind::Seen => past.is_excused(0..SEEN_MS, false),
-        Kind::Query => past.is_excused(past.settled_ms..past.end_ms, is_violated),
+        Kind::Query => past.is_excused(past.settled_ms..past.end_ms, is_violated && !is_unseen_at_end),
         _ => false,
     };
-    // These checks wait until the nodes have caught up, and a fork of miners under overload ends the run before that.
+    // These checks wait until the nodes have caught up.
     let is_at_end = matches!(kind, Kind::MetricAtEnd | Kind::Query | Kind::Script | Kind::Durability);
-    let may_not_have_run = is_at_end && !run::final_blocks(past).and(run::forks(past)).doubts.is_empty();
+    let may_not_have_run = is_at_end && !run::final_blocks(past).doubts.is_empty();
+    // A fork of miners under overload ends the run at once, before the end or while a restarted node's metrics settle.
+    let was_cut_short = (is_at_end || kind == Kind::MetricAlways) && !run::forks(past).doubts.is_empty();
     let has_nothing_to_count =
         kind == Kind::Durability && !past.history.transfers.is_empty() && is_none_final(past);
     Finding::default()
-        .violated(is_violated, is_excused || may_not_have_run || has_nothing_to_count)
+        .violated(is_violated, is_excused || may_not_have_run || was_cut_short || has_nothing_to_count)
         .require(Demand::NoPass, is_unseen || needs_one_operator && is_taken_over)
         .may_fail(failure(kind), may_fail)
         .may_be_invalid(&[Reason::HostOverloaded], may_fail && is_excused)

@@ -82,8 +82,8 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
     let is_violated =
         past.settled_ms <= past.end_ms && ends().all(|at_ms| is_too_low(most_final(at_ms), length_ms(at_ms)));
     let may_be_missed = ends().any(|at_ms| is_too_low(least_final(at_ms), length_ms(at_ms)));
-    // No host, however quiet, would have finalized the transfers that the defect has lost or refused.
-    let dropped = sent_times(|fate| matches!(fate, Fate::Lost | Fate::Refused));
+    // No host, however quiet, would have finalized the transfers that nodes have lost or refused.
+    let dropped = sent_times(|fate| matches!(fate, Fate::Lost | Fate::Refused | Fate::RefusedWhenCutOff));
     let has_dropped_too_many = |at_ms: u64| {
         dropped.count(from_ms..at_ms) > 0 && is_too_low(taken.count(from_ms..at_ms), length_ms(at_ms))
     };
