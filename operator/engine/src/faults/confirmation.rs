@@ -60,7 +60,7 @@ impl FaultTable {
     pub(crate) async fn confirm_settings(&self, nodes: &[String]) {
         let mut awaited: BTreeMap<&String, (Given, Reports)> = {
             let entries = self.entries.lock().await;
-            let given = |node| entries.given.get(node).copied().filter(|given| given.has_reported);
+            let given = |node| entries.given.get(node).copied().filter(|given| given.process.must_confirm());
             nodes.iter().filter_map(|node| Some((node, (given(node)?, Reports::default())))).collect()
         };
         let mut losses = BTreeMap::new();
@@ -101,22 +101,10 @@ impl FaultTable {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_backend::{Hold, NodeReport, NodeState, Runs};
+    use netsplit_backend::{Hold, NodeReport};
 
     use super::*;
-
-    fn running() -> NodeStatus {
-        NodeStatus {
-            name: "a-0".to_owned(),
-            state: NodeState::Running,
-            pid: Some(7),
-            address: std::net::Ipv4Addr::LOCALHOST.into(),
-            restarts: 0,
-            paused: false,
-            held: None,
-            runs: Runs::default(),
-        }
-    }
+    use crate::faults::settings::tests::status;
 
     fn report(time_ms: u64, offset_ms: i64, strayed: bool) -> SettingSeen {
         SettingSeen::new(NodeReport { offset_ms, time_ms, ..NodeReport::default() }, strayed)
@@ -127,19 +115,19 @@ mod tests {
         let mut reports = Reports::default();
         for time_ms in [Some(100), Some(100), None, Some(100), Some(200), Some(200)] {
             let report = time_ms.map(|time_ms| report(time_ms, 2_000, false));
-            assert_eq!(reports.see(Some(&running()), report.as_ref()), Progress::Awaited, "{time_ms:?}");
+            assert_eq!(reports.see(Some(&status()), report.as_ref()), Progress::Awaited, "{time_ms:?}");
         }
-        assert_eq!(reports.see(Some(&running()), Some(&report(300, 2_000, false))), Progress::Confirmed);
+        assert_eq!(reports.see(Some(&status()), Some(&report(300, 2_000, false))), Progress::Confirmed);
     }
 
     #[test]
     fn a_loss_counts_at_once_and_nothing_is_awaited_that_cannot_come() {
         let reset = report(100, 0, true);
-        assert_eq!(Reports::default().see(Some(&running()), Some(&reset)), Progress::Lost(&reset));
-        let paused = NodeStatus { held: Some(Hold::Paused), ..running() };
+        assert_eq!(Reports::default().see(Some(&status()), Some(&reset)), Progress::Lost(&reset));
+        let paused = NodeStatus { held: Some(Hold::Paused), ..status() };
         assert_eq!(Reports::default().see(Some(&paused), None), Progress::Confirmed);
         for last in [report(100, 0, false), report(0, 2_000, false)] {
-            assert_eq!(Reports::default().see(Some(&running()), Some(&last)), Progress::Confirmed);
+            assert_eq!(Reports::default().see(Some(&status()), Some(&last)), Progress::Confirmed);
         }
     }
 }

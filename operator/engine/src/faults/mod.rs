@@ -11,6 +11,7 @@ mod ends;
 mod evidence;
 mod fault;
 mod nodes;
+mod process_watch;
 mod processes;
 mod settings;
 mod shape;

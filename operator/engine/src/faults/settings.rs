@@ -16,7 +16,7 @@ use netsplit_observe::NodeView;
 use netsplit_plan::{ClockFault, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
 use tokio::time::Instant;
 
-use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence};
+use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence, process_watch::ProcessWatch};
 use crate::unix_ms;
 
 /// The newest setting given to a node.
@@ -26,13 +26,12 @@ pub(super) struct Given {
     at_ms: u64,
     /// When the node last reported, or was not running.
     read_at: Instant,
-    /// Whether the current process has reported. One that is still starting has no setting that it could lose.
-    pub has_reported: bool,
+    pub process: ProcessWatch,
 }
 
 impl Given {
     fn now(setting: Setting) -> Self {
-        Self { setting, at_ms: unix_ms(), read_at: Instant::now(), has_reported: false }
+        Self { setting, at_ms: unix_ms(), read_at: Instant::now(), process: ProcessWatch::default() }
     }
 
     fn is_set(&self) -> bool {
@@ -101,7 +100,7 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
         let setting = settings.get(&node).copied().unwrap_or_default();
         let given = entries.given.entry(node).or_insert_with(|| Given::now(setting));
         if given.setting != setting {
-            *given = Given { has_reported: given.has_reported, ..Given::now(setting) };
+            *given = Given { process: given.process, ..Given::now(setting) };
         }
     }
 }
@@ -190,6 +189,10 @@ impl Seen<'_> {
         self.nodes.iter().find(|status| status.name == node)
     }
 
+    fn view(&self, node: &str) -> Option<&NodeView> {
+        self.views.iter().find(|view| view.name == node)
+    }
+
     /// Nodes that lost their setting, each with a sentence about it.
     fn strays(
         &self,
@@ -199,8 +202,16 @@ impl Seen<'_> {
     ) -> Vec<(String, String)> {
         let mut lost = Vec::new();
         for (node, given) in all.iter_mut() {
-            let runs = self.status(node).is_some_and(|status| status.state == NodeState::Running);
-            given.has_reported = runs && (given.has_reported || self.read.contains_key(node));
+            let answered_at_ms = self.view(node).and_then(|view| view.answered_at_ms);
+            let served_ms =
+                given.process.see(self.status(node), self.read.contains_key(node), answered_at_ms, unix_ms());
+            if let Some(served_ms) = served_ms.filter(|_| given.is_set()) {
+                let served = Duration::from_millis(served_ms).as_secs_f64();
+                lost.push((
+                    node.clone(),
+                    format!("a new process of {node} ran for {served:.1} s without its setting"),
+                ));
+            }
             let silent = now - given.read_at;
             match self.read.get(node) {
                 Some(seen) if seen.strayed => lost.push((node.clone(), given.describe_loss(node, seen))),
@@ -256,8 +267,7 @@ impl Seen<'_> {
     }
 
     fn judge_clock(&self, node: &str, given: &Given, _: &SettingSeen) -> Result<String, String> {
-        let view = self.views.iter().find(|view| view.name == node);
-        let view = view.ok_or_else(|| format!("{node} is not observed"))?;
+        let view = self.view(node).ok_or_else(|| format!("{node} is not observed"))?;
         let offset = Offset::millis(given.setting.offset_ms);
         // Only times from after the change count. A block may have been in flight.
         let status = view.clock.filter(|time| time.at_ms >= given.at_ms);
@@ -302,4 +312,4 @@ fn difference(node: &str, shown: Setting, given: Setting) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

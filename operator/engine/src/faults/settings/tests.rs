@@ -15,7 +15,7 @@ fn given() -> Given {
     Given { at_ms: AT, ..Given::now(clock(2_000)) }
 }
 
-fn status() -> NodeStatus {
+pub fn status() -> NodeStatus {
     NodeStatus {
         name: "a-0".to_owned(),
         state: NodeState::Running,
@@ -110,20 +110,6 @@ fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     let held = NodeStatus { held: Some(Hold::Paused), ..status() };
     assert_eq!(lost(unread, &SettingsSeen::new(), &held), "");
     assert_eq!(lost(unread, &reading(2_000), &status()), "");
-}
-
-#[test]
-fn a_process_has_reported_until_it_ends() {
-    let mut all = BTreeMap::from([("a-0".to_owned(), given())]);
-    let mut has_reported = |read: SettingsSeen, state: NodeState| {
-        let seen = Seen { read: &read, nodes: &[NodeStatus { state, ..status() }], views: &[] };
-        assert_eq!(seen.strays(&mut all, Duration::from_secs(15), Instant::now()), []);
-        all["a-0"].has_reported
-    };
-    assert!(has_reported(reading(2_000), NodeState::Running));
-    assert!(has_reported(SettingsSeen::new(), NodeState::Running), "it is only silent");
-    assert!(!has_reported(reading(2_000), NodeState::Exited { code: Some(0), signal: None }));
-    assert!(!has_reported(SettingsSeen::new(), NodeState::Running), "the next one is starting");
 }
 
 #[test]
