@@ -54,6 +54,9 @@ pub struct FaultState {
     /// How much longer than usual it may take to apply, because of sidecars and the chain's grace period.
     #[serde(default, skip_serializing_if = "super::is_default")]
     extra_shutdown_ms: u64,
+    /// How much longer a clock may take to prove, because a node with a slow disk reports its time late.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    extra_disk_ms: u64,
     /// It is an upgrade that is healed, and waits for [its proof](FaultObserved::is_proof_pending).
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) awaits_proof: bool,
@@ -69,8 +72,14 @@ fn not_proven(text: String, seen: &FaultObserved) -> Problem {
 }
 
 impl FaultState {
-    pub(crate) fn new(plan: PlannedFault, extra_shutdown_ms: u64) -> Self {
+    /// `all` are the faults of the run.
+    pub(crate) fn new(plan: PlannedFault, all: &[PlannedFault], extra_shutdown_ms: u64) -> Self {
+        let clocks = plan.effect.clock().map_or(&[][..], |clock| &clock.nodes);
+        let disks =
+            all.iter().filter(|other| matches!(other.effect, Effect::Disk(_))).map(|disk| disk.effect.kind());
+        let slowing = disks.filter(|disk| disk.nodes().iter().any(|node| clocks.contains(node)));
         Self {
+            extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),
             extra_shutdown_ms: if plan.effect.is_shutdown() { extra_shutdown_ms } else { 0 },
             plan,
             requested_at_ms: None,
@@ -156,7 +165,10 @@ impl FaultState {
     /// The longest time without proof.
     fn proof_ms(&self) -> u64 {
         let is_shutting_down = self.applied_at_ms.is_none() && self.heal_requested_at_ms.is_none();
-        PROOF_MS + self.kind().extra_proof_ms() + if is_shutting_down { self.extra_shutdown_ms } else { 0 }
+        PROOF_MS
+            + self.kind().extra_proof_ms()
+            + self.extra_disk_ms
+            + if is_shutting_down { self.extra_shutdown_ms } else { 0 }
     }
 
     /// Whether it holds this node, or held it and the node has not been seen running since. Nothing is

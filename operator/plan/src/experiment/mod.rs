@@ -197,6 +197,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         }
         judge
     };
+    let planned: Vec<PlannedFault> = experiment.faults.iter().map(PlannedFault::of).collect();
     let extra_shutdown_ms = experiment.extra_shutdown_time.as_millis() as u64;
     State {
         phase: Phase::Pending,
@@ -209,10 +210,9 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         block_time_ms: experiment.block_time.as_millis() as u64,
         pace: Pace::default(),
         nodes: Nodes::new(&experiment.nodes),
-        faults: experiment
-            .faults
+        faults: planned
             .iter()
-            .map(|fault| FaultState::new(PlannedFault::of(fault), extra_shutdown_ms))
+            .map(|fault| FaultState::new(fault.clone(), &planned, extra_shutdown_ms))
             .collect(),
         expect: experiment.expect.iter().enumerate().map(judge).collect(),
         agreement: Agreement::default(),

@@ -44,3 +44,18 @@ fn a_preview_shows_slow_disks_and_full_ones_as_down() {
         stretch.others.iter().map(|other| (other.nodes.to_vec(), other.does.as_str())).collect();
     assert_eq!(others, [(vec![0], "disk delay 200ms"), (vec![0], "disk delay 1s")]);
 }
+
+#[test]
+fn a_clock_has_more_time_for_its_proof_only_on_a_node_with_a_slow_disk() {
+    let phase = |slow: &str| {
+        let valid = experiment(&format!(
+            "faults: [{{at: 5s, for: 20s, clock: [validator-1], offset: 2s}}, \
+             {{at: 5s, for: 20s, disk: [{slow}], delay: 6s}}]\n  expect: [agreement]"
+        ));
+        World { proves: Box::new(|now| now > 15_000), ..World::default() }
+            .run(&valid, &|_| false)
+            .verdict
+            .phase
+    };
+    assert_eq!(["validator-1", "validator-2"].map(phase), [Phase::Passed, Phase::Invalid]);
+}
