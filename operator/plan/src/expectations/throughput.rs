@@ -27,6 +27,18 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let lasted = seconds(window.span.lasts_ms());
     let detail = format!("{rate:.1}/s: {} transfers finalized in {lasted}", window.committed);
     let detail = window.with_unmeasured(detail);
+    // Transfers become final an epoch at a time, so those of the window were sent in a time that may be one epoch longer
+    // or shorter.
+    let epoch_ms = record.pace.epoch_ms(record.block_time_ms);
+    let is_met_in = |time_ms: u64| window.committed as f64 * 1_000.0 >= at_least * time_ms as f64;
+    let lasted_ms = window.span.lasts_ms();
+    if is_met_in(lasted_ms.saturating_sub(epoch_ms)) != is_met_in(lasted_ms + epoch_ms) {
+        let why = format!(
+            "{detail}; that is too short to tell, because the chain finalizes blocks only every {}: make `settle` longer",
+            seconds(epoch_ms)
+        );
+        return Some(Ruling::invalid(Reason::RunTooShort, why));
+    }
     let keeps_up = |rate: f64| rate >= at_least || (offered < at_least && rate >= KEEPS_UP * offered);
     let sent_too_few =
         || Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"));

@@ -90,6 +90,13 @@ impl Pace {
         median_ms.unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
     }
 
+    /// The usual pause of a chain that finalizes several blocks at a time, and 0 for any other.
+    pub fn epoch_ms(&self, block_time_ms: u64) -> u64 {
+        let pause_ms = self.usual_pause_ms(block_time_ms);
+        let has_epochs = self.first_blocks.max(self.latest.blocks) > 1 && pause_ms > 2 * block_time_ms;
+        if has_epochs { pause_ms } else { 0 }
+    }
+
     fn estimate_ms(&self, block_time_ms: u64) -> u64 {
         // The distance may be several epochs, so the size of a whole step is the better estimate.
         let distance = if self.has_whole_step() || self.is_stuck() { 0 } else { self.most_unfinal };

@@ -65,6 +65,7 @@ pub enum Reason {
     RunEnded,
     AllNodesHeld,
     FaultTooShort,
+    RunTooShort,
     NodeHeldAgain,
     OtherFault,
     NodeNotWatched,

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use netsplit_plan::experiment::{FinalBlock, Observed, Phase, Reason};
+use netsplit_plan::experiment::{FinalBlock, LoadObserved, Observed, Phase, Reason};
 
 use crate::world::{EPOCH, Run, World, experiment};
 
@@ -26,6 +26,9 @@ fn run_in(world: World, epoch_ms: u64, fields: &str) -> Run {
             node.unfinal_blocks = unfinal.len() as u64;
             node.final_height -= node.unfinal_blocks;
         }
+        // Ten transfers a second, which become final with their epoch.
+        let committed = (now - now % epoch_ms) / 100;
+        observed.load = Some(LoadObserved { offered: now / 100, committed, ..LoadObserved::default() });
     };
     World { edit: Box::new(edit), thorough: false, ..world }.run(&experiment(fields), &|_| false)
 }
@@ -70,4 +73,16 @@ fn the_closing_waits_for_the_epoch_that_has_the_blocks_of_the_fault() {
     let verdict = |forks_at| run_in(World { forks_at, ..World::default() }, 16_000, fields).verdict;
     assert_eq!(verdict(Some(44)).reason_codes, [Reason::Fork]);
     assert_eq!(verdict(None).phase, Phase::Passed);
+}
+
+#[test]
+fn throughput_is_not_decided_by_where_the_epochs_begin() {
+    let codes = |settle: &str, at_least: u32| {
+        run(8_000, &format!("settle: {settle}\n  expect: [{{throughput: {{atLeast: {at_least}/s}}}}]"))
+            .verdict
+            .reason_codes
+    };
+    assert_eq!(codes("5s", 8), [Reason::RunTooShort]);
+    assert_eq!(codes("9s", 8), [Reason::RunTooShort]);
+    assert_eq!(codes("90s", 8), []);
 }
