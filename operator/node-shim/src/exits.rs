@@ -79,7 +79,8 @@ impl Exit {
     /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
     pub fn is_crash(&self) -> bool {
         let code = self.status.code();
-        is_crash(code, self.status.signal()) || (code.is_some_and(|code| code != 0) && self.panic.is_some())
+        let has_failed = code.is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired;
+        is_crash(code, self.status.signal()) || (has_failed && self.panic.is_some())
     }
 }
 

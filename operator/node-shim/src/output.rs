@@ -8,8 +8,9 @@ pub(crate) const LAST_LINES: usize = 5;
 const KEPT_BYTES: usize = 200;
 /// The bytes of a line that are searched for a panic message. Structured logs put it after other fields.
 const SEARCHED_BYTES: usize = 4_096;
-/// Rust's default panic hook prints the first, and that of `color-eyre` the second.
-const RUST_PANICS: [&str; 2] = ["panicked at ", "The application panicked"];
+/// Rust's default panic hook prints this before the place in the source, or in old releases before a quoted message.
+const RUST_PANIC: &str = "panicked at ";
+const EYRE_PANIC: &str = "The application panicked";
 /// The Go runtime begins a line with one of these before it exits with code 2.
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
 const ESCAPE: char = '\u{1b}';
@@ -49,12 +50,23 @@ impl Tail {
             return;
         }
         if self.is_in_shutdown && self.panic.is_none() {
-            self.panic = Some(printable(&line)).filter(|text| is_panic(text)).map(shortened);
+            let text = printable(&line);
+            self.panic =
+                if is_panic(&text) { Some(text) } else { self.go_panic_before(&text) }.map(shortened);
         }
         if self.lines.len() == LAST_LINES {
             self.lines.pop_front();
         }
         self.lines.push_back(line);
+    }
+
+    /// Go's message does not begin a line if the output before it had no line feed. The stack trace shows that it was one.
+    fn go_panic_before(&self, line: &str) -> Option<String> {
+        if !(line.starts_with("goroutine ") && line.contains(" [running")) {
+            return None;
+        }
+        let mut lines = self.lines.iter().map(|line| printable(line));
+        lines.find_map(|line| Some(line[GO_PANICS.iter().find_map(|mark| line.find(mark))?..].to_owned()))
     }
 
     /// Returns the last lines and the panic message. Both include an unfinished line.
@@ -66,7 +78,9 @@ impl Tail {
 }
 
 fn is_panic(line: &str) -> bool {
-    RUST_PANICS.iter().any(|mark| line.contains(mark)) || GO_PANICS.iter().any(|mark| line.starts_with(mark))
+    let is_of_rust =
+        line.split_once(RUST_PANIC).is_some_and(|(_, rest)| rest.contains(".rs:") || rest.starts_with('\''));
+    is_of_rust || line.contains(EYRE_PANIC) || GO_PANICS.iter().any(|mark| line.starts_with(mark))
 }
 
 /// Removes colours and control characters, since the text is shown on terminals and in XML.
@@ -113,6 +127,9 @@ mod tests {
         assert_eq!(go.as_deref(), Some("panic: closed channel"));
         let rust = panic_in("", "\u{1b}[31mthread 'main' panicked at src/a.rs:1:2\u{1b}[0m");
         assert_eq!(rust.as_deref(), Some("thread 'main' panicked at src/a.rs:1:2"));
+        let unfinished = panic_in("", "flushing... panic: closed channel\n\ngoroutine 1 [running]:\n");
+        assert_eq!(unfinished, go);
+        assert_eq!(panic_in("", "tasks: 12 finished, 0 panicked at shutdown\n"), None);
         assert_eq!(panic_in("panic: survived\n", "bye\n"), None);
         assert_eq!(panic_in("", "level=warn msg=\"recovered from panic: x\"\n"), None);
     }
