@@ -5,7 +5,8 @@
 //! they need it: they start again with it, in their order. Nothing excuses a crash.
 //!
 //! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn comes,
-//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period.
+//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. The later commands of a
+//! pipeline get their SIGTERM only after the earlier ones have exited.
 
 use std::{
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
@@ -33,6 +34,7 @@ use crate::{
     is_crash,
     kernel::{self, ProcessTable},
     member::{Member, say, send},
+    pipelines::Readers,
     processes::{self, Process},
     reaper,
 };
@@ -71,6 +73,10 @@ struct Launcher<'a> {
     is_overdue: bool,
     /// It had no descendant when it last reaped, which saves a scan of all processes.
     is_alone: bool,
+    /// Of the member that is being stopped.
+    readers: Readers,
+    /// Exits whose last lines may still be in a pipeline.
+    postponed: Vec<Exit>,
     /// The states that were last written.
     reported: Vec<Process>,
     buffer: Vec<u8>,
@@ -96,6 +102,8 @@ pub(crate) fn run(
         phase: Phase::Running,
         is_overdue: false,
         is_alone: false,
+        readers: Readers::default(),
+        postponed: Vec::new(),
         reported: Vec::new(),
         buffer: vec![0; BUFFER_BYTES],
     };
@@ -175,7 +183,9 @@ impl Launcher<'_> {
         let mut left = self.processes_of(index);
         self.follow_children(index, &left);
         if self.phase != Phase::Killing {
-            send(&left, Signal::SIGTERM);
+            self.readers = Readers::among(&left);
+            let first: Vec<Pid> = left.iter().copied().filter(|pid| !self.readers.contains(*pid)).collect();
+            send(&first, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
             send(&left, Signal::SIGCONT);
         }
@@ -186,11 +196,25 @@ impl Launcher<'_> {
             if must_kill {
                 send(&self.processes_of(index), Signal::SIGKILL);
             }
-            let has_exits = self.wait(Some(if must_kill { Instant::now() + TICK } else { deadline }))?;
+            let must_poll = must_kill || !self.readers.is_empty();
+            let has_exits = self.wait(Some(if must_poll { Instant::now() + TICK } else { deadline }))?;
+            send(&self.readers.take_due(Instant::now()), Signal::SIGTERM);
             // Once the member has exited, what is left descends from orphans, whose exits wake the launcher.
             if must_kill || (has_exits && self.members[index].pid.is_none()) {
                 left = self.processes_of(index);
             }
+        }
+        self.readers = Readers::default();
+        self.record_postponed()
+    }
+
+    fn record_postponed(&mut self) -> Result<(), String> {
+        for exit in std::mem::take(&mut self.postponed) {
+            let name = exit.child_of.as_ref().unwrap_or(&exit.process);
+            let Some(member) = self.members.iter_mut().find(|member| member.name == *name) else { continue };
+            member.relay_output(&mut self.buffer)?;
+            let complete = Exit::new(&exit.process, exit.status, exit.cause, &member.tail);
+            self.record(Exit { child_of: exit.child_of, ..complete });
         }
         Ok(())
     }
@@ -245,7 +269,11 @@ impl Launcher<'_> {
         for &(pid, status) in &reaped.exits {
             let Some(exit) = self.exit_of(pid, status) else { continue };
             ends_node |= exit.cause == Cause::ByItself;
-            self.record(exit);
+            if self.readers.is_empty() && self.postponed.is_empty() {
+                self.record(exit);
+            } else {
+                self.postponed.push(exit);
+            }
         }
         if ends_node {
             self.enter(Phase::ShuttingDown);

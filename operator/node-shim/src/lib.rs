@@ -17,6 +17,7 @@ pub mod launch;
 mod launcher;
 mod member;
 pub mod output;
+mod pipelines;
 pub mod processes;
 mod reaper;
 mod records;

@@ -188,3 +188,13 @@ fn a_process_that_ignores_sigterm_is_killed_and_the_next_one_has_its_own_grace_p
     );
     assert_eq!((status.signal(), exits[1].status.code()), (Some(SIGKILL), Some(0)));
 }
+
+#[test]
+fn a_panic_in_the_shutdown_gets_through_a_pipeline() {
+    let program = waiting("app", "sleep 0.1; echo panic: closed channel; exit 2");
+    let mut node = Node::start(&launch(&format!("({program}) | cat"), &[]), &["app"]);
+    let (_, exits) = node.stop();
+    let crashes: Vec<Option<i32>> =
+        exits.iter().filter(|exit| exit.is_crash()).map(|exit| exit.status.code()).collect();
+    assert_eq!(crashes, [Some(2)], "{exits:?}");
+}
