@@ -26,14 +26,26 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
     without_numbers(words)
 }
 
-/// Like [`message`], but the same in any build. The line of a Rust panic moves, so its file and its text count instead.
-pub(crate) fn message_in_any_build(lines: &[String]) -> Option<String> {
-    let Some(first) = lines.iter().position(|line| line.contains(RUST_PANIC)) else { return message(lines) };
-    let place = message(lines)?;
-    let file = place.trim_end_matches(|one: char| one.is_ascii_digit() || one == ':');
-    let text = lines.get(first + 1).filter(|_| lines[first].ends_with(':'));
-    let text = text.and_then(|line| without_numbers(line.split_whitespace()));
-    Some(text.map_or_else(|| file.to_owned(), |text| format!("{file}: {text}")))
+/// Like [`message`], but the same in any build, and with every Rust panic: a known one must not hide a later one. Lines,
+/// versions and hashes in a panic's place change between builds, so its file and its text count instead.
+pub(crate) fn messages_in_any_build(lines: &[String]) -> Vec<String> {
+    let has_digit = |part: &&str| part.contains(|one: char| one.is_ascii_digit());
+    let panic = |(index, line): (usize, &String)| {
+        let place = line.split_once(RUST_PANIC)?.1.split([' ', ':']).next()?;
+        let (folders, file) = place.rsplit_once('/').unwrap_or(("", place));
+        let mut path: Vec<&str> =
+            folders.split('/').filter(|part| !part.is_empty() && !has_digit(part)).collect();
+        path.push(file);
+        let text = lines.get(index + 1).filter(|_| line.ends_with(':'));
+        let text = text.and_then(|line| without_numbers(line.split_whitespace()));
+        Some(format!(
+            "{RUST_PANIC}{}{}",
+            path.join("/"),
+            text.map(|text| format!(": {text}")).unwrap_or_default()
+        ))
+    };
+    let panics: Vec<String> = lines.iter().enumerate().filter_map(panic).collect();
+    if panics.is_empty() { message(lines).into_iter().collect() } else { panics }
 }
 
 /// Times, heights, hashes and the names of nodes have digits.

@@ -78,7 +78,7 @@ impl Trial {
     /// Tells crashes with the same exit status apart. `lines_of` gives a node's errors and last lines, by its name.
     #[must_use]
     pub fn with_crash_messages<'a>(self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
-        self.describe_crashes(|node| crash::message(lines_of(node)?))
+        self.describe_crashes(|node| lines_of(node).and_then(crash::message).into_iter().collect())
     }
 
     /// The same for runs of different builds, between which source lines move.
@@ -87,18 +87,29 @@ impl Trial {
         self,
         lines_of: impl Fn(&str) -> Option<&'a [String]>,
     ) -> Self {
-        self.describe_crashes(|node| crash::message_in_any_build(lines_of(node)?))
+        self.describe_crashes(|node| lines_of(node).map(crash::messages_in_any_build).unwrap_or_default())
     }
 
-    fn describe_crashes(mut self, message_of: impl Fn(&str) -> Option<String>) -> Self {
-        let Self::Failed(failures) = &mut self else { return self };
-        for failure in failures.iter_mut().filter(|failure| failure.symptom.reason == Reason::NodeExited) {
-            let node = failure.detail.split(' ').next().unwrap_or_default();
-            if let Some(message) = message_of(node) {
-                failure.symptom.what = format!("{}, {message}", failure.symptom.what);
+    /// A crash becomes one failure for each of its messages.
+    fn describe_crashes(self, messages_of: impl Fn(&str) -> Vec<String>) -> Self {
+        let Self::Failed(failures) = self else { return self };
+        let describe = |failure: Failure| {
+            let is_crash = failure.symptom.reason == Reason::NodeExited;
+            let node = failure.detail.split(' ').next().filter(|_| is_crash);
+            let messages = node.map(&messages_of).unwrap_or_default();
+            if messages.is_empty() {
+                return vec![failure];
             }
-        }
-        self
+            let with = |message: String| Failure {
+                symptom: Symptom {
+                    what: format!("{}, {message}", failure.symptom.what),
+                    ..failure.symptom.clone()
+                },
+                ..failure.clone()
+            };
+            messages.into_iter().map(with).collect()
+        };
+        Self::Failed(failures.into_iter().flat_map(describe).collect())
     }
 
     /// Its failure with this symptom.

@@ -110,6 +110,18 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
             crash("panicked at src/store.rs:40:9:\nno key"),
             ExitCode::Failed,
         ),
+        (
+            "a second panic",
+            known(),
+            crash("panicked at src/store.rs:3:9:\nno block 7\npanicked at src/b.rs:1:1:\nfork"),
+            ExitCode::Failed,
+        ),
+        (
+            "a newer dependency",
+            crash("panicked at /a/tokio-1.38.0/src/rt.rs:1:1:"),
+            crash("panicked at /a/tokio-1.39.1/src/rt.rs:2:1:"),
+            ExitCode::Passed,
+        ),
         ("the same status during the run", crash(""), midway, ExitCode::Failed),
         ("the same expectation", logged("log never `a`"), logged("log never `a`"), ExitCode::Passed),
         ("another expectation", logged("log never `a`"), logged("log never `b`"), ExitCode::Failed),
