@@ -205,11 +205,12 @@ impl Seen<'_> {
             let answered_at_ms = self.view(node).and_then(|view| view.answered_at_ms);
             let served_ms =
                 given.process.see(self.status(node), self.read.contains_key(node), answered_at_ms, unix_ms());
-            if let Some(served_ms) = served_ms.filter(|_| given.is_set()) {
+            // Also if the fault has ended meanwhile: only a report would show that the process had the setting until then.
+            if let Some(served_ms) = served_ms {
                 let served = Duration::from_millis(served_ms).as_secs_f64();
                 lost.push((
                     node.clone(),
-                    format!("a new process of {node} ran for {served:.1} s without its setting"),
+                    format!("a new process of {node} ran for {served:.1} s without reporting its setting"),
                 ));
             }
             let silent = now - given.read_at;
