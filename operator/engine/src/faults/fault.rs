@@ -7,7 +7,7 @@ use netsplit_plan::{Effect, LinkFault, LinkSet, experiment::FaultObserved};
 use netsplit_spec::Links;
 use tokio::time::Instant;
 
-use super::{Shape, unix_ms};
+use super::{Shape, nodes::Stopping, unix_ms};
 
 /// Older evidence is outdated. An agent has as long to answer.
 const FRESH: Duration = Duration::from_secs(2);
@@ -52,6 +52,7 @@ pub struct Fault {
     pub(super) measured_at: Option<Instant>,
     /// It was proven once, and not contradicted since.
     pub was_proven: bool,
+    pub(super) stopping: Stopping,
     /// The evidence that proved it, or else the last from its time; kept after its heal.
     pub(super) proof: String,
     /// It ended before this process adopted or healed it. No agent has a rule of it, so its links are open.
@@ -84,6 +85,7 @@ impl Fault {
             evidence: None,
             measured_at: None,
             was_proven: false,
+            stopping: Stopping::default(),
             proof: "no evidence".to_owned(),
             has_ended_by_itself: false,
         }

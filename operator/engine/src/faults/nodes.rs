@@ -3,6 +3,8 @@
 //! Two independent sources must agree: the backend reports the state of the process, as the kernel has it,
 //! and the observer whether the node answers. A killed or paused node that answers proves nothing.
 
+use std::collections::BTreeMap;
+
 use netsplit_backend::{CutState, Hold, NodeHold, NodeState, NodeStatus, Proof};
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, ProcessFault};
@@ -14,6 +16,30 @@ use crate::unix_ms;
 const SILENT_MS: u64 = 1_000;
 /// The same for the shortest faults, whose proof has to come before their end.
 const LEAST_SILENT_MS: u64 = 650;
+
+/// A paused node that another fault has kept down is started and then stopped. It may be seen running for this long.
+const STOPPING_MS: u64 = 1_000;
+
+/// The nodes of a pause that have yet to be stopped, because another fault keeps or kept them down. Each has the time
+/// at which it was first seen released.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stopping(BTreeMap<String, Option<u64>>);
+
+impl Stopping {
+    fn see(&mut self, status: &NodeStatus, now_ms: u64) {
+        if status.held.is_some_and(Hold::is_down) {
+            self.0.insert(status.name.clone(), None);
+        } else if let Some(released_ms) = self.0.get_mut(&status.name)
+            && (status.paused || now_ms > *released_ms.get_or_insert(now_ms) + STOPPING_MS)
+        {
+            self.0.remove(&status.name);
+        }
+    }
+
+    fn contains(&self, node: &str) -> bool {
+        self.0.contains_key(node)
+    }
+}
 
 /// The whole desired state.
 pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
@@ -52,7 +78,13 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
         let since_ms = fault.applied_at_ms.unwrap_or(now_ms);
         let lasts_ms = fault.until.map_or(u64::MAX, |(_, until_ms)| until_ms.saturating_sub(since_ms));
         let seen = Seen { silent_ms: (lasts_ms / 2).clamp(LEAST_SILENT_MS, SILENT_MS), ..seen };
-        let (proof, measured) = seen.judge(&held, since_ms, fault.was_proven);
+        for status in
+            nodes.iter().filter(|status| held.what == NodeFault::Pause && held.nodes.contains(&status.name))
+        {
+            fault.stopping.see(status, now_ms);
+        }
+        let is_settled = |node: &str| fault.was_proven && !fault.stopping.contains(node);
+        let (proof, measured) = seen.judge(&held, since_ms, is_settled);
         fault.measured = measured;
         fault.take(evidence(fault, CutState::Active, proof));
     }
@@ -98,13 +130,18 @@ impl Seen<'_> {
     }
 
     /// Whether every node is as configured by a fault that was applied at `since_ms`, and what was observed.
-    fn judge(&self, held: &ProcessFault<String>, since_ms: u64, was_proven: bool) -> (Proof, String) {
+    fn judge(
+        &self,
+        held: &ProcessFault<String>,
+        since_ms: u64,
+        is_settled: impl Fn(&str) -> bool,
+    ) -> (Proof, String) {
         let mut unproven = None;
         for node in &held.nodes {
             match self.judge_one(node, held.what, since_ms) {
                 Proof::Proven => {}
-                // Until the fault was proven once, the process may still be ending or stopping.
-                Proof::Violated(what) if was_proven => return (Proof::Violated(what), String::new()),
+                // Until it has settled, the process may still be ending or stopping.
+                Proof::Violated(what) if is_settled(node) => return (Proof::Violated(what), String::new()),
                 Proof::Unproven(what) | Proof::Violated(what) => drop(unproven.get_or_insert(what)),
             }
         }
@@ -173,7 +210,7 @@ mod tests {
         let held = ProcessFault::new(what, vec!["a-0".to_owned()]);
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
         Seen { nodes, views, now_ms: SINCE + after_ms, silent_ms: SILENT_MS }
-            .judge(&held, SINCE, was_proven)
+            .judge(&held, SINCE, |_| was_proven)
             .0
     }
 
@@ -240,6 +277,21 @@ mod tests {
         assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
         let exited = NodeStatus { held: Some(Hold::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
+    }
+
+    #[test]
+    fn a_node_that_another_fault_releases_has_a_moment_to_stop() {
+        let runs = NodeStatus { paused: false, ..paused() };
+        let is_stopping_after = |statuses: &[(&NodeStatus, u64)]| {
+            let mut stopping = Stopping::default();
+            for (status, now_ms) in statuses {
+                stopping.see(status, *now_ms);
+            }
+            stopping.contains("a-0")
+        };
+        assert!(is_stopping_after(&[(&killed(), 0), (&runs, 5_000), (&runs, 6_000)]));
+        assert!(!is_stopping_after(&[(&killed(), 0), (&runs, 5_000), (&runs, 6_001)]));
+        assert!(!is_stopping_after(&[(&killed(), 0), (&paused(), 100), (&runs, 200)]), "it was resumed");
     }
 
     #[test]
