@@ -6,12 +6,10 @@
 
 use std::{
     collections::BTreeSet,
-    fs::File,
-    io::Read as _,
     path::{Path, PathBuf},
 };
 
-use super::is_program;
+use super::files::{SHEBANG, begins_with, is_program};
 
 const SCRIPT_EXTENSIONS: [&str; 14] =
     ["bash", "cjs", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "pyz", "rb", "sh", "ts"];
@@ -62,10 +60,8 @@ fn is_interpreter(word: &str) -> bool {
 /// The mode does not decide: on some file systems every file is executable.
 fn is_code(file: &Path) -> bool {
     let extension = file.extension().and_then(|extension| extension.to_str());
-    let mut start = [0; 4];
     extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
-        || (File::open(file).and_then(|mut opened| opened.read_exact(&mut start)).is_ok()
-            && (start.starts_with(b"#!") || start == *b"\x7fELF"))
+        || [SHEBANG, b"\x7fELF"].iter().any(|start| begins_with(file, start))
 }
 
 #[cfg(test)]

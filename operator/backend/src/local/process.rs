@@ -3,10 +3,9 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::Read as _,
-    os::fd::{AsFd, OwnedFd},
+    os::fd::OwnedFd,
     os::unix::process::ExitStatusExt,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -22,8 +21,8 @@ use tokio::{sync::watch, time::timeout};
 use super::{
     LAUNCH_COMMAND,
     exits::{self, LogOffsets},
+    files::is_script,
     spawn::{Group, confine},
-    supervisor::is_program,
     wire::{Failure, NodeSpec, Startup},
 };
 use crate::backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus};
@@ -37,7 +36,7 @@ const GROUP_POLL: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(super) struct Node {
     spec: NodeSpec,
-    namespace: OwnedFd,
+    pub(super) namespace: OwnedFd,
     current: Mutex<Current>,
     /// Locked during a restart or stop.
     changing: tokio::sync::Mutex<()>,
@@ -223,7 +222,7 @@ impl Node {
     }
 
     /// A command with the node's directory and environment.
-    fn command(&self, argv: &[String]) -> Result<Command, String> {
+    pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
@@ -317,13 +316,6 @@ impl Current {
     fn running(&self) -> Option<u32> {
         self.pid.filter(|_| *self.state.borrow() == NodeState::Running)
     }
-}
-
-fn is_script(program: &Path) -> bool {
-    let mut start = [0; 2];
-    is_program(program)
-        && fs::File::open(program).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-        && start == *b"#!"
 }
 
 fn exit(status: ExitStatus) -> ExecExit {
@@ -475,46 +467,4 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
     }
     let signal = if hold == Some(Hold::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
     node.kill(signal).map(drop).map_err(Failure::Failed)
-}
-
-/// Runs a command in the node's network with the given standard streams. Dropping the future kills it.
-pub(super) async fn exec(
-    node: &Node,
-    argv: &[String],
-    stdio: [OwnedFd; 3],
-    tty: bool,
-) -> Result<ExecExit, Failure> {
-    let mut command = node.command(argv).map_err(Failure::Invalid)?;
-    let [stdin, stdout, stderr] = stdio;
-    command.stdin(stdin).stdout(stdout).stderr(stderr);
-    let namespace = node.namespace.as_fd().try_clone_to_owned();
-    let namespace =
-        namespace.map_err(|error| Failure::Failed(format!("cannot share the namespace: {error}")))?;
-    confine(&mut command, namespace, if tty { Group::Terminal } else { Group::Own });
-    let mut command = tokio::process::Command::from(command);
-    let mut child = command
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| Failure::Failed(format!("cannot start {:?}: {error}", argv[0])))?;
-    // Closes our copies of the streams, so that the reader at the other end sees their end.
-    drop(command);
-    let group = Reap(child.id());
-    let status = child
-        .wait()
-        .await
-        .map_err(|error| Failure::Failed(format!("cannot wait for {:?}: {error}", argv[0])))?;
-    drop(group);
-    Ok(exit(status))
-}
-
-/// Kills what remains of a command's process group, also when the call is cancelled.
-struct Reap(Option<u32>);
-
-impl Drop for Reap {
-    fn drop(&mut self) {
-        if let Some(pid) = self.0 {
-            // Usually the group is empty.
-            killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGKILL).ok();
-        }
-    }
 }

@@ -191,7 +191,7 @@ impl Sandbox {
                 let stdio = fds
                     .try_into()
                     .map_err(|_| Failure::Invalid("a command needs three standard streams".to_owned()))?;
-                Response::Exited(process::exec(&node, &argv, stdio, tty).await?)
+                Response::Exited(super::exec::exec(&node, &argv, stdio, tty).await?)
             }
             Request::Signal { node, signal } => {
                 let node = self.nodes.lock().await.get(&node)?;

@@ -4,8 +4,7 @@ use std::{
     collections::BTreeSet,
     fs, io,
     os::fd::OwnedFd,
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
         Arc, Mutex,
@@ -31,6 +30,7 @@ use super::{
     LAUNCH_COMMAND, SANDBOX_COMMAND, chain,
     client::{Client, io_error, locked, unexpected},
     cpu_waits::Meters,
+    files::{is_file_name, is_program, write_files},
     network::{MAX_NODES, Network},
     rpc::Channel,
     settings::AllSettings,
@@ -289,11 +289,6 @@ impl LocalBackend {
     }
 }
 
-/// Whether a file is executable for any user.
-pub fn is_program(file: &Path) -> bool {
-    fs::metadata(file).is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
-}
-
 /// Optional: without it the nodes are reached only through the supervisor.
 async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Result<Network, String> {
     if rootless {
@@ -304,44 +299,6 @@ async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Re
         tracing::warn!("this machine does not reach the nodes' addresses: {reason}");
         reason
     })
-}
-
-/// Writes a node's files, which must have plain relative paths. True if any has changed.
-fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<bool, BackendError> {
-    let mut is_changed = false;
-    fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
-    for file in &artifacts.files {
-        let plain = file.path.components().all(|part| matches!(part, Component::Normal(_)));
-        if !plain || file.path.as_os_str().is_empty() {
-            return Err(BackendError::Invalid(format!(
-                "{} is not a path below the directory of {}",
-                file.path.display(),
-                artifacts.node
-            )));
-        }
-        let target = directory.join(&file.path);
-        // A private file is a key, or the record of what the node signed. A node with data keeps both.
-        let is_private = file.mode.trailing_zeros() >= 6;
-        if is_private && fs::metadata(&target).is_ok_and(|there| there.len() > 0) {
-            continue;
-        }
-        is_changed |= !fs::read(&target).is_ok_and(|there| there == file.contents);
-        if let Some(parent) = target.parent() {
-            fs::create_dir_all(parent).map_err(io_error(format!("create {}", parent.display())))?;
-        }
-        let write = || -> io::Result<()> {
-            // The mode applies only to a new file, so that a key is never readable by others.
-            match fs::remove_file(&target) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-            let mut opened =
-                fs::File::options().write(true).create_new(true).mode(file.mode & 0o777).open(&target)?;
-            io::Write::write_all(&mut opened, &file.contents)
-        };
-        write().map_err(io_error(format!("write {}", target.display())))?;
-    }
-    Ok(is_changed)
 }
 
 impl Drop for LocalBackend {
@@ -554,8 +511,4 @@ impl Backend for LocalBackend {
             .map(drop)
             .map_err(|_| BackendError::Failed("the sandbox did not end".to_owned()))
     }
-}
-
-fn is_file_name(name: &str) -> bool {
-    !name.is_empty() && Path::new(name).components().eq([Component::Normal(name.as_ref())])
 }

@@ -1,10 +1,12 @@
+use std::collections::BTreeSet;
+
 use netsplit_links::{
     CutState, Proof,
     pod::{CutReport, Inbound, Incoming, Outgoing, Received, Sent, Table},
 };
 
 use super::*;
-use crate::backend::{LinkSet, LinksRequest, Settings};
+use crate::backend::{BackendError, LinkSet, LinksRequest, Settings};
 
 pub(super) const LEASE: Duration = Duration::from_secs(30);
 
