@@ -1,5 +1,8 @@
 //! The outcome of an experiment: the document that `netsplit run --json` prints.
 
+#[cfg(any(test, feature = "sample"))]
+pub mod sample;
+
 use netsplit_plan::experiment::{ExitEvent, Outcome, TimelineEvent, Verdict};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
@@ -352,117 +355,6 @@ fn word(outcome: Outcome) -> &'static str {
         Outcome::Failed => "FAILED",
         Outcome::Invalid => "invalid",
         Outcome::NotJudged => "not judged",
-    }
-}
-
-/// Outcomes for tests.
-#[cfg(any(test, feature = "sample"))]
-pub mod sample {
-    use netsplit_plan::experiment::{
-        ExpectationResult, Outcome, Phase, Reason, TimelineEvent, TimelineKind, Verdict,
-    };
-    use netsplit_spec::Links;
-
-    use super::{
-        FaultOutcome, LinkCounts, LinkOutcome, LinkSnapshot, NodeOutcome, Point, RunOutcome, Series,
-    };
-
-    fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult {
-        ExpectationResult {
-            text: text.to_owned(),
-            outcome,
-            reason: (outcome == Outcome::Failed).then_some(Reason::NotRecovered),
-            detail: detail.to_owned(),
-            measured_ms: Some(412),
-        }
-    }
-
-    /// A split for 10 s of four nodes, half a minute long.
-    pub fn passed() -> RunOutcome {
-        let link = |from: &str, to: &str| LinkOutcome {
-            from: from.to_owned(),
-            to: to.to_owned(),
-            asked: Links { latency: Some(std::time::Duration::from_millis(20)), ..Links::default() },
-            cut: false,
-            measured_ms: Some(20.06),
-            late_ms: None,
-            lost_percent: Some(0.0),
-            duplicated_percent: None,
-            reordered_percent: None,
-            rate: None,
-            problem: None,
-            awaited: None,
-        };
-        let point = |n: u64| Point {
-            at_ms: n * 250,
-            final_heights: vec![n.min(20) + n.saturating_sub(60), n.min(20) + n.saturating_sub(61)],
-            committed: Some(n.min(20) * 25 + n.saturating_sub(60) * 25),
-            latency_ms: (!(20..60).contains(&n)).then_some(180.0),
-        };
-        RunOutcome {
-            experiment: "split-brain".to_owned(),
-            testnet: "quickstart".to_owned(),
-            started_ms: 1_800_000_000_000,
-            verdict: Verdict {
-                phase: Phase::Passed,
-                expectations: vec![
-                    expectation("stall within 5s", Outcome::Passed, "no block finalized for 15.2 s"),
-                    expectation("recover within 10s", Outcome::Passed, "every node after 0.41 s"),
-                ],
-                reasons: Vec::new(),
-                reason_codes: Vec::new(),
-                lasted_ms: 30_000,
-            },
-            faults: vec![FaultOutcome {
-                id: "split".to_owned(),
-                description: "a -> b; b -> a".to_owned(),
-                applied_at_ms: Some(5_000),
-                healed_at_ms: Some(15_000),
-                links: 2,
-                nodes: Vec::new(),
-                dropped: 1_000,
-                proven: true,
-                evidence: "1000 packets dropped, 600 probes sent and none arrived".to_owned(),
-            }],
-            nodes: ["a", "b"]
-                .map(|name| NodeOutcome {
-                    name: name.to_owned(),
-                    final_height: 80,
-                    final_id: "c0ffee".to_owned(),
-                    peak_memory_bytes: Some(40 << 20),
-                })
-                .to_vec(),
-            load: None,
-            timeline: vec![TimelineEvent {
-                at_ms: 5_000,
-                kind: TimelineKind::FaultApplied,
-                text: "split applied".to_owned(),
-            }],
-            links: vec![LinkSnapshot {
-                moment: "before the first fault".to_owned(),
-                at_ms: 4_900,
-                counts: LinkCounts { as_asked: 2, ..LinkCounts::default() },
-                links: vec![link("a", "b"), link("b", "a")],
-            }],
-            series: Series { points: (0..120).map(point).collect() },
-            logs: Vec::new(),
-            software: Vec::new(),
-            graph: None,
-            cost: None,
-            mining: None,
-            scripts: Vec::new(),
-            exits: Vec::new(),
-        }
-    }
-
-    pub fn failed() -> RunOutcome {
-        let mut outcome = passed();
-        outcome.verdict.phase = Phase::Failed;
-        outcome.verdict.expectations[1] =
-            expectation("recover within 10s", Outcome::Failed, "no new final block within 10 s");
-        outcome.verdict.reasons.push("recover within 10s: no new final block within 10 s".to_owned());
-        outcome.verdict.reason_codes.push(Reason::NotRecovered);
-        outcome
     }
 }
 
