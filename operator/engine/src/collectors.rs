@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use netsplit_chains::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
+    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -225,7 +225,7 @@ impl Collector for Download {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
         if !state.awaits_download() {
             self.0 = None;
-        } else if matches!(state.phase(), Phase::Running | Phase::Recovering) {
+        } else if state.phase().is_after_baseline() {
             observed.downloaded = self.0.get_or_insert_with(|| Trial::start(look.session, look.valid)).news();
         }
     }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use netsplit_chains::{Inspector, load::Keeping};
-use netsplit_plan::experiment::{Checked, Observed, Phase, Round, Sample, State};
+use netsplit_plan::experiment::{Checked, Observed, Round, Sample, State};
 use netsplit_spec::{
     ValidExpectation, ValidExperiment,
     checks::{ValidCheck, ValidMetric, ValidQuery, When},
@@ -106,7 +106,7 @@ impl Checks {
 impl Collector for Checks {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
         let due = state.due_checks();
-        let is_running = matches!(state.phase(), Phase::Running | Phase::Recovering);
+        let is_running = state.phase().is_after_baseline();
         observed.is_preparing |= self.logs.are_opening();
         for (index, check) in of(look.valid) {
             let is_due = due.contains(&index);

@@ -12,7 +12,6 @@ use self::load::Load;
 use crate::{
     LONGEST_MS, Played,
     chain::{Chain, Node, has_honest_peer},
-    is_after_baseline,
     world::{Ending, Exit, Expect, NODES, STEP_MS, What, World, name},
 };
 
@@ -56,7 +55,7 @@ pub fn play(world: &World) -> Played {
         (state, actions) = step(&state, now_ms, &observed);
         let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");
         let history = &mut player.chain.history;
-        if is_after_baseline(&state) {
+        if state.phase().is_after_baseline() {
             history.baseline_end_ms.get_or_insert(now_ms);
         }
         for action in actions {

@@ -31,7 +31,6 @@ use crate::{
     LONGEST_MS, Played,
     chain::{Chain, can_go_on},
     checks::Kind,
-    is_after_baseline,
     world::{NODES, STEP_MS, What, World},
 };
 
@@ -112,7 +111,7 @@ impl Stored {
 #[async_trait]
 impl Journal for Stored {
     async fn save(&mut self, state: &State, acts: bool) -> anyhow::Result<bool> {
-        if is_after_baseline(state) {
+        if state.phase().is_after_baseline() {
             self.shared.model().chain.history.baseline_end_ms.get_or_insert(now_ms());
         }
         let mut stored = self.state.lock().expect("no test has panicked");

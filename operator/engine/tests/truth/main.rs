@@ -55,10 +55,6 @@ fn worlds() -> u64 {
     number("NETSPLIT_WORLDS").unwrap_or(WORLDS)
 }
 
-fn is_after_baseline(state: &State) -> bool {
-    matches!(state.phase(), Phase::Running | Phase::Recovering)
-}
-
 fn compare(seed: u64, world: &World, played: &Played) -> Trial {
     let verdict = played.state.verdict().expect("the run has ended");
     let reference = Reference::of(world, &played.history);

@@ -28,7 +28,7 @@ pub enum Phase {
 
 impl Phase {
     /// Whether the baseline is over, and the run is not.
-    pub(super) fn is_after_baseline(self) -> bool {
+    pub fn is_after_baseline(self) -> bool {
         matches!(self, Self::Running | Self::Recovering)
     }
 
