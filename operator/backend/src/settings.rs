@@ -176,7 +176,6 @@ async fn converse(
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
     let mut node = Conversation { admin, applied };
-    node.resume().await?;
     loop {
         let now = *desired.borrow_and_update();
         let shown = match now {
@@ -203,19 +202,6 @@ async fn converse(
 }
 
 impl Conversation<'_> {
-    /// A process that could not answer for the rest of its lease, such as a paused one, gets its setting again like a
-    /// new one. The engine decides whether a fault explains so long a silence.
-    async fn resume(&mut self) -> Result<(), Status> {
-        if let Some(given) = self.applied.given.filter(|_| !self.applied.strayed) {
-            // The process may still be paused. What counts is the time of its first answer.
-            self.read().await?;
-            if !given.is_leased() {
-                self.applied.given = None;
-            }
-        }
-        Ok(())
-    }
-
     /// Applies the desired setting, unless the node has lost it; returns the node's setting.
     async fn keep(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
         let left = desired.until.saturating_duration_since(Instant::now());
@@ -223,10 +209,15 @@ impl Conversation<'_> {
         let is_given = self.applied.given.is_some_and(|given| given.setting == desired.setting);
         let shown = if is_given {
             let shown = self.read().await?;
-            let is_renewed = self.applied.given != Some(desired)
-                && shown.setting() == desired.setting
-                && !self.applied.strayed;
-            if is_renewed && may_set { self.set(desired.setting, left).await? } else { shown }
+            let has_it = shown.setting() == desired.setting;
+            if has_it && !may_set {
+                // The node's own lease stands still while it is paused, so it can outlast this one.
+                self.set(Setting::default(), Duration::ZERO).await?
+            } else if has_it && self.applied.given != Some(desired) && !self.applied.strayed {
+                self.set(desired.setting, left).await?
+            } else {
+                shown
+            }
         } else {
             self.end_given().await?;
             if may_set { self.set(desired.setting, left).await? } else { self.read().await? }

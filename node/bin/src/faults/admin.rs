@@ -96,8 +96,8 @@ pub(crate) async fn serve(
         let (io, ()) = limited.next().await;
         Some((Ok::<_, io::Error>(io), limited))
     }));
-    let service =
-        AdminServer::new(AdminService { clock, forget }).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let service = AdminServer::new(AdminService { clock: Arc::clone(&clock), forget })
+        .max_decoding_message_size(MAX_REQUEST_BYTES);
     let server = tonic::transport::Server::builder()
         .max_concurrent_streams(MAX_STREAMS)
         .http2_max_header_list_size(MAX_REQUEST_BYTES as u32)
@@ -109,6 +109,7 @@ pub(crate) async fn serve(
     // Calls are short: none is worth waiting for.
     tokio::select! {
         result = server => result?,
+        () = clock.count_lease() => {}
         () = stop.cancelled() => {}
     }
     Ok(())

@@ -6,6 +6,12 @@ use std::time::{Duration, Instant};
 use netsplit_node_runtime::clock::Clock;
 pub(crate) use netsplit_proto::admin::SetClockRequest as Setting;
 
+/// The most that the time between two readings takes from a lease. A paused process cannot be renewed, and has to
+/// resume with its setting, so a lease counts only the time in which the process runs.
+const LONGEST_STEP: Duration = Duration::from_secs(1);
+/// How often a running process reads its setting, so that all of its time counts.
+const TICK: Duration = Duration::from_millis(250);
+
 /// What a test sets in this node, and the clock that shows it.
 pub(crate) struct Adjustable {
     right: Clock,
@@ -14,10 +20,11 @@ pub(crate) struct Adjustable {
 
 #[derive(Clone, Copy)]
 struct Set {
-    /// With a lease of 0: `until` counts.
+    /// With a lease of 0: `lease_left` counts.
     setting: Setting,
+    lease_left: Duration,
     /// On the monotonic clock, which no fault sets.
-    until: Instant,
+    read_at: Instant,
     delayed_writes: u64,
 }
 
@@ -41,26 +48,48 @@ impl Adjustable {
         Arc::new(move || adjustable.read().time_ms)
     }
 
+    /// Lets the lease run out even if nothing else reads the clock. Never returns.
+    pub(crate) async fn count_lease(&self) {
+        loop {
+            tokio::time::sleep(TICK).await;
+            self.read();
+        }
+    }
+
     pub(crate) fn read(&self) -> Reading {
-        let now = Instant::now();
-        let set = self.lock().filter(|set| set.until > now);
+        self.read_at(Instant::now())
+    }
+
+    fn read_at(&self, now: Instant) -> Reading {
+        let set = self.lock().as_mut().map(|set| {
+            let step = now.saturating_duration_since(set.read_at).min(LONGEST_STEP);
+            set.lease_left = set.lease_left.saturating_sub(step);
+            set.read_at = set.read_at.max(now);
+            *set
+        });
+        let set = set.filter(|set| !set.lease_left.is_zero());
         let setting = set.map(|set| set.setting).unwrap_or_default();
         Reading {
             time_ms: (self.right)().saturating_add_signed(setting.offset_ms),
             setting,
             delayed_writes: set.map_or(0, |set| set.delayed_writes),
-            lease_left: set.map_or(Duration::ZERO, |set| set.until.saturating_duration_since(now)),
+            lease_left: set.map_or(Duration::ZERO, |set| set.lease_left),
         }
     }
 
     /// Replaces what was set before, until the lease of the setting ends; the default unsets it.
     pub(crate) fn set(&self, setting: Setting) {
-        let until = Instant::now() + Duration::from_millis(setting.lease_ms);
+        let lease_left = Duration::from_millis(setting.lease_ms);
         let setting = Setting { lease_ms: 0, ..setting };
         let mut set = self.lock();
         let before = set.filter(|set| set.setting.write_delay_ms == setting.write_delay_ms);
         let delayed_writes = before.map_or(0, |set| set.delayed_writes);
-        *set = (setting != Setting::default()).then_some(Set { setting, until, delayed_writes });
+        *set = (setting != Setting::default()).then_some(Set {
+            setting,
+            lease_left,
+            read_at: Instant::now(),
+            delayed_writes,
+        });
     }
 
     /// Counts a write that `delay_ms` has delayed.
@@ -101,5 +130,14 @@ mod tests {
         assert_eq!(adjustable.read(), right);
         set(500, 0);
         assert_eq!(adjustable.read(), right, "its lease was not renewed");
+    }
+
+    #[test]
+    fn a_pause_of_the_process_does_not_use_up_the_lease() {
+        let adjustable = Adjustable::new(Arc::new(|| 1_000));
+        adjustable.set(Setting { offset_ms: 2_000, lease_ms: 5_000, ..Setting::default() });
+        let resumed = Instant::now() + Duration::from_mins(1);
+        let time_after = |seconds| adjustable.read_at(resumed + Duration::from_secs(seconds)).time_ms;
+        assert_eq!([0, 1, 2, 3, 4].map(time_after), [3_000, 3_000, 3_000, 3_000, 1_000]);
     }
 }

@@ -201,17 +201,32 @@ async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
     }
 }
 
+/// Nodes of earlier releases let their lease run out in a pause.
 #[tokio::test]
-async fn a_node_that_was_paused_beyond_its_lease_gets_its_setting_again() {
+async fn a_node_that_resumes_without_its_setting_is_reported_and_one_that_has_it_is_renewed() {
     const SHORT_LEASE: Duration = Duration::from_secs(2);
-    let (node, process, _alive) = two_seconds_ahead(SHORT_LEASE).await;
-    let paused = process.pause.lock().await;
-    sleep(SHORT_LEASE).await;
-    until("a call has timed out", || node.seen().is_none()).await;
-    process.set(0);
-    node.set(clock(2_000), LEASE);
-    drop(paused);
-    until("it is set again", || shows(&node, 2_000)).await;
+    let resume_with = async |offset_ms| {
+        let (node, process, _alive) = two_seconds_ahead(SHORT_LEASE).await;
+        let paused = process.pause.lock().await;
+        sleep(SHORT_LEASE).await;
+        until("a call has timed out", || node.seen().is_none()).await;
+        process.set(offset_ms);
+        node.set(clock(2_000), LEASE);
+        drop(paused);
+        until("it answers", || node.seen().is_some()).await;
+        if offset_ms != 0 {
+            until("it is renewed", || process.lease_ms() > 10_000).await;
+        }
+        node.seen()
+    };
+    let seen_after = tokio::join!(resume_with(0), resume_with(2_000));
+    assert_eq!(seen_after, (Some(seen(0, true)), Some(seen(2_000, false))));
+}
+
+#[tokio::test]
+async fn a_setting_that_outlasts_its_lease_is_removed() {
+    let (node, _process, _alive) = two_seconds_ahead(Duration::from_secs(2)).await;
+    until("it is removed", || node.seen() == Some(seen(0, true))).await;
 }
 
 #[tokio::test]
