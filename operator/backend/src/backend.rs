@@ -172,9 +172,9 @@ impl SettingSeen {
         self.node.setting.unwrap_or_default()
     }
 
-    /// Whether the node has this setting and never lost it.
+    /// Whether the node has this setting now. An earlier loss is reported by itself, and must not block a heal.
     pub(crate) fn shows(&self, setting: Setting) -> bool {
-        self.setting() == setting && !self.strayed
+        self.setting() == setting
     }
 }
 

@@ -163,10 +163,11 @@ async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
     until("it is seen", || node.seen() == strayed(2_000)).await;
     sleep(3 * BUSY).await;
     assert_eq!(process.offsets(), [2_000]);
-    // As when a second fault is added, taken back because the node did not confirm it, and then the first is healed.
+    // As when a second fault is added, and then both are healed.
     for offset_ms in [2_500, 2_000, 0] {
         node.set(clock(offset_ms), LEASE);
         until("the loss is still reported", || node.seen() == strayed(offset_ms)).await;
+        assert!(node.seen().unwrap().shows(clock(offset_ms)), "the change is confirmed all the same");
     }
     node.set(clock(500), LEASE);
     node.shows(clock(500)).await;

@@ -58,7 +58,7 @@ fn an_offset_goes_to_the_nodes_own_agent_and_is_in_force_when_the_node_reports_i
     assert_eq!(waits(&state, &awaited, now), ["a", "b"]);
     report(&mut state, ("a", 1), Some(shows(0)), now);
     report(&mut state, ("b", 2), Some(SettingSeen { strayed: true, ..shows(-500) }), now);
-    assert_eq!(waits(&state, &awaited, now), ["a", "b"]);
+    assert_eq!(waits(&state, &awaited, now), ["a"], "an earlier loss does not block a change");
     report(&mut state, ("a", 1), Some(shows(2_000)), now);
     report(&mut state, ("b", 2), Some(shows(-500)), now);
     assert!(waits(&state, &awaited, now).is_empty());
