@@ -30,6 +30,8 @@ pub struct Fault {
     pub(super) change: Option<LinkFault>,
     /// The newest measurement of its links or nodes, as one sentence.
     pub(super) measured: String,
+    /// For a clock or a slow disk: the newest measurement of each node.
+    pub(super) measured_by_node: BTreeMap<String, String>,
     /// Earlier errors of the emulation, which do not count against it. `None` before the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
     /// For an upgrade: by node, what it ran before.
@@ -72,6 +74,7 @@ impl Fault {
             effect,
             change: None,
             measured: String::new(),
+            measured_by_node: BTreeMap::new(),
             earlier_faults: None,
             ran: BTreeMap::new(),
             versions: BTreeMap::new(),

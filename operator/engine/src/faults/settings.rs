@@ -136,7 +136,8 @@ impl FaultTable {
         let loss = |fault: &Fault| fault.nodes().iter().find_map(|node| lost.get(node)).cloned();
         let mut expired = Vec::new();
         for fault in &mut entries.active {
-            let Some((proof, measured)) = seen.judge(&fault.effect, &entries.given) else { continue };
+            let judged = seen.judge(&fault.effect, &entries.given, &mut fault.measured_by_node);
+            let Some((proof, measured)) = judged else { continue };
             if let Some(what) = loss(fault) {
                 fault.violate(what);
                 expired.push(fault.id.clone());
@@ -151,7 +152,8 @@ impl FaultTable {
             fault.take(evidence(fault, CutState::Active, proof));
         }
         for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
-            let Some((proof, _)) = seen.judge(&fault.effect, &entries.given) else { continue };
+            let judged = seen.judge(&fault.effect, &entries.given, &mut BTreeMap::new());
+            let Some((proof, _)) = judged else { continue };
             // A node that answers late shows only after the heal that it had lost its setting.
             if let Some(what) = loss(fault).filter(|_| fault.violations.is_empty()) {
                 fault.violate(what);
@@ -233,8 +235,13 @@ impl Seen<'_> {
     }
 
     /// Whether every node has its setting, and what was observed; `None` for effects that set nothing or are
-    /// judged by the state of the nodes.
-    fn judge(&self, effect: &Effect<String>, all: &BTreeMap<String, Given>) -> Option<(Proof, String)> {
+    /// judged by the state of the nodes. `measured` keeps each node's last measurement for the time in which it is held.
+    fn judge(
+        &self,
+        effect: &Effect<String>,
+        all: &BTreeMap<String, Given>,
+        measured: &mut BTreeMap<String, String>,
+    ) -> Option<(Proof, String)> {
         let judge: fn(&Self, &str, &Given, &SettingSeen) -> Result<String, String> = match effect {
             Effect::Clock(_) => Self::judge_clock,
             Effect::Disk(_) => |_, node, given, seen| judge_disk(node, given, seen),
@@ -242,10 +249,11 @@ impl Seen<'_> {
         };
         let judged = effect.kind().nodes().iter().map(|node| {
             let given = all.get(node).ok_or_else(|| format!("nothing was set in {node}"))?;
-            match self.reported(node, given)? {
-                Some(seen) => judge(self, node, given, seen),
-                None => Ok(format!("{node}: held by another fault")),
+            if let Some(seen) = self.reported(node, given)? {
+                measured.insert(node.clone(), judge(self, node, given, seen)?);
             }
+            let unmeasured = || format!("{node}: not measured while another fault held it");
+            Ok(measured.get(node).cloned().unwrap_or_else(unmeasured))
         });
         Some(match judged.collect::<Result<Vec<String>, String>>() {
             Ok(words) => (Proof::Proven, words.join("; ")),

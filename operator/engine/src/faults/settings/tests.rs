@@ -42,10 +42,19 @@ fn report(offset_ms: i64, strayed: bool) -> SettingSeen {
 }
 
 fn judge(read: &SettingsSeen, status: &NodeStatus, view: &NodeView) -> Result<String, String> {
+    judge_after(&mut BTreeMap::new(), read, status, view)
+}
+
+fn judge_after(
+    measured: &mut BTreeMap<String, String>,
+    read: &SettingsSeen,
+    status: &NodeStatus,
+    view: &NodeView,
+) -> Result<String, String> {
     let effect = Effect::Clock(ClockFault { nodes: vec!["a-0".to_owned()], offset: Offset::millis(2_000) });
     let all = BTreeMap::from([("a-0".to_owned(), given())]);
     let seen = Seen { read, nodes: std::slice::from_ref(status), views: std::slice::from_ref(view) };
-    match seen.judge(&effect, &all).unwrap() {
+    match seen.judge(&effect, &all, measured).unwrap() {
         (Proof::Proven, words) => Ok(words),
         (Proof::Unproven(what) | Proof::Violated(what), _) => Err(what),
     }
@@ -81,6 +90,17 @@ fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
     assert!(judge(&SettingsSeen::new(), &held, &view).is_ok());
     let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
     assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
+}
+
+#[test]
+fn the_evidence_of_a_held_node_is_its_last_measurement() {
+    let view = view((AT + 100, 1_990), (AT + 400, 1_900));
+    let held = NodeStatus { held: Some(Hold::Paused), ..status() };
+    let mut measured = BTreeMap::new();
+    let [before, running, after] = [&held, &status(), &held]
+        .map(|status| judge_after(&mut measured, &reading(2_000), status, &view).unwrap());
+    assert_eq!(before, "a-0: not measured while another fault held it");
+    assert!(running.contains("+1990 ms off") && after == running, "{running}; {after}");
 }
 
 /// Nodes that are held or down have time to report it.
@@ -133,7 +153,7 @@ fn a_slow_disk_is_proven_by_a_delayed_write() {
         let report = NodeReport { setting: Some(setting), delayed_writes, ..NodeReport::default() };
         let read = [("a-0".to_owned(), SettingSeen::new(report, false))].into();
         let seen = Seen { read: &read, nodes: &[status()], views: &[] };
-        seen.judge(&effect, &all).unwrap().0
+        seen.judge(&effect, &all, &mut BTreeMap::new()).unwrap().0
     };
     assert_eq!(judge(setting, 1), Proof::Proven);
     assert!(matches!(judge(setting, 0), Proof::Unproven(_)), "it has not written yet");
