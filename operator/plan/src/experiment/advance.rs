@@ -47,6 +47,7 @@ impl State {
         if !self.is_plain() {
             self.others.see(log, self.started_ms, &observed.other_faults);
             self.others.see_restarts(log, &self.nodes, &observed.nodes);
+            self.name_other_fault(log.now_ms, &mut invalid);
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
@@ -95,6 +96,16 @@ impl State {
             fault.act(log);
         }
         self.finish(log, watched_ms)
+    }
+
+    /// A recent fault from outside the run, such as a restart by hand, may be why one of the run's own did not work.
+    fn name_other_fault(&self, now_ms: u64, problems: &mut [Problem]) {
+        let lately = Span::new(now_ms.saturating_sub(PROOF_MS), now_ms);
+        for problem in problems {
+            if let Some(other) = self.record(now_ms, false).other_fault(lately) {
+                problem.text = format!("{}; {}", problem.text, other.text);
+            }
+        }
     }
 
     /// To be called at each step from the one that ends the baseline.

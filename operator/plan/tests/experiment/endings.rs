@@ -470,3 +470,18 @@ fn expectations_of_the_load_are_judged_from_the_end_of_the_baseline() {
     let (phase, detail) = run(None, "latency: {p99: 1s}");
     assert_eq!((phase, detail.as_str()), (Phase::Invalid, "no load ran"));
 }
+
+#[test]
+fn a_fault_that_did_not_work_names_a_recent_fault_from_outside() {
+    let reason = |at_ms: u64| {
+        let edit = move |now, observed: &mut Observed| {
+            let (applied_at_ms, healed_at_ms) = (EPOCH + at_ms, Some(EPOCH + at_ms + 100));
+            let restart = OtherFault { description: "restart a-0".to_owned(), applied_at_ms, healed_at_ms };
+            observed.other_faults.extend((now > at_ms + 100).then_some(restart));
+        };
+        let mut world = World { violated: after(12_000), edit: Box::new(edit), ..World::default() };
+        split_brain(&mut world).verdict.reasons.remove(0)
+    };
+    assert!(reason(11_000).ends_with("a fault from outside this run was in force (restart a-0)"));
+    assert!(!reason(6_000).contains("outside"));
+}
