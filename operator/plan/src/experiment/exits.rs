@@ -137,8 +137,11 @@ impl ExitLog {
     }
 
     /// When the log is full, the oldest exit that netsplit has caused makes room. The timeline still has that one.
-    pub fn add(&mut self, log: &mut Log, node: &str, exit: &ProcessExit) {
-        log.note(TimelineKind::Note, format!("{node}: {exit}"));
+    pub fn add(&mut self, log: &mut Log, node: &str, exit: &ProcessExit, is_ended_by_fault: bool) {
+        // A full disk and `join` make the node end its own process.
+        let is_intended = is_ended_by_fault && exit.cause == ExitCause::ByItself;
+        let under_fault = if is_intended { ", which a fault ends" } else { "" };
+        log.note(TimelineKind::Note, format!("{node}{under_fault}: {exit}"));
         self.0.push(ExitEvent { at_ms: log.now_ms, node: node.to_owned(), exit: exit.clone() });
         if self.0.len() > MAX_EXITS {
             let is_ordinary =
@@ -176,7 +179,7 @@ mod tests {
     fn a_full_log_keeps_its_crashes() {
         let mut exits = ExitLog::default();
         for n in 0..=2 * MAX_EXITS {
-            exits.add(&mut Log::new(n as u64), "a-0", &exit(n == 0));
+            exits.add(&mut Log::new(n as u64), "a-0", &exit(n == 0), false);
         }
         let first = &exits.events()[0];
         let last = &exits.events()[MAX_EXITS - 1];

@@ -189,7 +189,7 @@ impl Nodes {
             let hold = holds.get(index).copied().unwrap_or_default();
             let new_exits = node.new_exits(seen);
             for new in new_exits {
-                self.exits.add(log, &node.name, &new.exit);
+                self.exits.add(log, &node.name, &new.exit, hold.is_ended);
             }
             node.see(log, seen, new_exits, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
