@@ -71,12 +71,21 @@ fn not_proven(text: String, seen: &FaultObserved) -> Problem {
     Problem::new(Reason::FaultNotProven, text)
 }
 
+/// Whether a delayed write may be in progress during the other fault or its proof. The times of triggers are unknown.
+fn may_slow_down(disk: &PlannedFault, other: &PlannedFault) -> bool {
+    let span = |fault: &PlannedFault| {
+        let proof_ms = PROOF_MS + fault.effect.kind().extra_proof_ms();
+        Span::new(fault.at_ms, fault.at_ms.saturating_add(fault.lasts_ms).saturating_add(proof_ms))
+    };
+    disk.trigger.is_some() || other.trigger.is_some() || span(disk).overlaps(span(other))
+}
+
 impl FaultState {
     /// `all` are the faults of the run.
     pub(crate) fn new(plan: PlannedFault, all: &[PlannedFault], extra_shutdown_ms: u64) -> Self {
         let clocks = plan.effect.clock().map_or(&[][..], |clock| &clock.nodes);
-        let disks =
-            all.iter().filter(|other| matches!(other.effect, Effect::Disk(_))).map(|disk| disk.effect.kind());
+        let disks = all.iter().filter(|other| matches!(other.effect, Effect::Disk(_)));
+        let disks = disks.filter(|disk| may_slow_down(disk, &plan)).map(|disk| disk.effect.kind());
         let slowing = disks.filter(|disk| disk.nodes().iter().any(|node| clocks.contains(node)));
         Self {
             extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),

@@ -47,15 +47,16 @@ fn a_preview_shows_slow_disks_and_full_ones_as_down() {
 
 #[test]
 fn a_clock_has_more_time_for_its_proof_only_on_a_node_with_a_slow_disk() {
-    let phase = |slow: &str| {
+    let phase = |(slow, at): (&str, &str)| {
         let valid = experiment(&format!(
             "faults: [{{at: 5s, for: 20s, clock: [validator-1], offset: 2s}}, \
-             {{at: 5s, for: 20s, disk: [{slow}], delay: 6s}}]\n  expect: [agreement]"
+             {{at: {at}, for: 20s, disk: [{slow}], delay: 6s}}]\n  expect: [agreement]"
         ));
         World { proves: Box::new(|now| now > 15_000), ..World::default() }
             .run(&valid, &|_| false)
             .verdict
             .phase
     };
-    assert_eq!(["validator-1", "validator-2"].map(phase), [Phase::Passed, Phase::Invalid]);
+    let disks = [("validator-1", "5s"), ("validator-2", "5s"), ("validator-1", "40s")];
+    assert_eq!(disks.map(phase), [Phase::Passed, Phase::Invalid, Phase::Invalid]);
 }
