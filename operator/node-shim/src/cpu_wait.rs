@@ -1,8 +1,9 @@
 //! How long a node's processes wait for a processor, by the scheduler's statistics of each thread.
 //!
-//! The waits of all threads are added up, and capped at the time that has passed. That overestimates the wait of a node
-//! whose threads wait at the same time, so an error is towards a node that counts as starved. A thread that begins and
-//! ends between two samples is not seen.
+//! The waits of the threads that were kept from their work are added up, and capped at the time that has passed. That
+//! overestimates the wait of a node whose threads wait at the same time, so an error is towards a node that counts as
+//! starved. Idle threads are left out: each waits a moment whenever a timer wakes it, and dozens of them would add up to
+//! a starved node. A thread that begins and ends between two samples is not seen.
 
 use std::{
     collections::BTreeMap,
@@ -20,6 +21,11 @@ const FILE: &str = "cpu-wait";
 /// The least time between two samples of a shim.
 const PUBLISH_EVERY: Duration = Duration::from_secs(2);
 
+/// A thread was kept from its work if it waited for at least one part in so many of the time between two samples.
+const BUSY_PARTS: u32 = 10;
+/// So was one whose waits were this long on average. That finds work which passes through many threads in turn.
+const LONG_WAIT: Duration = Duration::from_millis(20);
+
 /// Running totals. They start from zero again with a new [`Meter`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CpuWait {
@@ -28,8 +34,26 @@ pub struct CpuWait {
     pub waited_ms: u64,
 }
 
-/// The nanoseconds that each thread has waited since its start, by thread id.
-type Threads = BTreeMap<u32, u64>;
+/// The statistics of one thread since its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Thread {
+    waited: Duration,
+    /// How often it got a processor.
+    turns: u64,
+}
+
+impl Thread {
+    /// How long it was kept from its work in the time that has `passed` since an earlier sample.
+    fn hindered_since(self, before: Self, passed: Duration) -> Duration {
+        let waited = self.waited.saturating_sub(before.waited);
+        let turns = u32::try_from(self.turns.saturating_sub(before.turns)).unwrap_or(u32::MAX);
+        let is_hindered = waited >= passed / BUSY_PARTS || waited / turns.max(1) >= LONG_WAIT;
+        if is_hindered { waited } else { Duration::ZERO }
+    }
+}
+
+/// By thread id.
+type Threads = BTreeMap<u32, Thread>;
 
 /// Measures one node.
 #[derive(Debug, Default)]
@@ -50,9 +74,11 @@ impl Meter {
             && !before.is_empty()
             && !threads.is_empty()
         {
-            let waited = |(id, ns): (&u32, &u64)| ns.saturating_sub(before.get(id).copied().unwrap_or(0));
-            let waited = Duration::from_nanos(threads.iter().map(waited).sum());
             let passed = now.saturating_duration_since(*then);
+            let hindered = |(id, thread): (&u32, &Thread)| {
+                thread.hindered_since(before.get(id).copied().unwrap_or_default(), passed)
+            };
+            let waited: Duration = threads.iter().map(hindered).sum();
             self.totals.measured_ms += passed.as_millis() as u64;
             self.totals.waited_ms += waited.min(passed).as_millis() as u64;
         }
@@ -81,17 +107,18 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
 }
 
 /// Leaves out the threads that end meanwhile, and all of them if the kernel keeps no statistics.
-fn threads(pid: Pid) -> impl Iterator<Item = (u32, u64)> {
+fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
-        Some((id, waited_ns(&fs::read_to_string(entry.path().join("schedstat")).ok()?)?))
+        Some((id, parse_schedstat(&fs::read_to_string(entry.path().join("schedstat")).ok()?)?))
     })
 }
 
-/// The second of `RUN_NS WAIT_NS TIMESLICES`. A kernel that does not count reports no time slices.
-fn waited_ns(schedstat: &str) -> Option<u64> {
-    let [_, waited, slices] = schedstat.split_whitespace().collect::<Vec<_>>()[..] else { return None };
-    waited.parse().ok().filter(|_| slices != "0")
+/// Reads `RUN_NS WAIT_NS TIMESLICES`. A kernel that does not count reports no time slices.
+fn parse_schedstat(text: &str) -> Option<Thread> {
+    let [_, waited, turns] = text.split_whitespace().collect::<Vec<_>>()[..] else { return None };
+    let thread = Thread { waited: Duration::from_nanos(waited.parse().ok()?), turns: turns.parse().ok()? };
+    (thread.turns > 0).then_some(thread)
 }
 
 #[cfg(test)]
@@ -100,7 +127,21 @@ mod tests {
 
     #[test]
     fn a_kernel_without_statistics_gives_no_measurement() {
-        assert_eq!(["230987 6328891 3\n", "0 0 0\n", ""].map(waited_ns), [Some(6_328_891), None, None]);
+        let thread = Thread { waited: Duration::from_nanos(6_328_891), turns: 3 };
+        assert_eq!(["230987 6328891 3\n", "0 0 0\n", ""].map(parse_schedstat), [Some(thread), None, None]);
+    }
+
+    #[test]
+    fn many_idle_threads_do_not_add_up_to_a_starved_node() {
+        let waited_ms = |(count, each_ms, turns): (u32, u64, u64)| {
+            let threads = |thread: Thread| (0..count).map(|id| (id, thread)).collect();
+            let (mut meter, start) = (Meter::default(), Instant::now());
+            meter.add(threads(Thread::default()), start);
+            let later = Thread { waited: Duration::from_millis(each_ms), turns };
+            meter.add(threads(later), start + Duration::from_secs(1)).waited_ms
+        };
+        let (idle, busy, in_turn) = ((24, 40, 20), (4, 200, 60), (24, 40, 1));
+        assert_eq!([idle, busy, in_turn].map(waited_ms), [0, 800, 960]);
     }
 
     #[test]
@@ -108,7 +149,8 @@ mod tests {
         let mut meter = Meter::default();
         let start = Instant::now();
         let mut add = |second: u64, waits_ms: &[(u32, u64)]| {
-            let threads = waits_ms.iter().map(|(id, ms)| (*id, ms * 1_000_000)).collect();
+            let thread = |ms: u64| Thread { waited: Duration::from_millis(ms), turns: 1 };
+            let threads = waits_ms.iter().map(|(id, ms)| (*id, thread(*ms))).collect();
             let totals = meter.add(threads, start + Duration::from_secs(second));
             (totals.measured_ms, totals.waited_ms)
         };
