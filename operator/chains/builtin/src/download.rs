@@ -1,9 +1,6 @@
 //! The download that an experiment expects: the first honest node gets a file, and all others fetch it.
 
-use std::{
-    sync::atomic::{AtomicU64, Ordering},
-    time::{Duration, SystemTime},
-};
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use futures::future::{BoxFuture, join_all, try_join_all};
@@ -53,13 +50,7 @@ impl Sharing for Swarm {
         overdue: &(dyn Fn(Downloaded) + Sync),
         cancel: BoxFuture<'_, ()>,
     ) -> Option<Downloaded> {
-        let trial = Trial {
-            nodes: &self.0,
-            wanted,
-            last: watch::Sender::default(),
-            overdue,
-            fetched: AtomicU64::new(0),
-        };
+        let trial = Trial { nodes: &self.0, wanted, last: watch::Sender::default(), overdue };
         let ended = tokio::select! {
             ended = trial.compare() => Some(ended.unwrap_or_else(|early| early)),
             () = cancel => None,
@@ -85,8 +76,6 @@ struct Trial<'a> {
     /// The id of the newest file.
     last: watch::Sender<String>,
     overdue: &'a (dyn Fn(Downloaded) + Sync),
-    /// The bytes that honest nodes have fetched, in all rounds.
-    fetched: AtomicU64,
 }
 
 fn leeches(node: &PlannedNode) -> bool {
@@ -135,20 +124,16 @@ impl Trial<'_> {
     /// The node may be down for a while.
     async fn speed(&self, node: &Files, id: &str, began: Instant) -> Result<f64, Downloaded> {
         let size = self.wanted.size.0;
-        let mut most_bytes = 0;
         let mut seen = format!("{} has not answered", node.node);
         loop {
             let is_overdue = began.elapsed() > self.wanted.within;
             if is_overdue {
-                let bytes = self.fetched.load(Ordering::Relaxed);
-                (self.overdue)(Downloaded::Overdue { detail: seen.clone(), bytes });
+                (self.overdue)(Downloaded::Overdue { detail: seen.clone() });
             }
             let answer = match node.fetch(id).await {
                 Ok(file) if file.is_whole && is_overdue => return Err(Downloaded::Late(seen)),
                 Ok(file) if file.is_whole => return Ok(size as f64 / began.elapsed().as_secs_f64()),
                 Ok(file) => {
-                    self.fetched.fetch_add(file.bytes.saturating_sub(most_bytes), Ordering::Relaxed);
-                    most_bytes = most_bytes.max(file.bytes);
                     let why = file.problem.unwrap_or_else(|| format!("{} of its peers had any", file.peers));
                     format!("{} had {}% of it: {why}", node.node, 100 * file.bytes / size)
                 }

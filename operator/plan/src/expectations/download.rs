@@ -3,13 +3,8 @@
 use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    delay::{CATCHING_UP, Delay},
-    ruling::Ruling,
-};
-use crate::experiment::{
-    Downloaded, Reason, Speeds, evidence::Need, limits::CLOSING_MS, record::Record, span::Span,
-};
+use super::{delay::Delay, ruling::Ruling};
+use crate::experiment::{Downloaded, Reason, Speeds, evidence::Need, record::Record, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Download {
@@ -23,8 +18,6 @@ pub(super) struct Download {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Overrun {
     from_ms: u64,
-    /// When the nodes last fetched anything.
-    advanced_at_ms: u64,
 }
 
 pub(super) fn text(wanted: netsplit_spec::Download) -> String {
@@ -51,16 +44,10 @@ impl Download {
         match (&mut self.seen, news) {
             (None, _) => {
                 self.seen = Some(news.clone());
-                self.overrun = Some(Overrun { from_ms: now_ms, advanced_at_ms: now_ms });
-            }
-            (Some(Downloaded::Overdue { bytes, .. }), Downloaded::Overdue { bytes: now, .. }) => {
-                let has_advanced = std::mem::replace(bytes, *now) != *now;
-                if let Some(overrun) = self.overrun.as_mut().filter(|_| has_advanced) {
-                    overrun.advanced_at_ms = now_ms;
-                }
+                self.overrun = Some(Overrun { from_ms: now_ms });
             }
             // Also if a new operator has begun again, and that attempt was in time.
-            (Some(Downloaded::Overdue { detail, .. }), _) => {
+            (Some(Downloaded::Overdue { detail }), _) if !matches!(news, Downloaded::Overdue { .. }) => {
                 self.seen = Some(Downloaded::Late(detail.clone()));
             }
             (Some(_), _) => {}
@@ -69,21 +56,17 @@ impl Download {
 
     fn late(&self, record: &Record<'_>, detail: String, goes_on: bool) -> Ruling {
         let now_ms = record.now_ms;
-        let Overrun { from_ms, advanced_at_ms } =
-            self.overrun.unwrap_or(Overrun { from_ms: now_ms, advanced_at_ms: now_ms });
+        let from_ms = self.overrun.map_or(now_ms, |overrun| overrun.from_ms);
         let within_ms = self.wanted.within.as_millis() as u64;
         let window = Span::new(from_ms.saturating_sub(within_ms), from_ms);
-        let delay = Delay {
-            hindrance: (advanced_at_ms + CLOSING_MS > now_ms).then_some(CATCHING_UP),
-            ..Delay::new(record, window, now_ms - from_ms).awaiting_chain(record, within_ms, goes_on)
-        };
+        let delay = Delay::new(record, window, now_ms - from_ms).awaiting_chain(record, within_ms, goes_on);
         Ruling::late(record, delay, Reason::NotDownloaded, detail)
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
-            Downloaded::Overdue { detail, .. } => self.late(record, detail, true),
+            Downloaded::Overdue { detail } => self.late(record, detail, true),
             Downloaded::Late(detail) => self.late(record, detail, false),
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
                 (true, detail) => match record.evidence(&[Need::Streams]) {

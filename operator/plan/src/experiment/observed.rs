@@ -205,10 +205,9 @@ pub enum Downloaded {
         speeds: Speeds,
         alone: Option<u64>,
     },
-    /// It goes on after its limit. `bytes` is what the honest nodes have fetched so far.
+    /// It goes on after its limit.
     Overdue {
         detail: String,
-        bytes: u64,
     },
     /// It has ended after its limit. The sentence says what a node had at the limit.
     Late(String),

@@ -144,24 +144,21 @@ fn an_overdue_script_fails_by_its_code_and_is_not_blamed_if_it_was_starved() {
 }
 
 #[test]
-fn an_overdue_download_fails_only_if_it_stands_still() {
+fn an_overdue_download_fails_unless_it_ends_in_the_watch_or_its_nodes_are_starved() {
     let wanted = serde_json::from_str(r#"{"size": "1MB", "within": "5s"}"#).unwrap();
     let valid = ValidExperiment {
         expect: vec![ValidExpectation::Download(wanted)],
         ..experiment("expect: [agreement]")
     };
-    let with = |news: fn(u64) -> Downloaded| {
-        overloaded(0, move |now, seen| seen.downloaded = (now >= 10_000).then(|| news(now)))
+    let with = |waited_ms, news: fn(u64) -> Downloaded| {
+        overloaded(waited_ms, move |now, seen| seen.downloaded = (now >= 10_000).then(|| news(now)))
             .run(&valid, &|_| false)
     };
-    let stuck = with(|_| Downloaded::Overdue { detail: "half".to_owned(), bytes: 7 }).verdict;
+    let stuck = with(0, |_| Downloaded::Overdue { detail: "half".to_owned() }).verdict;
     assert_eq!((stuck.phase, stuck.reason_codes), (Phase::Failed, vec![Reason::NotDownloaded]));
-    is_excused(
-        &with(|now| Downloaded::Overdue { detail: "half".to_owned(), bytes: now }),
-        "still catching up",
-    );
-    let late = with(|now| match now {
-        ..20_000 => Downloaded::Overdue { detail: "half".to_owned(), bytes: 7 },
+    is_excused(&with(STEP, |_| Downloaded::Overdue { detail: "half".to_owned() }), "was starved");
+    let late = with(0, |now| match now {
+        ..20_000 => Downloaded::Overdue { detail: "half".to_owned() },
         _ => Downloaded::Late("half".to_owned()),
     });
     is_excused(&late, "half");
