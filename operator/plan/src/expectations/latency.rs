@@ -80,6 +80,14 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }
+    // Only the node's word says that the load is at fault. That may excuse some transfers, but not most of them.
+    if window.blamed_on_load > window.measured() {
+        let why = format!(
+            "{detail}; most transfers were refused, so the rest prove too little: check how the load makes them, \
+             and why the nodes refuse them"
+        );
+        return Some(Ruling::invalid(Reason::LoadNotSent, why));
+    }
     for (_, share, limit) in limits.given() {
         // The usual pause of the chain is no stall, however low the limit.
         let stall_ms = record.usual_pause_ms() + record.block_time_ms;

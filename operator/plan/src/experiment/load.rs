@@ -170,6 +170,8 @@ pub(crate) struct Window {
     pub refused_under_faults: u64,
     /// Calls that gave neither an id nor an error, at nodes that no fault affected.
     pub unusable: u64,
+    /// Transfers that such nodes refused with an error that blames the load, such as a wrong nonce.
+    pub blamed_on_load: u64,
     most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
     held_back: u64,
@@ -289,6 +291,7 @@ impl LoadSeen {
             refused: self.send_errors.unexplained.refused,
             refused_under_faults: self.send_errors.explained_refusals,
             unusable: self.send_errors.unexplained.unusable,
+            blamed_on_load: self.send_errors.unexplained.blamed_on_load,
             most_frequent_error: last.most_frequent_error.clone(),
             held_back: last.held_back.saturating_sub(first.held_back),
             unsent: self.unsent.by_pause(),
@@ -311,11 +314,12 @@ impl Window {
             (self.lost, "were accepted and lost"),
             (self.refused, "were refused"),
             (self.refused_under_faults, "were refused by nodes that a fault affected"),
+            (self.blamed_on_load, "were refused as duplicates, or for their nonce or funds"),
         ];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let mut parts = vec![detail];
         parts.extend(counts.map(|(count, what)| format!("{count} more {what}")));
-        if self.refused + self.refused_under_faults + self.unusable > 0 {
+        if self.refused + self.refused_under_faults + self.unusable + self.blamed_on_load > 0 {
             parts
                 .extend(self.most_frequent_error.iter().map(|error| format!("most frequent error: {error}")));
         }

@@ -328,6 +328,9 @@ pub struct SendErrors {
     pub refused: u64,
     /// The call gave neither an id nor an error. The node or the expression `send` may be at fault.
     pub unusable: u64,
+    /// The refusals whose error says that the load has caused them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub blamed_on_load: u64,
 }
 
 /// The observed state of a fault.

@@ -43,6 +43,8 @@ impl SendErrorsSeen {
             } else {
                 self.unexplained.refused += refused;
                 self.unexplained.unusable += errors.unusable.saturating_sub(earlier.unusable);
+                self.unexplained.blamed_on_load +=
+                    errors.blamed_on_load.saturating_sub(earlier.blamed_on_load);
             }
         }
         self.explained_refusals += explained;

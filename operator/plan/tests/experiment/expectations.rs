@@ -1,5 +1,7 @@
 //! Each expectation at its limit, and beyond it.
 
+mod refusals;
+
 use netsplit_plan::experiment::{
     BranchBlock, Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed,
     SendErrors, Speeds,
@@ -332,47 +334,6 @@ fn latency_counts_transfers_that_never_become_final() {
     });
     assert!(said(both, LATENCY).starts_with("Invalid LoadNotSent"), "neither kind alone is a tenth");
     assert!(said(stuck(30), LATENCY).starts_with("Failed LatencyTooHigh"));
-}
-
-/// The node refuses every second transfer between these times.
-fn refusing(node: &'static str, from_ms: u64, to_ms: u64) -> World {
-    loaded(move |now, due, load| {
-        let refused = (now.clamp(from_ms, to_ms) - from_ms) / 100;
-        load.committed = due - refused;
-        load.send_errors.insert(node.to_owned(), SendErrors { refused, unusable: 0 });
-        load.most_frequent_error = Some("mempool is full".to_owned());
-    })
-}
-
-#[test]
-fn a_refused_transfer_is_slower_than_any_limit_and_was_offered() {
-    let missed = said(refusing("validator-0", 6_000, 10_000), LATENCY);
-    assert!(missed.starts_with("Failed LatencyTooHigh: p90 was infinite"), "{missed}");
-    assert!(missed.ends_with("40 more were refused; most frequent error: mempool is full"), "{missed}");
-    assert!(said(refusing("validator-0", 6_000, 10_000), "latency: {p50: 1s}").starts_with("Passed"));
-    assert!(said(refusing("validator-0", 0, 5_000), LATENCY).starts_with("Passed"), "in the baseline");
-    let slow = said(refusing("validator-0", 0, 60_000), "throughput: {atLeast: 15/s}");
-    assert!(slow.starts_with("Failed ThroughputTooLow") && slow.contains("refused"), "{slow}");
-}
-
-#[test]
-fn a_node_may_refuse_transfers_during_its_fault_and_for_five_seconds_after_it() {
-    for fault in ["kill: [full-0]", "cut: {from: [full-0], to: [validator, full-1]}"] {
-        let fields =
-            format!("settle: 12s\n  faults: [{{at: 5s, for: 5s, {fault}}}]\n  expect: [{{{LATENCY}}}]");
-        let of = |node, to_ms| said_with(refusing(node, 6_000, to_ms), &experiment(&fields), 0);
-        assert!(of("full-0", 15_000).starts_with("Passed"), "{fault}");
-        assert!(of("full-0", 21_000).starts_with("Failed"), "{fault}");
-        assert!(of("full-1", 15_000).starts_with("Failed"), "{fault}");
-    }
-}
-
-#[test]
-fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
-    let world = loaded(|_, due, load| {
-        load.send_errors.insert("full-0".to_owned(), SendErrors { refused: 0, unusable: due / 2 });
-    });
-    assert!(said(world, LATENCY).starts_with("Invalid LoadNotSent"));
 }
 
 #[test]

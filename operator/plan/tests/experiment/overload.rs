@@ -223,7 +223,7 @@ fn refuse_half(now: u64, observed: &mut Observed) {
     let half = now / 100;
     let mut load = LoadObserved { offered: 2 * half, committed: half, ..LoadObserved::default() };
     load.latencies.record(100_000, half);
-    load.send_errors.insert("validator-0".to_owned(), SendErrors { refused: half, unusable: 0 });
+    load.send_errors.insert("validator-0".to_owned(), SendErrors { refused: half, ..SendErrors::default() });
     observed.load = Some(load);
 }
 

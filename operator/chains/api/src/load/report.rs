@@ -270,8 +270,11 @@ impl Counters {
         self.refuse(kind);
         self.turned_away += 1;
         self.errors.add(error);
-        if !kind.is_caused_by_load() {
-            self.send_errors.entry(node.to_owned()).or_default().refused += 1;
+        let errors = self.send_errors.entry(node.to_owned()).or_default();
+        if kind.is_caused_by_load() {
+            errors.blamed_on_load += 1;
+        } else {
+            errors.refused += 1;
         }
     }
 

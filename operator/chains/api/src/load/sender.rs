@@ -152,7 +152,7 @@ mod tests {
             give_up(&mut counters, &error, Duration::ZERO);
         }
         let report = counters.report(6, Duration::ZERO, false);
-        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 1 });
+        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 1, blamed_on_load: 2 });
         assert_eq!(report.not_sent(), 4);
         assert!(report.most_frequent_error.is_some_and(|error| error.ends_with("mempool is full")));
         let counts = counters.transactions(6, 0);

@@ -1,0 +1,64 @@
+//! Transfers that nodes do not accept.
+
+use super::*;
+
+/// The node refuses every second transfer between these times.
+fn refusing(node: &'static str, from_ms: u64, to_ms: u64) -> World {
+    loaded(move |now, due, load| {
+        let refused = (now.clamp(from_ms, to_ms) - from_ms) / 100;
+        load.committed = due - refused;
+        load.send_errors.insert(node.to_owned(), SendErrors { refused, ..SendErrors::default() });
+        load.most_frequent_error = Some("mempool is full".to_owned());
+    })
+}
+
+#[test]
+fn a_refused_transfer_is_slower_than_any_limit_and_was_offered() {
+    let missed = said(refusing("validator-0", 6_000, 10_000), LATENCY);
+    assert!(missed.starts_with("Failed LatencyTooHigh: p90 was infinite"), "{missed}");
+    assert!(missed.ends_with("40 more were refused; most frequent error: mempool is full"), "{missed}");
+    assert!(said(refusing("validator-0", 6_000, 10_000), "latency: {p50: 1s}").starts_with("Passed"));
+    assert!(said(refusing("validator-0", 0, 5_000), LATENCY).starts_with("Passed"), "in the baseline");
+    let slow = said(refusing("validator-0", 0, 60_000), "throughput: {atLeast: 15/s}");
+    assert!(slow.starts_with("Failed ThroughputTooLow") && slow.contains("refused"), "{slow}");
+}
+
+#[test]
+fn a_node_may_refuse_transfers_during_its_fault_and_for_five_seconds_after_it() {
+    for fault in ["kill: [full-0]", "cut: {from: [full-0], to: [validator, full-1]}"] {
+        let fields =
+            format!("settle: 12s\n  faults: [{{at: 5s, for: 5s, {fault}}}]\n  expect: [{{{LATENCY}}}]");
+        let of = |node, to_ms| said_with(refusing(node, 6_000, to_ms), &experiment(&fields), 0);
+        assert!(of("full-0", 15_000).starts_with("Passed"), "{fault}");
+        assert!(of("full-0", 21_000).starts_with("Failed"), "{fault}");
+        assert!(of("full-1", 15_000).starts_with("Failed"), "{fault}");
+    }
+}
+
+#[test]
+fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
+    let world = loaded(|_, due, load| {
+        load.send_errors
+            .insert("full-0".to_owned(), SendErrors { unusable: due / 2, ..SendErrors::default() });
+    });
+    assert!(said(world, LATENCY).starts_with("Invalid LoadNotSent"));
+}
+
+#[test]
+fn refusals_that_blame_the_load_are_shown_and_excuse_less_than_half_of_it() {
+    let with = |per_transfer: f64| {
+        let world = loaded(move |_, due, load| {
+            let blamed_on_load = (due as f64 * per_transfer) as u64;
+            load.send_errors
+                .insert("full-0".to_owned(), SendErrors { blamed_on_load, ..SendErrors::default() });
+            load.most_frequent_error = Some("nonce too high".to_owned());
+        });
+        said(world, LATENCY)
+    };
+    let (some, most) = (with(0.5), with(2.0));
+    assert!(
+        some.starts_with("Passed") && some.ends_with("funds; most frequent error: nonce too high"),
+        "{some}"
+    );
+    assert!(most.starts_with("Invalid LoadNotSent"), "{most}");
+}
