@@ -59,10 +59,13 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let is_error = |line: &str| line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark));
     let mut places: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    // A panic takes two lines: where, and what.
-    let panics: Vec<usize> =
-        places.iter().copied().filter(|place| lines[*place].contains("panicked at")).collect();
-    places.extend(panics.into_iter().map(|place| place + 1).filter(|place| *place < lines.len()));
+    for place in places.clone() {
+        let text = place + 1..place + 1 + netsplit_explore::panic_text(&lines[place..]).len();
+        // This keeps the frames among the last lines apart from the text.
+        let is_trace = |line: &&str| line.to_lowercase() == "stack backtrace:";
+        let trace = lines.get(text.end).is_some_and(is_trace).then_some(text.end);
+        places.extend(text.chain(trace));
+    }
     if has_ended {
         places.extend(lines.len().saturating_sub(LAST)..lines.len());
     }
@@ -109,6 +112,8 @@ mod tests {
         let errors = ["ERROR no peer", "thread 'main' panicked at src/a.rs:1:2:", "no votes"];
         assert_eq!(relevant(&text, false), errors);
         assert_eq!(relevant(&text, true).len(), 3 + LAST);
+        let panic = "panicked at src/a.rs:1:2:\nno store\n\nCaused by:\n    locked\nINFO bye\n";
+        assert_eq!(relevant(panic, false)[1..], ["no store", "Caused by:", "    locked"]);
         let long = relevant(&format!("panic: {}", "x".repeat(10_000)), true);
         assert_eq!((long.len(), long[0].chars().count()), (1, WIDTH + 1));
     }

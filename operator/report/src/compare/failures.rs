@@ -1,6 +1,6 @@
 //! Finds the reasons for which the new runs fail and the old ones never did. Pure.
 
-use netsplit_explore::{Failure, Symptom, Trial};
+use netsplit_explore::{Failure, Symptom, Trial, may_be_one_crash};
 use netsplit_plan::experiment::{Reason, Verdict};
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -23,7 +23,8 @@ pub(super) struct Failures {
 pub(super) struct Unmatched {
     /// OLD never failed in this way.
     pub new: Vec<String>,
-    /// OLD may have failed in this way: a report has no reason codes, or the expectation was changed.
+    /// OLD may have failed in this way: a report has no reason codes, the expectation was changed, or a panic may have
+    /// moved.
     pub uncertain: Vec<String>,
 }
 
@@ -74,9 +75,17 @@ impl Failures {
             && !self.expectations.iter().any(|text| text.starts_with(&other.what));
         self.symptoms.iter().any(|own| {
             [&own.reason, &other.reason].contains(&&Reason::Unspecified)
-                || (own.reason == other.reason && is_changed_expectation)
+                || (own.reason == other.reason && (is_changed_expectation || may_be_one(own, other)))
         })
     }
+}
+
+fn may_be_one(one: &Symptom, other: &Symptom) -> bool {
+    let [one, other] = [one, other].map(|symptom| {
+        let in_shutdown = symptom.what.strip_suffix(IN_SHUTDOWN).map(|rest| rest.trim_end_matches(", "));
+        (in_shutdown.is_some(), in_shutdown.unwrap_or(&symptom.what))
+    });
+    one.0 == other.0 && may_be_one_crash(one.1, other.1)
 }
 
 /// A known crash in the shutdown must not hide one with the same status during the run.

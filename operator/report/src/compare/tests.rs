@@ -136,6 +136,27 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
 }
 
 #[test]
+fn panics_with_the_same_first_line_are_told_apart() {
+    let crash = |(line, text): (u32, &str)| {
+        let log = format!("panicked at src/db.rs:{line}:9:\n{text}\nINFO line {line}");
+        failed("NodeExited", "v-1 crashed in its shutdown, at 3.0 s: exited (101)", None, &log)
+    };
+    let unequal = |left: &str| format!("assertion `left == right` failed\n  left: {left}\n right: 0");
+    let caused = |cause: &str| format!("no store\nCaused by:\n    {cause}");
+    for (old, new, code) in [
+        ((7, unequal("Open")), (90, unequal("Closed")), ExitCode::Failed),
+        ((7, unequal("5")), (7, unequal("6")), ExitCode::Passed),
+        ((7, unequal("5")), (90, unequal("6")), ExitCode::Invalid),
+        ((7, caused("locked")), (7, caused("corrupt")), ExitCode::Failed),
+        ((7, caused("locked")), (90, caused("locked")), ExitCode::Passed),
+        ((7, "no store".to_owned()), (7, caused("locked")), ExitCode::Invalid),
+    ] {
+        let [olds, news] = [&old, &new].map(|(line, text)| vec![crash((*line, text)); 3]);
+        assert_eq!(gated(&olds, &news, &["50%"]), code, "{old:?} {new:?}");
+    }
+}
+
+#[test]
 fn a_kind_of_figure_has_its_own_threshold() {
     let old = passed(&[100.0; 3]);
     let new = passed(&[140.0; 3]);
