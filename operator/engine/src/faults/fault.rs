@@ -14,6 +14,7 @@ const FRESH: Duration = Duration::from_secs(2);
 
 /// One fault, active or healed.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Fault {
     /// Unique in the testnet.
     pub id: String,
@@ -32,6 +33,8 @@ pub struct Fault {
     pub(super) measured: String,
     /// For a clock or a slow disk: the newest measurement of each node.
     pub(super) measured_by_node: BTreeMap<String, String>,
+    /// Its proof lacks only a node that another fault holds.
+    pub(super) awaits_held_node: bool,
     /// Earlier errors of the emulation, which do not count against it. `None` before the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
     /// For an upgrade: by node, what it ran before.
@@ -75,6 +78,7 @@ impl Fault {
             change: None,
             measured: String::new(),
             measured_by_node: BTreeMap::new(),
+            awaits_held_node: false,
             earlier_faults: None,
             ran: BTreeMap::new(),
             versions: BTreeMap::new(),
@@ -227,7 +231,7 @@ impl Fault {
             // An upgrade lasts until its nodes run again.
             healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || is_over),
             confirmed_open: is_over,
-            is_proof_pending: self.awaits_versions,
+            is_proof_pending: self.awaits_versions || (self.awaits_held_node && !is_healed),
         }
     }
 

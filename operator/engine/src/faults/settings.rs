@@ -105,6 +105,18 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
     }
 }
 
+impl Fault {
+    /// A held node contradicts no setting, but proves none either. Each node has to be measured once.
+    fn unless_unmeasured(&mut self, proof: Proof) -> Proof {
+        let unmeasured = self.nodes().iter().find(|node| !self.measured_by_node.contains_key(*node));
+        let doubt = unmeasured
+            .filter(|_| proof.is_proven() && !self.was_proven)
+            .map(|node| format!("{node} has not been measured, because another fault holds it"));
+        self.awaits_held_node = doubt.is_some();
+        doubt.map_or(proof, Proof::Unproven)
+    }
+}
+
 impl FaultTable {
     /// Without an admin socket the only such fault is `join`, and the backend does that.
     pub(super) fn settings(&self, active: &[Fault]) -> Settings {
@@ -148,6 +160,7 @@ impl FaultTable {
                 Some(node) => Proof::Unproven(format!("the offsets of the faults on {node} add up to 0")),
                 None => proof,
             };
+            let proof = fault.unless_unmeasured(proof);
             fault.measured = measured;
             fault.take(evidence(fault, CutState::Active, proof));
         }

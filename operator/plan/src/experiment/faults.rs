@@ -301,6 +301,9 @@ impl FaultState {
             }
             return None;
         }
+        if seen.is_proof_pending {
+            self.waited_ms = 0;
+        }
         // A ramp can be proven only at its end.
         let grown_at_ms = applied_at_ms + self.kind().growth_ms();
         self.waited_ms = self.waited_ms.min(now_ms.saturating_sub(grown_at_ms));

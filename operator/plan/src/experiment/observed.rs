@@ -350,7 +350,8 @@ pub struct FaultObserved {
     pub healed_at_ms: Option<u64>,
     /// Probes show that its links are open again, except those that another fault cuts.
     pub confirmed_open: bool,
-    /// An upgrade whose nodes run again, and that the versions which they report can still prove.
+    /// An upgrade whose nodes run again, and that the versions which they report can still prove. Or an active clock or
+    /// disk fault whose proof waits for a node that another fault holds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_proof_pending: bool,
 }

@@ -98,3 +98,18 @@ fn offsets_of_one_clock_add_up() {
     ];
     assert_eq!(clocks, expected);
 }
+
+#[test]
+fn the_proof_of_a_clock_may_wait_for_a_held_node_but_has_to_come() {
+    let valid = experiment("faults: [{at: 5s, for: 20s, clock: [full], offset: 2s}]\n  expect: [agreement]");
+    let phase = |released_ms: u64| {
+        let edit = move |now, observed: &mut Observed| {
+            for fault in &mut observed.faults {
+                fault.is_proof_pending = now < released_ms && fault.healed_at_ms.is_none();
+                fault.proven &= now >= released_ms;
+            }
+        };
+        World { edit: Box::new(edit), ..World::default() }.run(&valid, &|_| false).verdict.phase
+    };
+    assert_eq!([20_000, 40_000].map(phase), [Phase::Passed, Phase::Invalid]);
+}

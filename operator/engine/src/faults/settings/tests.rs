@@ -103,6 +103,19 @@ fn the_evidence_of_a_held_node_is_its_last_measurement() {
     assert!(running.contains("+1990 ms off") && after == running, "{running}; {after}");
 }
 
+#[test]
+fn a_setting_is_not_proven_before_each_of_its_nodes_was_measured() {
+    let effect = Effect::Disk(DiskFault { nodes: vec!["a-0".to_owned()], delay_ms: 200 });
+    let mut fault = Fault::new("e", "slow", effect, None);
+    assert!(!fault.unless_unmeasured(Proof::Proven).is_proven());
+    assert!(fault.observed().is_proof_pending);
+    let healed = Fault { healed_at_ms: Some(AT), ..fault.clone() }.observed();
+    assert!(!healed.proven && !healed.is_proof_pending, "{healed:?}");
+    fault.measured_by_node.insert("a-0".to_owned(), "one delayed write".to_owned());
+    assert!(fault.unless_unmeasured(Proof::Proven).is_proven());
+    assert!(!fault.observed().is_proof_pending);
+}
+
 /// Nodes that are held or down have time to report it.
 #[test]
 fn a_setting_that_strayed_or_is_not_reported_is_lost() {
