@@ -92,7 +92,7 @@ impl Adjustable {
         });
     }
 
-    /// Counts a write that `delay_ms` has delayed.
+    /// Counts a write that `delay_ms` delays.
     pub(crate) fn count_delayed(&self, delay_ms: u32) {
         if let Some(set) = self.lock().as_mut().filter(|set| set.setting.write_delay_ms == delay_ms) {
             set.delayed_writes += 1;

@@ -9,6 +9,9 @@ use netsplit_bft::LogStorage;
 use crate::faults::clock::{Adjustable, Setting};
 use netsplit_node_runtime::metrics::Metrics;
 
+/// How often a delayed write looks whether the delay is still set.
+const POLL: Duration = Duration::from_millis(50);
+
 pub(crate) struct Measured<L> {
     pub inner: L,
     pub metrics: Arc<Metrics>,
@@ -23,10 +26,19 @@ impl<L> Measured<L> {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is full, as a test has set it"));
         }
         if write_delay_ms > 0 {
-            std::thread::sleep(Duration::from_millis(write_delay_ms.into()));
-            self.adjustable.count_delayed(write_delay_ms);
+            delay_write(&self.adjustable, write_delay_ms);
         }
         Ok(())
+    }
+}
+
+/// Ends early when the delay is removed, or the node would stay blocked after the heal, while its time to recover runs.
+fn delay_write(adjustable: &Adjustable, delay_ms: u32) {
+    let began = Instant::now();
+    adjustable.count_delayed(delay_ms);
+    let delay = || Duration::from_millis(adjustable.read().setting.write_delay_ms.into());
+    while let Some(left) = delay().checked_sub(began.elapsed()) {
+        std::thread::sleep(left.min(POLL));
     }
 }
 
@@ -64,5 +76,23 @@ impl<L: LogStorage> LogStorage for Measured<L> {
 
     fn remove(&mut self, segment: u64) -> io::Result<()> {
         self.inner.remove(segment)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_is_delayed_in_full_but_not_beyond_the_end_of_the_setting() {
+        let took = |write_delay_ms, lease_ms| {
+            let adjustable = Adjustable::new(Arc::new(|| 0));
+            let began = Instant::now();
+            adjustable.set(Setting { write_delay_ms, lease_ms, ..Setting::default() });
+            delay_write(&adjustable, write_delay_ms);
+            began.elapsed()
+        };
+        assert!(took(120, 60_000) >= Duration::from_millis(120));
+        assert!(took(60_000, 120) < Duration::from_secs(30));
     }
 }
