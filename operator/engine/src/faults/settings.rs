@@ -325,12 +325,14 @@ fn judge_disk(node: &str, given: &Given, seen: &SettingSeen) -> Result<String, S
 
 /// The difference between a node's setting and the one it was given.
 fn difference(node: &str, shown: Setting, given: Setting) -> Option<String> {
-    if shown.offset_ms != given.offset_ms {
+    let clock = (shown.offset_ms != given.offset_ms).then(|| {
         let (shown, given) = (Offset::millis(shown.offset_ms), Offset::millis(given.offset_ms));
-        return Some(format!("the clock of {node} was at {shown} instead of {given}"));
-    }
+        format!("the clock of {node} was at {shown} instead of {given}")
+    });
     let (shown, given) = (shown.write_delay_ms, given.write_delay_ms);
-    (shown != given).then(|| format!("the disk of {node} delayed writes by {shown} ms instead of {given} ms"))
+    let disk = (shown != given)
+        .then(|| format!("the disk of {node} delayed writes by {shown} ms instead of {given} ms"));
+    clock.into_iter().chain(disk).reduce(|clock, disk| format!("{clock}, and {disk}"))
 }
 
 #[cfg(test)]

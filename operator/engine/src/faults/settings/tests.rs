@@ -179,3 +179,9 @@ fn a_full_disk_is_set_in_its_nodes() {
     let setting = settings(&[Fault::new("e", "full", effect, None)])["a-0"];
     assert_eq!(setting, Setting { disk_full: true, ..Setting::default() });
 }
+
+#[test]
+fn the_loss_of_two_settings_names_both() {
+    let said = difference("a-0", Setting::default(), Setting { write_delay_ms: 9, ..clock(2_000) }).unwrap();
+    assert!(said.contains("instead of +2s, and the disk") && said.ends_with("instead of 9 ms"), "{said}");
+}
