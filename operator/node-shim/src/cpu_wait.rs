@@ -3,7 +3,11 @@
 //! The waits of the threads that were kept from their work are added up, and capped at the time that has passed. That
 //! overestimates the wait of a node whose threads wait at the same time, so an error is towards a node that counts as
 //! starved. Idle threads are left out: each waits a moment whenever a timer wakes it, and dozens of them would add up to
-//! a starved node. A thread that begins and ends between two samples is not seen.
+//! a starved node.
+//!
+//! The kernel forgets the waits of a thread that has ended. So if a sample finds a new thread that is ready to run, the
+//! whole time since the last sample counts. Over many samples, that is the share of time in which short-lived threads
+//! and processes had work to do.
 
 use std::{
     collections::BTreeMap,
@@ -40,11 +44,17 @@ struct Thread {
     waited: Duration,
     /// How often it got a processor.
     turns: u64,
+    /// It runs, or waits for a processor.
+    is_ready: bool,
 }
 
 impl Thread {
     /// How long it was kept from its work in the time that has `passed` since an earlier sample.
-    fn hindered_since(self, before: Self, passed: Duration) -> Duration {
+    fn hindered_since(self, before: Option<&Self>, passed: Duration) -> Duration {
+        if before.is_none() && self.is_ready {
+            return passed;
+        }
+        let before = before.copied().unwrap_or_default();
         let waited = self.waited.saturating_sub(before.waited);
         let turns = u32::try_from(self.turns.saturating_sub(before.turns)).unwrap_or(u32::MAX);
         let is_hindered = waited >= passed / BUSY_PARTS || waited / turns.max(1) >= LONG_WAIT;
@@ -69,15 +79,17 @@ impl Meter {
         self.add(pids.into_iter().flat_map(threads).collect(), now)
     }
 
-    fn add(&mut self, threads: Threads, now: Instant) -> CpuWait {
+    fn add(&mut self, mut threads: Threads, now: Instant) -> CpuWait {
+        // A kernel that keeps no statistics reports no turns.
+        if threads.values().all(|thread| thread.turns == 0) {
+            threads.clear();
+        }
         if let Some((then, before)) = &self.last
             && !before.is_empty()
             && !threads.is_empty()
         {
             let passed = now.saturating_duration_since(*then);
-            let hindered = |(id, thread): (&u32, &Thread)| {
-                thread.hindered_since(before.get(id).copied().unwrap_or_default(), passed)
-            };
+            let hindered = |(id, thread): (&u32, &Thread)| thread.hindered_since(before.get(id), passed);
             let waited: Duration = threads.iter().map(hindered).sum();
             self.totals.measured_ms += passed.as_millis() as u64;
             self.totals.waited_ms += waited.min(passed).as_millis() as u64;
@@ -106,19 +118,23 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
     Ok(text.split_once(' ').and_then(parse))
 }
 
-/// Leaves out the threads that end meanwhile, and all of them if the kernel keeps no statistics.
+/// Leaves out the threads that end meanwhile.
 fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
-        Some((id, parse_schedstat(&fs::read_to_string(entry.path().join("schedstat")).ok()?)?))
+        let read = |file: &str| fs::read_to_string(entry.path().join(file)).ok();
+        Some((id, parse(&read("stat")?, &read("schedstat")?)?))
     })
 }
 
-/// Reads `RUN_NS WAIT_NS TIMESLICES`. A kernel that does not count reports no time slices.
-fn parse_schedstat(text: &str) -> Option<Thread> {
-    let [_, waited, turns] = text.split_whitespace().collect::<Vec<_>>()[..] else { return None };
-    let thread = Thread { waited: Duration::from_nanos(waited.parse().ok()?), turns: turns.parse().ok()? };
-    (thread.turns > 0).then_some(thread)
+/// `schedstat` has `RUN_NS WAIT_NS TIMESLICES`. In `stat` the state follows the name, which may have any character.
+fn parse(stat: &str, schedstat: &str) -> Option<Thread> {
+    let [_, waited, turns] = schedstat.split_whitespace().collect::<Vec<_>>()[..] else { return None };
+    Some(Thread {
+        waited: Duration::from_nanos(waited.parse().ok()?),
+        turns: turns.parse().ok()?,
+        is_ready: stat.rsplit_once(") ")?.1.starts_with('R'),
+    })
 }
 
 #[cfg(test)]
@@ -127,8 +143,35 @@ mod tests {
 
     #[test]
     fn a_kernel_without_statistics_gives_no_measurement() {
-        let thread = Thread { waited: Duration::from_nanos(6_328_891), turns: 3 };
-        assert_eq!(["230987 6328891 3\n", "0 0 0\n", ""].map(parse_schedstat), [Some(thread), None, None]);
+        let measured_ms = |schedstat| {
+            let threads = || parse("7 (a) b) S 1", schedstat).map(|thread| (7, thread)).into_iter().collect();
+            let (mut meter, start) = (Meter::default(), Instant::now());
+            meter.add(threads(), start);
+            meter.add(threads(), start + Duration::from_secs(1)).measured_ms
+        };
+        assert_eq!(
+            [
+                "230987 6328891 3
+",
+                "0 0 0
+",
+                ""
+            ]
+            .map(measured_ms),
+            [1_000, 0, 0]
+        );
+    }
+
+    #[test]
+    fn work_in_short_lived_threads_counts_as_waiting() {
+        let waited_ms = |(new_id, stat): (u32, &str)| {
+            let thread = |stat| parse(stat, "9 9 1").unwrap();
+            let (mut meter, start) = (Meter::default(), Instant::now());
+            meter.add([(1, thread("1 (node) S 1"))].into(), start);
+            meter.add([(new_id, thread(stat))].into(), start + Duration::from_secs(1)).waited_ms
+        };
+        let samples = [(2, "2 (step) R 1"), (2, "2 (step) S 1"), (1, "1 (node) R 1")];
+        assert_eq!(samples.map(waited_ms), [1_000, 0, 0]);
     }
 
     #[test]
@@ -136,8 +179,8 @@ mod tests {
         let waited_ms = |(count, each_ms, turns): (u32, u64, u64)| {
             let threads = |thread: Thread| (0..count).map(|id| (id, thread)).collect();
             let (mut meter, start) = (Meter::default(), Instant::now());
-            meter.add(threads(Thread::default()), start);
-            let later = Thread { waited: Duration::from_millis(each_ms), turns };
+            meter.add(threads(Thread { turns: 1, ..Thread::default() }), start);
+            let later = Thread { waited: Duration::from_millis(each_ms), turns: turns + 1, is_ready: false };
             meter.add(threads(later), start + Duration::from_secs(1)).waited_ms
         };
         let (idle, busy, in_turn) = ((24, 40, 20), (4, 200, 60), (24, 40, 1));
@@ -149,7 +192,7 @@ mod tests {
         let mut meter = Meter::default();
         let start = Instant::now();
         let mut add = |second: u64, waits_ms: &[(u32, u64)]| {
-            let thread = |ms: u64| Thread { waited: Duration::from_millis(ms), turns: 1 };
+            let thread = |ms: u64| Thread { waited: Duration::from_millis(ms), turns: 1, is_ready: false };
             let threads = waits_ms.iter().map(|(id, ms)| (*id, thread(*ms))).collect();
             let totals = meter.add(threads, start + Duration::from_secs(second));
             (totals.measured_ms, totals.waited_ms)
