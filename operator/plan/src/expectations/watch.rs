@@ -129,7 +129,7 @@ impl Watch {
             );
         }
         let detail = format!(
-            "{}; the host was busy, but the chain did not come back in {elapsed} more, although its nodes answered and were not starved",
+            "{}; the host was busy, but the expectation was still not met after {elapsed} more, although the nodes answered and were not starved",
             open.miss.text
         );
         Ruling::broken(open.miss.reason.clone(), detail)

@@ -195,7 +195,7 @@ fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
         is_excused(&until(25_000), "host overloaded");
         let verdict = until(NEVER).verdict;
         assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Failed, &reason), "{verdict:#?}");
-        assert!(verdict.reasons[0].contains("did not come back"), "{verdict:#?}");
+        assert!(verdict.reasons[0].contains("was still not met after"), "{verdict:#?}");
     }
 }
 
