@@ -60,9 +60,10 @@ impl Tail {
         self.lines.push_back(line);
     }
 
-    /// Go's message does not begin a line if the output before it had no line feed. The stack trace shows that it was one.
+    /// Go's message does not begin a line if a relay adds a prefix, or if the output before it had no line feed. The stack
+    /// trace shows that it was one.
     fn go_panic_before(&self, line: &str) -> Option<String> {
-        if !(line.starts_with("goroutine ") && line.contains(" [running")) {
+        if !line.split_once("goroutine ").is_some_and(|(_, rest)| rest.contains(" [running")) {
             return None;
         }
         let mut lines = self.lines.iter().map(|line| printable(line));
@@ -129,6 +130,7 @@ mod tests {
         assert_eq!(rust.as_deref(), Some("thread 'main' panicked at src/a.rs:1:2"));
         let unfinished = panic_in("", "flushing... panic: closed channel\n\ngoroutine 1 [running]:\n");
         assert_eq!(unfinished, go);
+        assert_eq!(panic_in("", "[a] panic: closed channel\n[a] \n[a] goroutine 1 [running]:\n"), go);
         assert_eq!(panic_in("", "tasks: 12 finished, 0 panicked at shutdown\n"), None);
         assert_eq!(panic_in("panic: survived\n", "bye\n"), None);
         assert_eq!(panic_in("", "level=warn msg=\"recovered from panic: x\"\n"), None);
