@@ -5,8 +5,8 @@
 //! they need it: they start again with it, in their order. Nothing excuses a crash.
 //!
 //! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn comes,
-//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. The later commands of a
-//! pipeline get their SIGTERM only after the earlier ones have exited.
+//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. A process that relays the
+//! output of another one gets its SIGTERM only after that one has exited.
 
 use std::{
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
@@ -34,9 +34,9 @@ use crate::{
     is_crash,
     kernel::{self, ProcessTable},
     member::{Member, say, send},
-    pipelines::Readers,
     processes::{self, Process},
     reaper,
+    relays::Readers,
 };
 
 /// How often the holds of single processes are read, and how often SIGKILL is repeated.
@@ -75,7 +75,7 @@ struct Launcher<'a> {
     is_alone: bool,
     /// Of the member that is being stopped.
     readers: Readers,
-    /// Exits whose last lines may still be in a pipeline.
+    /// Exits whose last lines may still be in a relay.
     postponed: Vec<Exit>,
     /// The states that were last written.
     reported: Vec<Process>,

@@ -17,10 +17,10 @@ pub mod launch;
 mod launcher;
 mod member;
 pub mod output;
-mod pipelines;
 pub mod processes;
 mod reaper;
 mod records;
+mod relays;
 pub mod upgrade;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};

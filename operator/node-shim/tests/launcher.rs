@@ -190,11 +190,16 @@ fn a_process_that_ignores_sigterm_is_killed_and_the_next_one_has_its_own_grace_p
 }
 
 #[test]
-fn a_panic_in_the_shutdown_gets_through_a_pipeline() {
+fn a_panic_in_the_shutdown_gets_through_a_relay() {
     let program = waiting("app", "sleep 0.1; echo panic: closed channel; exit 2");
-    let mut node = Node::start(&launch(&format!("({program}) | cat"), &[]), &["app"]);
-    let (_, exits) = node.stop();
-    let crashes: Vec<Option<i32>> =
-        exits.iter().filter(|exit| exit.is_crash()).map(|exit| exit.status.code()).collect();
-    assert_eq!(crashes, [Some(2)], "{exits:?}");
+    for script in [
+        format!("({program}) | cat"),
+        format!("mkfifo relayed; cat relayed & ({program}) >relayed"),
+        format!("touch relayed; tail -F relayed & ({program}) >>relayed"),
+    ] {
+        let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+        let crashes: Vec<Option<i32>> =
+            exits.iter().filter(|exit| exit.is_crash()).map(|exit| exit.status.code()).collect();
+        assert_eq!(crashes, [Some(2)], "{script}: {exits:?}");
+    }
 }

@@ -1,0 +1,96 @@
+//! The processes that relay the output of others, such as the `tee` of `node | tee log`, or a `tail -F` of the file
+//! that the node writes to. They carry the node's last lines, so they must outlive it in a shutdown.
+
+use std::{
+    fs,
+    os::unix::fs::{FileTypeExt as _, MetadataExt as _},
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use nix::unistd::Pid;
+
+use crate::kernel;
+
+/// A reader usually exits at the end of its input. It has this long for that, before it gets SIGTERM.
+const DRAIN: Duration = Duration::from_secs(1);
+
+struct Reader {
+    pid: Pid,
+    input: Channel,
+    writers: Vec<Pid>,
+    /// When its last writer was seen to be gone.
+    drains_since: Option<Instant>,
+}
+
+/// The processes that read the standard output or error of another one, and that have not got SIGTERM yet.
+#[derive(Default)]
+pub(crate) struct Readers(Vec<Reader>);
+
+/// A pipe or a regular file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Channel {
+    device: u64,
+    inode: u64,
+}
+
+impl Channel {
+    /// `descriptor` is a path below `/proc`. `None` for any other kind of file, or if the process has exited.
+    fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
+        let file =
+            fs::metadata(descriptor).ok().filter(|file| file.is_file() || file.file_type().is_fifo())?;
+        Some(Self { device: file.dev(), inode: file.ino() })
+    }
+}
+
+fn outputs(pid: Pid) -> Vec<Channel> {
+    [1, 2].into_iter().filter_map(|number| Channel::of(format!("/proc/{pid}/fd/{number}"))).collect()
+}
+
+/// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
+/// its own helpers that way, and must not have to wait for them.
+fn inputs(pid: Pid) -> impl Iterator<Item = Channel> {
+    let is_input = |entry: &fs::DirEntry| {
+        // The mode of the link tells how the file was opened.
+        let is_read_only = entry.metadata().is_ok_and(|link| link.mode() & 0o200 == 0);
+        is_read_only
+            && (entry.file_name() == "0" || fs::read_link(entry.path()).is_ok_and(|name| name.is_absolute()))
+    };
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors.filter(is_input).filter_map(|entry| Channel::of(entry.path()))
+}
+
+impl Readers {
+    pub fn among(pids: &[Pid]) -> Self {
+        let all_outputs: Vec<(Pid, Vec<Channel>)> = pids.iter().map(|pid| (*pid, outputs(*pid))).collect();
+        let reader = |&pid: &Pid| {
+            inputs(pid).find_map(|input| {
+                let writers = all_outputs.iter().filter(|(_, outputs)| outputs.contains(&input));
+                let writers: Vec<Pid> = writers.map(|(writer, _)| *writer).collect();
+                let is_relay = !writers.is_empty() && !writers.contains(&pid);
+                is_relay.then_some(Reader { pid, input, writers, drains_since: None })
+            })
+        };
+        Self(pids.iter().filter_map(reader).collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, pid: Pid) -> bool {
+        self.0.iter().any(|reader| reader.pid == pid)
+    }
+
+    /// Forgets those that have exited, and removes and returns those that are due for SIGTERM.
+    pub fn take_due(&mut self, now: Instant) -> Vec<Pid> {
+        self.0.retain(|reader| kernel::name_of_running(reader.pid).is_some());
+        for reader in &mut self.0 {
+            if !reader.writers.iter().any(|writer| outputs(*writer).contains(&reader.input)) {
+                reader.drains_since.get_or_insert(now);
+            }
+        }
+        let is_due = |reader: &mut Reader| reader.drains_since.is_some_and(|since| now >= since + DRAIN);
+        self.0.extract_if(.., is_due).map(|reader| reader.pid).collect()
+    }
+}
