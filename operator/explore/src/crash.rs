@@ -1,7 +1,15 @@
 //! What a crash has said, without what differs from run to run.
 
+mod any_build;
+
+pub use any_build::may_be_one_crash;
+pub(crate) use any_build::messages_in_any_build;
+
 /// A place in the source follows it.
 const RUST_PANIC: &str = "panicked at ";
+/// The panic hook of `color-eyre` prints this line, and then one for each of [`EYRE_FIELDS`].
+const EYRE_PANIC: &str = "The application panicked";
+const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
 /// These begin the message of a crash, also if a stack trace follows.
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
 /// A word that has one of these begins such a message only in the last line: nodes go on after most errors.
@@ -10,101 +18,91 @@ const LAST_MARKS: [&str; 5] = ["error", "exception", "fatal", "panic", "crash"];
 const CAUSES: &str = "Caused by:";
 /// The cause of an error stands at its end.
 const MAX_WORDS: usize = 40;
-/// The most lines of a Rust panic's text that count after its first.
-const MAX_DETAILS: usize = 6;
-/// In a message, these precede the further lines of a panic's text, and its line in the source.
-const DETAILS: &str = " | ";
-const SOURCE_LINE: &str = " @ line ";
-/// The compiler and the standard library begin these texts, so any number of panics in one file can have the same.
-const GENERIC_TEXTS: [&str; 8] = [
-    "assertion `left",
-    "attempt to ",
-    "called `Option::unwrap()`",
-    "explicit panic",
-    "index out of bounds",
-    "internal error: entered unreachable code",
-    "not implemented",
-    "not yet implemented",
-];
+/// The most lines of a panic's text.
+pub const MAX_PANIC_LINES: usize = 12;
 
 /// The place that the first line of a Rust panic names: `src/a.rs:3:9`.
 fn panic_place(line: &str) -> Option<&str> {
     Some(line.split_once(RUST_PANIC)?.1.split(' ').next()?.trim_end_matches(':'))
 }
 
-/// If `lines` begin with a Rust panic, the lines of its text: the first one, the values of a failed comparison, and the
-/// causes of an error. Nothing marks the end of any other text, so its further lines cannot be told from the log.
-pub fn panic_text<T: AsRef<str>>(lines: &[T]) -> &[T] {
-    let Some((head, text)) = lines.split_first() else { return &[] };
-    if panic_place(head.as_ref()).is_none() || text.is_empty() {
-        return &[];
-    }
-    let mut is_in_causes = false;
-    let is_detail = |line: &&T| {
-        let line = line.as_ref();
-        is_in_causes |= line == CAUSES;
-        let is_value = ["left:", "right:"].iter().any(|side| line.trim_start().starts_with(side));
-        is_value || line == CAUSES || (is_in_causes && line.starts_with(' '))
-    };
-    &text[..=text[1..].iter().take(MAX_DETAILS).take_while(is_detail).count()]
+/// The function in a frame of a Go stack trace, unless it belongs to the runtime.
+fn go_function(line: &str) -> Option<&str> {
+    let function = line.strip_suffix(')')?.rsplit_once('(')?.0.split_whitespace().next_back()?;
+    (function.contains('.') && !function.starts_with("runtime.")).then_some(function)
 }
 
-/// Whether two messages of different builds may be of one crash. A panic may have moved to another line, and a report
-/// may have only the first line of its text.
-pub fn may_be_one_crash(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(|message| message.split(SOURCE_LINE).next().unwrap_or_default());
-    let is_start_of =
-        |short: &str, long: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(DETAILS));
-    one == other || is_start_of(one, other) || is_start_of(other, one)
+/// If `lines` begin with a panic, the following lines that tell it from other panics. Lines may have a prefix.
+///
+/// For Rust these are its first line of text, the values of a failed comparison, and the causes of an error. Nothing
+/// marks the end of any other text, so its further lines cannot be told from the log. For Go they end with the function
+/// that has panicked.
+pub fn panic_text(lines: &[String]) -> &[String] {
+    let Some((head, rest)) = lines.split_first() else { return &[] };
+    let rest = &rest[..rest.len().min(MAX_PANIC_LINES)];
+    let count = if panic_place(head).is_some() {
+        let mut is_in_causes = false;
+        let is_detail = |line: &&String| {
+            is_in_causes |= line.ends_with(CAUSES);
+            let is_value = line.contains("  left: ") || line.contains(" right: ");
+            is_value || line.ends_with(CAUSES) || (is_in_causes && line.contains("    "))
+        };
+        rest.len().min(1) + rest.iter().skip(1).take_while(is_detail).count()
+    } else if head.contains(EYRE_PANIC) {
+        rest.iter().position(|line| line.contains(EYRE_FIELDS[1])).map_or(0, |last| last + 1)
+    } else if MARKS[..2].iter().any(|mark| head.contains(mark)) {
+        let mut frames = rest.iter().enumerate().skip_while(|(_, line)| !line.contains("goroutine "));
+        frames.find(|(_, line)| go_function(line).is_some()).map_or(0, |(last, _)| last + 1)
+    } else {
+        0
+    };
+    &rest[..count]
+}
+
+/// The message and the place of the `color-eyre` panic with which `lines` begin.
+fn eyre_panic(lines: &[String]) -> Option<(&str, &str)> {
+    lines.first().filter(|head| head.contains(EYRE_PANIC))?;
+    let field = |name: &str| panic_text(lines).iter().find_map(|line| Some(line.split_once(name)?.1.trim()));
+    field(EYRE_FIELDS[0]).zip(field(EYRE_FIELDS[1]))
+}
+
+/// Leaves out a Rust stack trace at the end, so that the error before it is last.
+pub fn without_backtrace<T: AsRef<str>>(lines: &[T]) -> &[T] {
+    let is_of_trace = |line: &T| [" ", "note: "].iter().any(|start| line.as_ref().starts_with(start));
+    let title = lines.iter().rposition(|line| !is_of_trace(line));
+    let title = title.filter(|title| lines[*title].as_ref().eq_ignore_ascii_case("stack backtrace:"));
+    title.map_or(lines, |title| &lines[..title])
 }
 
 /// `lines` end with the last one of a node that has exited.
 pub(crate) fn message(lines: &[String]) -> Option<String> {
     // Further panics follow from the first.
-    if let Some(place) = lines.iter().find_map(|line| panic_place(line)) {
+    let place = |first: usize| panic_place(&lines[first]).or_else(|| Some(eyre_panic(&lines[first..])?.1));
+    if let Some(place) = (0..lines.len()).find_map(place) {
         return Some(format!("{RUST_PANIC}{place}"));
     }
+    without_numbers(cause(lines)?.split_whitespace())
+}
+
+/// The part of a line that says why a node has exited without a Rust panic.
+fn cause(lines: &[String]) -> Option<&str> {
+    let lines = without_backtrace(lines);
     let marked = lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]));
-    let marked =
-        marked.or(lines.last().map(String::as_str).filter(|_| lines.iter().any(|line| line == CAUSES)));
-    let is_mark = |word: &str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
-    let words = marked.unwrap_or(lines.last()?).split_whitespace();
-    let words = words.skip_while(|word| marked.is_none() && !is_mark(word));
-    without_numbers(words)
+    let last = lines.last()?;
+    if marked.is_some() || lines.iter().any(|line| line == CAUSES) {
+        return marked.or(Some(last));
+    }
+    let is_mark = |word: &&str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
+    Some(&last[last.find(last.split_whitespace().find(is_mark)?)?..])
 }
 
-/// Like [`message`], but the same in any build, and with every Rust panic: a known one must not hide a later one. Lines,
-/// versions and hashes in a panic's place change between builds, so its file and its text count instead.
-pub(crate) fn messages_in_any_build(lines: &[String]) -> Vec<String> {
-    let panics: Vec<String> =
-        (0..lines.len()).filter_map(|first| panic_in_any_build(&lines[first..])).collect();
-    if panics.is_empty() { message(lines).into_iter().collect() } else { panics }
-}
-
-/// The message of the Rust panic with which `lines` begin.
-fn panic_in_any_build(lines: &[String]) -> Option<String> {
-    let head = lines.first()?;
-    let mut place = panic_place(head)?.split(':');
-    let (path, source_line) = (place.next()?, place.next());
-    let (folders, file) = path.rsplit_once('/').unwrap_or(("", path));
-    let is_steady = |part: &&str| !part.is_empty() && !part.contains(|one: char| one.is_ascii_digit());
-    let path: Vec<&str> = folders.split('/').filter(is_steady).chain([file]).collect();
-    // Before Rust 1.73 the text was in the first line.
-    let text = if head.ends_with(':') { panic_text(lines) } else { &[] };
-    let steady: Vec<String> =
-        text.iter().filter_map(|line| without_numbers(line.split_whitespace())).collect();
-    let mut parts = vec![RUST_PANIC.to_owned(), path.join("/")];
-    parts.extend((!steady.is_empty()).then(|| format!(": {}", steady.join(DETAILS))));
-    let is_generic =
-        text.first().is_some_and(|first| GENERIC_TEXTS.iter().any(|start| first.starts_with(start)));
-    parts.extend(source_line.filter(|_| is_generic).map(|number| format!("{SOURCE_LINE}{number}")));
-    Some(parts.concat())
+fn has_digit(word: &str) -> bool {
+    word.contains(|one: char| one.is_ascii_digit())
 }
 
 /// Times, heights, hashes and the names of nodes have digits.
 fn without_numbers<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
-    let steady: Vec<&str> =
-        words.filter(|word| !word.contains(|one: char| one.is_ascii_digit())).take(MAX_WORDS).collect();
+    let steady: Vec<&str> = words.filter(|word| !has_digit(word)).take(MAX_WORDS).collect();
     (!steady.is_empty()).then(|| steady.join(" "))
 }
 
@@ -122,6 +120,11 @@ mod tests {
             (
                 "ERROR a: b: c: d: e: f: g: h: i: j: k: full",
                 Some("ERROR a: b: c: d: e: f: g: h: i: j: k: full"),
+            ),
+            ("Error: no store\nStack backtrace:\n   0: main\n      at a.rs:1", Some("Error: no store")),
+            (
+                "The application panicked (crashed).\nMessage:  no\nLocation: src/a.rs:3",
+                Some("panicked at src/a.rs:3"),
             ),
             ("ERROR peer lost\nINFO new block", None),
         ] {

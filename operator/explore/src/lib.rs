@@ -18,7 +18,7 @@ pub mod sweep;
 mod trial;
 
 pub use case::Case;
-pub use crash::{may_be_one_crash, panic_text};
+pub use crash::{MAX_PANIC_LINES, may_be_one_crash, panic_text, without_backtrace};
 pub use finding::{Finding, Original, Rate, Stage};
 pub use generate::{Drawn, Generator, Refusal, Settings, Style};
 pub use kind::{Family, Kind};

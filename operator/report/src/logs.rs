@@ -1,6 +1,7 @@
 //! The nodes' logs of a run that did not pass. They are copied because they are removed with the testnet.
 
 use netsplit_engine::outcome::NodeLog;
+use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
 
 /// The folder beside the report.
 pub const FOLDER: &str = "node-logs";
@@ -16,8 +17,16 @@ const SHOWN: usize = 60;
 const WIDTH: usize = 300;
 
 /// Marks of errors and crashes in the logs of several languages.
-const MARKS: [&str; 7] =
-    ["ERROR", "FATAL", "level=error", "\"level\":\"error\"", "panicked at", "panic: ", "fatal error: "];
+const MARKS: [&str; 8] = [
+    "ERROR",
+    "FATAL",
+    "level=error",
+    "\"level\":\"error\"",
+    "panicked at",
+    "The application panicked",
+    "panic: ",
+    "fatal error: ",
+];
 
 /// One node's log as it was read.
 #[derive(Debug)]
@@ -60,14 +69,13 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let mut places: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
     for place in places.clone() {
-        let text = place + 1..place + 1 + netsplit_explore::panic_text(&lines[place..]).len();
-        // This keeps the frames among the last lines apart from the text.
-        let is_trace = |line: &&str| line.to_lowercase() == "stack backtrace:";
-        let trace = lines.get(text.end).is_some_and(is_trace).then_some(text.end);
-        places.extend(text.chain(trace));
+        let following: Vec<String> =
+            lines[place..].iter().take(1 + MAX_PANIC_LINES).map(|line| plain(line)).collect();
+        places.extend(place + 1..=place + panic_text(&following).len());
     }
     if has_ended {
-        places.extend(lines.len().saturating_sub(LAST)..lines.len());
+        let end = without_backtrace(&lines).len();
+        places.extend(end.saturating_sub(LAST)..end);
     }
     places.sort_unstable();
     places.dedup();
@@ -114,6 +122,8 @@ mod tests {
         assert_eq!(relevant(&text, true).len(), 3 + LAST);
         let panic = "panicked at src/a.rs:1:2:\nno store\n\nCaused by:\n    locked\nINFO bye\n";
         assert_eq!(relevant(panic, false)[1..], ["no store", "Caused by:", "    locked"]);
+        let traced = format!("Error: no store\nStack backtrace:\n{}", "   1: main\n".repeat(20));
+        assert_eq!(relevant(&traced, true), ["Error: no store"]);
         let long = relevant(&format!("panic: {}", "x".repeat(10_000)), true);
         assert_eq!((long.len(), long[0].chars().count()), (1, WIDTH + 1));
     }
