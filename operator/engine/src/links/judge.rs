@@ -100,9 +100,12 @@ impl LinkBook {
                 && !touched.contains(&pair)
                 && let Some(problem) = self.contradiction(pair, active, link, chance)
             {
-                review.base_problem.get_or_insert(problem);
                 let so_far = review.base_lateness.unwrap_or(Lateness::OfAgent);
                 review.base_lateness = self.lateness(pair, link, chance).map(|lateness| lateness.max(so_far));
+                // A link that is wrong ends the run, so it is named in preference to one that is only late.
+                if review.base_problem.is_none() || review.base_lateness.is_none() {
+                    review.base_problem = Some(problem);
+                }
             }
         }
         review

@@ -311,7 +311,7 @@ fn each_direction_between_two_regions_has_its_own_latency() {
     let seen = |forth, back| evidence(vec![seen("v-0", "v-1", forth, 99), seen("v-1", "v-0", back, 99)]);
     assert_eq!(book.review(&[], &[], &seen(30, 70)).base_problem, None);
     let swapped = book.review(&[], &[], &seen(70, 30)).base_problem;
-    assert_eq!(swapped.as_deref(), Some("packets from v-0 to v-1 take 70.00 ms, not 30.00 ms"));
+    assert_eq!(swapped.as_deref(), Some("packets from v-1 to v-0 take 30.00 ms, not 70.00 ms"));
 }
 
 /// The block time is 1 s.
@@ -328,6 +328,8 @@ fn a_link_is_only_late_if_nothing_else_is_wrong_with_any_link() {
     );
     let lossy = seen("b", "c", 24, 50);
     assert_eq!(lateness(&right, vec![late(24), lossy.clone()]), None);
+    let named = right.review(&[], &[], &evidence(vec![late(24), late(120)])).base_problem.unwrap();
+    assert!(named.contains("take 120.00 ms"), "{named}");
     assert_eq!(lateness(&right, vec![lossy, late(24)]), None);
     let wrong_table = LinkBook { base: book(Some(latency(24))).base, ..right };
     assert_eq!(lateness(&wrong_table, vec![late(24)]), None);
