@@ -169,6 +169,7 @@ impl Stall {
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         let fault = &record.faults[self.fault];
+        let is_first_step = self.seen.is_none() && self.offence.is_none();
         let seen = self.seen.get_or_insert_default();
         let Some(applied_ms) = fault.applied_at_ms else {
             seen.allowed_height = record.nodes.height;
@@ -177,6 +178,12 @@ impl Stall {
         };
         let limit_ms = applied_ms.saturating_add(self.within_ms);
         let heal_ms = fault.heals_from_ms().unwrap_or(u64::MAX);
+        // A fault that begins with the end of the baseline is in force at the first step that is seen here.
+        if is_first_step {
+            let late = fresh.iter().filter(|block| block.at_ms > limit_ms);
+            seen.allowed_height =
+                late.map(|block| block.height.saturating_sub(1)).fold(record.nodes.height, u64::min);
+        }
         for block in fresh.iter().filter(|block| block.at_ms <= limit_ms) {
             if block.height >= seen.allowed_height && block.at_ms >= applied_ms {
                 self.last_ms = self.last_ms.max(Some(block.at_ms));
