@@ -1,7 +1,10 @@
 //! The nodes' logs of a run that did not pass. They are copied because they are removed with the testnet.
 
+use std::collections::BTreeMap;
+
 use netsplit_engine::outcome::NodeLog;
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
+use serde_json::Value;
 
 /// The folder beside the report.
 pub const FOLDER: &str = "node-logs";
@@ -27,6 +30,11 @@ const MARKS: [&str; 8] = [
     "panic: ",
     "fatal error: ",
 ];
+
+/// The first words of a panic. What precedes them in a line is a relay's prefix.
+const PANIC_STARTS: [&str; 4] = ["thread '", "The application panicked", "panic: ", "fatal error: "];
+/// Where relays that write JSON put a line.
+const MESSAGE_KEYS: [&str; 3] = ["msg", "message", "log"];
 
 /// One node's log as it was read.
 #[derive(Debug)]
@@ -66,20 +74,46 @@ pub(crate) fn file_name(node: &str) -> String {
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
     let is_error = |line: &str| line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark));
-    let mut places: Vec<usize> =
+    let end = without_backtrace(&lines).len();
+    let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
+    let errors: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    for place in places.clone() {
-        let following: Vec<String> =
-            lines[place..].iter().take(1 + MAX_PANIC_LINES).map(|line| plain(line)).collect();
-        places.extend(place + 1..=place + panic_text(&following).len());
+    let mut shown: BTreeMap<usize, String> =
+        last.chain(errors.iter().copied()).map(|place| (place, plain(lines[place]))).collect();
+    for first in errors {
+        shown.extend((first..).zip(panic_lines(&lines[first..])));
     }
-    if has_ended {
-        let end = without_backtrace(&lines).len();
-        places.extend(end.saturating_sub(LAST)..end);
+    shown.into_values().filter(|line| !line.trim().is_empty()).collect()
+}
+
+/// If `lines` begin with a panic, it and its text, one for each line of the log. They are shown as the node wrote them,
+/// without what a relay has added, because `compare` and `explore` tell panics apart by them.
+fn panic_lines(lines: &[&str]) -> Vec<String> {
+    let mut lines: Vec<String> =
+        lines.iter().take(1 + MAX_PANIC_LINES).map(|line| plain(&message_of(line))).collect();
+    let head = lines.first().cloned().unwrap_or_default();
+    let prefix = PANIC_STARTS.iter().find_map(|start| Some(&head[..head.find(start)?])).unwrap_or_default();
+    for line in &mut lines {
+        *line = without_prefix(line, prefix).to_owned();
     }
-    places.sort_unstable();
-    places.dedup();
-    places.into_iter().map(|place| plain(lines[place])).collect()
+    let (places, filled): (Vec<usize>, Vec<String>) =
+        lines.iter().cloned().enumerate().filter(|(_, line)| !line.trim().is_empty()).unzip();
+    let text_lines = panic_text(&filled).len();
+    lines.truncate(if text_lines == 0 { 0 } else { places[text_lines] + 1 });
+    lines
+}
+
+/// The message of a line in JSON, or else the line.
+fn message_of(line: &str) -> String {
+    let fields = serde_json::from_str::<Value>(line).unwrap_or_default();
+    MESSAGE_KEYS.iter().find_map(|key| fields[key].as_str()).unwrap_or(line).to_owned()
+}
+
+/// Removes the prefix if the line has it. Its digits may differ, as those of a time do.
+fn without_prefix<'a>(line: &'a str, prefix: &str) -> &'a str {
+    let is_alike = |(one, other): (u8, u8)| one == other || (one.is_ascii_digit() && other.is_ascii_digit());
+    let has_prefix = line.len() >= prefix.trim_end().len() && line.bytes().zip(prefix.bytes()).all(is_alike);
+    if has_prefix { line.get(prefix.len()..).unwrap_or_default() } else { line }
 }
 
 /// Without colours and other control sequences: it is shown on terminals, in HTML and in XML.
@@ -126,6 +160,24 @@ mod tests {
         assert_eq!(relevant(&traced, true), ["Error: no store"]);
         let long = relevant(&format!("panic: {}", "x".repeat(10_000)), true);
         assert_eq!((long.len(), long[0].chars().count()), (1, WIDTH + 1));
+    }
+
+    #[test]
+    fn a_panic_is_shown_without_what_a_relay_has_added() {
+        type Relay = fn((usize, &&str)) -> String;
+        let rust = ["thread 'main' panicked at a.rs:1:2:", "no store", "", "Caused by:", "    locked"];
+        let go = ["panic: nil pointer", "", "goroutine 1 [running]:", "main.(*DB).Close(0x0)"];
+        let relays: [Relay; 2] = [
+            |(second, line)| format!("Dec 30 08:00:0{second} v-1 {line}\n"),
+            |(_, line)| format!("{}\n", serde_json::json!({"level": "info", "msg": line})),
+        ];
+        for (panic, relay) in
+            [&rust[..], &go[..]].into_iter().flat_map(|panic| relays.map(|relay| (panic, relay)))
+        {
+            let log: String = panic.iter().enumerate().map(relay).collect();
+            let written: Vec<&str> = panic.iter().copied().filter(|line| !line.is_empty()).collect();
+            assert_eq!(relevant(&log, true), written, "{log}");
+        }
     }
 
     #[test]
