@@ -294,7 +294,8 @@ impl Seen<'_> {
         // Only times from after the change count. A block may have been in flight.
         let status = view.clock.filter(|time| time.at_ms >= given.at_ms);
         let Some(status) = status else {
-            return Err(format!("{node} has not reported a time since its clock was set"));
+            let cause = if given.setting.write_delay_ms > 0 { ", which its slow disk may delay" } else { "" };
+            return Err(format!("{node} has not reported a time since its clock was set{cause}"));
         };
         let block = view.block_clock.filter(|time| time.at_ms >= given.at_ms.saturating_add(CLOCK_MS));
         let times = [("status", Some(status)), ("newest block", block)];

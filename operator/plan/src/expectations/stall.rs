@@ -6,6 +6,7 @@ use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
+use crate::Effect;
 use crate::experiment::{
     Observed, Problem, Reason,
     evidence::Need,
@@ -100,8 +101,20 @@ impl Seen {
         };
         let hung = || {
             let Mute { node, during } = self.hung()?;
-            let text =
-                format!("{} did not answer, which may have stopped the chain", record.nodes.name(node));
+            let name = record.nodes.name(node);
+            let has_slowed_it = |fault: &&FaultState| {
+                matches!(&fault.plan.effect, Effect::Disk(disk) if disk.nodes.contains(&node))
+                    && fault.span(record.now_ms).is_some_and(|span| span.overlaps(during))
+            };
+            // A node does not answer while it waits for a write, on any host.
+            if let Some(disk) = record.faults.iter().find(has_slowed_it) {
+                let text = format!(
+                    "{name} did not answer while `{}` slowed down its disk, so the silence proves no stall: use a shorter `delay`",
+                    disk.plan.id
+                );
+                return Some(Problem::new(Reason::NodeNotWatched, text));
+            }
+            let text = format!("{name} did not answer, which may have stopped the chain");
             Some(Problem::new(Reason::NodeNotWatched, text).unless(record.excuse(during)))
         };
         record.other_fault(fault).or_else(exited).or_else(hung)

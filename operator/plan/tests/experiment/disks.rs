@@ -60,3 +60,20 @@ fn a_clock_has_more_time_for_its_proof_only_on_a_node_with_a_slow_disk() {
     let disks = [("validator-1", "5s"), ("validator-2", "5s"), ("validator-1", "40s")];
     assert_eq!(disks.map(phase), [Phase::Passed, Phase::Invalid, Phase::Invalid]);
 }
+
+#[test]
+fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
+    let reason = |slow: &str| {
+        let valid = experiment(&format!(
+            "faults: [{{at: 5s, for: 15s, disk: [{slow}], delay: 6s}}, {{name: split, at: 5s, for: 15s, partition: \
+             [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}}]\n  \
+             expect: [{{stall: {{within: 5s, after: split}}}}]"
+        ));
+        let edit = |now, observed: &mut netsplit_plan::experiment::Observed| {
+            observed.nodes[1].is_mute = (6_000..19_000).contains(&now);
+        };
+        World { edit: Box::new(edit), ..World::default() }.run(&valid, &|_| false).verdict.reasons.join("; ")
+    };
+    assert!(reason("validator-1").contains("slowed down its disk"), "{}", reason("validator-1"));
+    assert!(reason("validator-2").contains("validator-1 did not answer, which may"));
+}
