@@ -198,7 +198,7 @@ impl Launcher<'_> {
             }
             let must_poll = must_kill || !self.readers.is_empty();
             let has_exits = self.wait(Some(if must_poll { Instant::now() + TICK } else { deadline }))?;
-            send(&self.readers.take_due(Instant::now()), Signal::SIGTERM);
+            send(&self.readers.take_due(Instant::now(), self.members[index].wrote_at), Signal::SIGTERM);
             // Once the member has exited, what is left descends from orphans, whose exits wake the launcher.
             if must_kill || (has_exits && self.members[index].pid.is_none()) {
                 left = self.processes_of(index);

@@ -40,6 +40,8 @@ pub(crate) struct Member {
     /// Receives standard output and error of the process and its children.
     output: PipeReader,
     pub tail: Tail,
+    /// When output was last received.
+    pub wrote_at: Instant,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
     pub pid: Option<Pid>,
     last_pid: Option<Pid>,
@@ -73,6 +75,7 @@ impl Member {
             port,
             output,
             tail: Tail::default(),
+            wrote_at: Instant::now(),
             pid: None,
             last_pid: None,
             status: None,
@@ -100,6 +103,7 @@ impl Member {
             };
             relayed += bytes.len();
             self.tail.push(bytes);
+            self.wrote_at = Instant::now();
             let mut log = io::stdout();
             // A full disk must not end the node, and the log is the only place where the error could be reported.
             log.write_all(bytes).and_then(|()| log.flush()).ok();

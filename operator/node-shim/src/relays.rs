@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 
 use crate::kernel;
 
-/// A reader usually exits at the end of its input. It has this long for that, before it gets SIGTERM.
+/// A reader usually exits at the end of its input. One that does not gets SIGTERM after so long without output.
 const DRAIN: Duration = Duration::from_secs(1);
 
 struct Reader {
@@ -82,15 +82,17 @@ impl Readers {
         self.0.iter().any(|reader| reader.pid == pid)
     }
 
-    /// Forgets those that have exited, and removes and returns those that are due for SIGTERM.
-    pub fn take_due(&mut self, now: Instant) -> Vec<Pid> {
+    /// Forgets those that have exited, and removes and returns those that are due for SIGTERM. `wrote_at` is the time
+    /// of the last output: a slow relay may need long for what is left in its input.
+    pub fn take_due(&mut self, now: Instant, wrote_at: Instant) -> Vec<Pid> {
         self.0.retain(|reader| kernel::name_of_running(reader.pid).is_some());
         for reader in &mut self.0 {
             if !reader.writers.iter().any(|writer| outputs(*writer).contains(&reader.input)) {
                 reader.drains_since.get_or_insert(now);
             }
         }
-        let is_due = |reader: &mut Reader| reader.drains_since.is_some_and(|since| now >= since + DRAIN);
+        let is_due =
+            |reader: &mut Reader| reader.drains_since.is_some_and(|since| now >= since.max(wrote_at) + DRAIN);
         self.0.extract_if(.., is_due).map(|reader| reader.pid).collect()
     }
 }

@@ -203,3 +203,12 @@ fn a_panic_in_the_shutdown_gets_through_a_relay() {
         assert_eq!(crashes, [Some(2)], "{script}: {exits:?}");
     }
 }
+
+#[test]
+fn a_slow_relay_is_not_ended_while_it_still_writes() {
+    let program = waiting("app", "seq 40; echo panic: closed channel; exit 2");
+    let script = format!("({program}) | while read -r line; do echo $line; sleep 0.03; done");
+    let launch = Launch { grace: Some(Duration::from_mins(1)), ..launch(&script, &[]) };
+    let (_, exits) = Node::start(&launch, &["app"]).stop();
+    assert!(exits.iter().any(Exit::is_crash), "{exits:?}");
+}
