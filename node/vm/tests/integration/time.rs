@@ -52,18 +52,19 @@ impl Race {
     }
 
     fn measure(&mut self, name: &str, operation: &Operation, cache: Cache, fuel: u64) {
-        let mut plain = f64::MAX;
-        let mut own = f64::MAX;
+        let plain = || self.seconds_a_fuel(&self.plain, Cache::Warm, FUEL / 5);
+        let mut ratio = f64::MAX;
         for done in 0..TRIES.end {
-            if done >= TRIES.start && own <= MOST * plain {
+            if done >= TRIES.start && ratio <= MOST {
                 break;
             }
-            plain = plain.min(self.seconds_a_fuel(&self.plain, Cache::Warm, FUEL / 5));
-            own = own.min(self.seconds_a_fuel(operation, cache, fuel));
+            // A shared processor changes its speed, so each try is compared with the plain loops next to it.
+            let (before, own, after) = (plain(), self.seconds_a_fuel(operation, cache, fuel), plain());
+            ratio = ratio.min(own / before.min(after));
         }
-        let line = format!("{:.1} times a plain loop's {:.1} ns: {name}", own / plain, plain * 1e9);
+        let line = format!("{ratio:.1} times a plain loop: {name}");
         println!("{line}");
-        if own > MOST * plain {
+        if ratio > MOST {
             self.too_slow.push(line);
         }
     }
