@@ -127,13 +127,13 @@ fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     })
 }
 
-/// `schedstat` has `RUN_NS WAIT_NS TIMESLICES`. In `stat` the state follows the name, which may have any character.
+/// `schedstat` has `RUN_NS WAIT_NS TIMESLICES`.
 fn parse(stat: &str, schedstat: &str) -> Option<Thread> {
     let [_, waited, turns] = schedstat.split_whitespace().collect::<Vec<_>>()[..] else { return None };
     Some(Thread {
         waited: Duration::from_nanos(waited.parse().ok()?),
         turns: turns.parse().ok()?,
-        is_ready: stat.rsplit_once(") ")?.1.starts_with('R'),
+        is_ready: kernel::after_name(stat)?.starts_with('R'),
     })
 }
 
@@ -145,28 +145,20 @@ mod tests {
     fn a_kernel_without_statistics_gives_no_measurement() {
         let measured_ms = |schedstat| {
             let threads = || parse("7 (a) b) S 1", schedstat).map(|thread| (7, thread)).into_iter().collect();
-            let (mut meter, start) = (Meter::default(), Instant::now());
+            let mut meter = Meter::default();
+            let start = Instant::now();
             meter.add(threads(), start);
             meter.add(threads(), start + Duration::from_secs(1)).measured_ms
         };
-        assert_eq!(
-            [
-                "230987 6328891 3
-",
-                "0 0 0
-",
-                ""
-            ]
-            .map(measured_ms),
-            [1_000, 0, 0]
-        );
+        assert_eq!(["230987 6328891 3\n", "0 0 0\n", ""].map(measured_ms), [1_000, 0, 0]);
     }
 
     #[test]
     fn work_in_short_lived_threads_counts_as_waiting() {
         let waited_ms = |(new_id, stat): (u32, &str)| {
             let thread = |stat| parse(stat, "9 9 1").unwrap();
-            let (mut meter, start) = (Meter::default(), Instant::now());
+            let mut meter = Meter::default();
+            let start = Instant::now();
             meter.add([(1, thread("1 (node) S 1"))].into(), start);
             meter.add([(new_id, thread(stat))].into(), start + Duration::from_secs(1)).waited_ms
         };
@@ -178,12 +170,15 @@ mod tests {
     fn many_idle_threads_do_not_add_up_to_a_starved_node() {
         let waited_ms = |(count, each_ms, turns): (u32, u64, u64)| {
             let threads = |thread: Thread| (0..count).map(|id| (id, thread)).collect();
-            let (mut meter, start) = (Meter::default(), Instant::now());
+            let mut meter = Meter::default();
+            let start = Instant::now();
             meter.add(threads(Thread { turns: 1, ..Thread::default() }), start);
             let later = Thread { waited: Duration::from_millis(each_ms), turns: turns + 1, is_ready: false };
             meter.add(threads(later), start + Duration::from_secs(1)).waited_ms
         };
-        let (idle, busy, in_turn) = ((24, 40, 20), (4, 200, 60), (24, 40, 1));
+        let idle = (24, 40, 20);
+        let busy = (4, 200, 60);
+        let in_turn = (24, 40, 1);
         assert_eq!([idle, busy, in_turn].map(waited_ms), [0, 800, 960]);
     }
 

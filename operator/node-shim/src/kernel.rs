@@ -6,9 +6,13 @@ use nix::unistd::Pid;
 
 use crate::output::printable;
 
-/// The fields of a process after its name, which may have any character, also `)`.
+/// The fields of a `stat` file after the name, which may have any character, also `)`. The first one is the state.
+pub(crate) fn after_name(stat: &str) -> Option<&str> {
+    Some(stat.rsplit_once(") ")?.1)
+}
+
 fn stat(pid: Pid) -> Option<String> {
-    Some(fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.rsplit_once(") ")?.1.to_owned())
+    after_name(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?).map(str::to_owned)
 }
 
 /// Whether the kernel has stopped a process.
