@@ -59,7 +59,9 @@ impl Race {
                 break;
             }
             // A shared processor changes its speed, so each try is compared with the plain loops next to it.
-            let (before, own, after) = (plain(), self.seconds_a_fuel(operation, cache, fuel), plain());
+            let before = plain();
+            let own = self.seconds_a_fuel(operation, cache, fuel);
+            let after = plain();
             ratio = ratio.min(own / before.min(after));
         }
         let line = format!("{ratio:.1} times a plain loop: {name}");

@@ -53,7 +53,8 @@ fn rust_panic(lines: &[String]) -> Option<String> {
         }
     };
     let mut place = place.split(':');
-    let (path, source_line) = (place.next()?, place.next());
+    let path = place.next()?;
+    let source_line = place.next();
     let steady: Vec<String> = text.iter().filter_map(|line| steady_words(line)).collect();
     let is_generic =
         text.first().is_some_and(|first| GENERIC_TEXTS.iter().any(|words| first.contains(words)));

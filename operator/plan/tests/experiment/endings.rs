@@ -475,7 +475,8 @@ fn expectations_of_the_load_are_judged_from_the_end_of_the_baseline() {
 fn a_fault_that_did_not_work_names_a_recent_fault_from_outside() {
     let reason = |at_ms: u64| {
         let edit = move |now, observed: &mut Observed| {
-            let (applied_at_ms, healed_at_ms) = (EPOCH + at_ms, Some(EPOCH + at_ms + 100));
+            let applied_at_ms = EPOCH + at_ms;
+            let healed_at_ms = Some(applied_at_ms + 100);
             let restart = OtherFault { description: "restart a-0".to_owned(), applied_at_ms, healed_at_ms };
             observed.other_faults.extend((now > at_ms + 100).then_some(restart));
         };

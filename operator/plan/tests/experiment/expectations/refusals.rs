@@ -55,7 +55,8 @@ fn refusals_that_blame_the_load_are_shown_and_excuse_less_than_half_of_it() {
         });
         said(world, LATENCY)
     };
-    let (some, most) = (with(0.5), with(2.0));
+    let some = with(0.5);
+    let most = with(2.0);
     assert!(
         some.starts_with("Passed") && some.ends_with("funds; most frequent error: nonce too high"),
         "{some}"
