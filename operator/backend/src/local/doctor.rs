@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     chain,
+    config::LocalConfig,
     limits::{self, Limits},
     network::Network,
     refusal::Refusal,
-    supervisor::{LocalBackend, LocalConfig},
+    supervisor::LocalBackend,
     topology::Hub,
     trials,
     wire::{Request, Response},

@@ -19,6 +19,7 @@
 
 mod agents;
 mod client;
+mod config;
 mod cpu_waits;
 mod doctor;
 mod exec;
@@ -58,6 +59,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use netsplit_links::frame;
 use netsplit_node_shim::launch;
 
+pub use config::LocalConfig;
 pub use doctor::{Check, CheckStatus, doctor};
 pub use files::is_program;
 pub use limits::raise_open_files;
@@ -66,7 +68,7 @@ pub use preflight::{Demand, preflight};
 pub use refusal::Refusal;
 pub use sandbox::run_sandbox;
 pub use software::digest;
-pub use supervisor::{LocalBackend, LocalConfig};
+pub use supervisor::LocalBackend;
 pub use sweeper::run_sweeper;
 pub use warden::run_warden;
 pub use watchdog::run_watchdog;
