@@ -24,6 +24,7 @@ fn convert(exit: &Exit) -> ProcessExit {
             Cause::Dependency => ExitCause::Dependency,
         },
         crashed: exit.is_crash(),
+        may_have_crashed: exit.may_be_crash(),
         panic: exit.panic.clone(),
         lines: exit.lines.clone(),
     }

@@ -66,6 +66,8 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
+    /// A relay was killed before it had passed on all of that output.
+    pub is_output_cut: bool,
 }
 
 impl Exit {
@@ -73,14 +75,30 @@ impl Exit {
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
         let (lines, panic) = output.summary();
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic }
+        Self {
+            id,
+            process: process.to_owned(),
+            child_of: None,
+            status,
+            cause,
+            lines,
+            panic,
+            is_output_cut: false,
+        }
     }
 
     /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
     pub fn is_crash(&self) -> bool {
-        let code = self.status.code();
-        let has_failed = code.is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired;
-        is_crash(code, self.status.signal()) || (has_failed && self.panic.is_some())
+        is_crash(self.status.code(), self.status.signal()) || (self.has_failed() && self.panic.is_some())
+    }
+
+    /// Whether a panic message would make it a crash, and may have been lost with the end of its output.
+    pub fn may_be_crash(&self) -> bool {
+        self.is_output_cut && self.has_failed() && !self.is_crash()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.status.code().is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired
     }
 }
 
@@ -101,7 +119,8 @@ impl Journal {
     pub fn add(&mut self, mut exit: Exit) -> io::Result<()> {
         exit.id = exit.id.max(self.exits.last().map_or(0, |last| last.id + 1));
         if self.exits.len() == MAX_EXITS {
-            let is_harmless = |exit: &Exit| !exit.is_crash() && exit.cause != Cause::ByItself;
+            let is_harmless =
+                |exit: &Exit| !exit.is_crash() && !exit.may_be_crash() && exit.cause != Cause::ByItself;
             let oldest = self.exits.iter().position(is_harmless).unwrap_or(MAX_EXITS - 1);
             self.exits.remove(oldest);
         }
@@ -121,13 +140,16 @@ impl Journal {
 fn encode(exits: &[Exit]) -> String {
     let mut all = Vec::new();
     let mut record = |word: &str, text: &str| records::push(&mut all, word, text.as_bytes());
-    for Exit { id, process, child_of, status, cause, lines, panic } in exits {
+    for Exit { id, process, child_of, status, cause, lines, panic, is_output_cut } in exits {
         record("exit", &format!("{id} {} {} {process}", status.into_raw(), cause.word()));
         if let Some(parent) = child_of {
             record("child-of", parent);
         }
         if let Some(message) = panic {
             record("panic", message);
+        }
+        if *is_output_cut {
+            record("output-cut", "");
         }
         for line in lines {
             record("line", line);
@@ -151,6 +173,7 @@ pub fn decode(text: &str) -> Option<Vec<Exit>> {
             "exit" => exits.push(decode_head(text)?),
             "child-of" => exits.last_mut()?.child_of = Some(text.to_owned()),
             "panic" => exits.last_mut()?.panic = Some(text.to_owned()),
+            "output-cut" => exits.last_mut()?.is_output_cut = true,
             "line" => exits.last_mut()?.lines.push(text.to_owned()),
             // A later release may record more.
             _ => {}
@@ -170,6 +193,7 @@ fn decode_head(text: &str) -> Option<Exit> {
         cause: Cause::ALL.into_iter().find(|known| known.word() == cause)?,
         lines: Vec::new(),
         panic: None,
+        is_output_cut: false,
     })
 }
 

@@ -87,7 +87,8 @@ impl Launch {
 
     /// The time after which a launcher that was asked to shut down can be taken to hang.
     pub fn shutdown_limit(&self) -> Duration {
-        self.grace.unwrap_or(GRACE) * (self.sidecars.len() as u32 + 1) + SHUTDOWN_SLACK
+        (self.grace.unwrap_or(GRACE) + crate::relays::OVERTIME) * (self.sidecars.len() as u32 + 1)
+            + SHUTDOWN_SLACK
     }
 
     pub fn encode(&self) -> Vec<u8> {

@@ -6,7 +6,7 @@
 //!
 //! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn comes,
 //! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. A process that relays the
-//! output of another one gets its SIGTERM only after that one has exited.
+//! output of another one gets its SIGTERM only after that one has exited, and its SIGKILL a little later than the others.
 
 use std::{
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
@@ -36,7 +36,7 @@ use crate::{
     member::{Member, say, send},
     processes::{self, Process},
     reaper,
-    relays::Readers,
+    relays::{self, Readers},
 };
 
 /// How often the holds of single processes are read, and how often SIGKILL is repeated.
@@ -182,19 +182,26 @@ impl Launcher<'_> {
     fn stop_member(&mut self, index: usize, grace: Duration) -> Result<(), String> {
         let mut left = self.processes_of(index);
         self.follow_children(index, &left);
+        let mut others = left.clone();
         if self.phase != Phase::Killing {
             self.readers = Readers::among(&left);
-            let first: Vec<Pid> = left.iter().copied().filter(|pid| !self.readers.contains(*pid)).collect();
-            send(&first, Signal::SIGTERM);
+            others.retain(|pid| !self.readers.contains(*pid));
+            send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
             send(&left, Signal::SIGCONT);
         }
         let deadline = Instant::now() + grace;
         while !left.is_empty() {
             self.is_overdue = Instant::now() >= deadline;
+            if Instant::now() >= deadline + relays::OVERTIME {
+                self.give_up_relays();
+            }
             let must_kill = self.is_overdue || self.phase == Phase::Killing;
             if must_kill {
-                send(&self.processes_of(index), Signal::SIGKILL);
+                let spares_relays = self.phase != Phase::Killing && !self.readers.is_empty();
+                let mut victims = self.processes_of(index);
+                victims.retain(|pid| !spares_relays || others.contains(pid));
+                send(&victims, Signal::SIGKILL);
             }
             let must_poll = must_kill || !self.readers.is_empty();
             let has_exits = self.wait(Some(if must_poll { Instant::now() + TICK } else { deadline }))?;
@@ -208,13 +215,20 @@ impl Launcher<'_> {
         self.record_postponed()
     }
 
+    /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
+    fn give_up_relays(&mut self) {
+        if !std::mem::take(&mut self.readers).is_empty() {
+            self.postponed.iter_mut().for_each(|exit| exit.is_output_cut = true);
+        }
+    }
+
     fn record_postponed(&mut self) -> Result<(), String> {
         for exit in std::mem::take(&mut self.postponed) {
             let name = exit.child_of.as_ref().unwrap_or(&exit.process);
             let Some(member) = self.members.iter_mut().find(|member| member.name == *name) else { continue };
             member.relay_output(&mut self.buffer)?;
             let complete = Exit::new(&exit.process, exit.status, exit.cause, &member.tail);
-            self.record(Exit { child_of: exit.child_of, ..complete });
+            self.record(Exit { child_of: exit.child_of, is_output_cut: exit.is_output_cut, ..complete });
         }
         Ok(())
     }

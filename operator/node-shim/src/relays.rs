@@ -3,24 +3,49 @@
 
 use std::{
     fs,
-    os::unix::fs::{FileTypeExt as _, MetadataExt as _},
-    path::Path,
+    os::{
+        fd::AsFd as _,
+        unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
+    },
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use nix::unistd::Pid;
+use nix::{
+    libc::O_NONBLOCK,
+    poll::{PollFd, PollFlags, PollTimeout, poll},
+    unistd::Pid,
+};
 
 use crate::kernel;
 
 /// A reader usually exits at the end of its input. One that does not gets SIGTERM after so long without output.
 const DRAIN: Duration = Duration::from_secs(1);
+/// How long readers outlive the grace period. A writer may have been killed only then, and a reader that buffers its
+/// output writes it at the end of its input. It is longer than [`DRAIN`], so a reader that is left then has more to relay.
+pub(crate) const OVERTIME: Duration = Duration::from_secs(2);
 
 struct Reader {
     pid: Pid,
+    /// The path of its input below `/proc`.
+    descriptor: PathBuf,
     input: Channel,
     writers: Vec<Pid>,
     /// When its last writer was seen to be gone.
     drains_since: Option<Instant>,
+}
+
+impl Reader {
+    /// Whether its input is a pipe with unread data. On a busy host, a reader may be silent for long before it reads on.
+    fn is_behind(&self) -> bool {
+        let Ok(input) = fs::File::options().read(true).custom_flags(O_NONBLOCK).open(&self.descriptor) else {
+            return false;
+        };
+        let mut fds = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
+        input.metadata().is_ok_and(|file| file.file_type().is_fifo())
+            && poll(&mut fds, PollTimeout::ZERO).is_ok()
+            && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN))
+    }
 }
 
 /// The processes that read the standard output or error of another one, and that have not got SIGTERM yet.
@@ -49,7 +74,7 @@ fn outputs(pid: Pid) -> Vec<Channel> {
 
 /// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
 /// its own helpers that way, and must not have to wait for them.
-fn inputs(pid: Pid) -> impl Iterator<Item = Channel> {
+fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
     let is_input = |entry: &fs::DirEntry| {
         // The mode of the link tells how the file was opened.
         let is_read_only = entry.metadata().is_ok_and(|link| link.mode() & 0o200 == 0);
@@ -57,18 +82,18 @@ fn inputs(pid: Pid) -> impl Iterator<Item = Channel> {
             && (entry.file_name() == "0" || fs::read_link(entry.path()).is_ok_and(|name| name.is_absolute()))
     };
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    descriptors.filter(is_input).filter_map(|entry| Channel::of(entry.path()))
+    descriptors.filter(is_input).filter_map(|entry| Some((Channel::of(entry.path())?, entry.path())))
 }
 
 impl Readers {
     pub fn among(pids: &[Pid]) -> Self {
         let all_outputs: Vec<(Pid, Vec<Channel>)> = pids.iter().map(|pid| (*pid, outputs(*pid))).collect();
         let reader = |&pid: &Pid| {
-            inputs(pid).find_map(|input| {
+            inputs(pid).find_map(|(input, descriptor)| {
                 let writers = all_outputs.iter().filter(|(_, outputs)| outputs.contains(&input));
                 let writers: Vec<Pid> = writers.map(|(writer, _)| *writer).collect();
                 let is_relay = !writers.is_empty() && !writers.contains(&pid);
-                is_relay.then_some(Reader { pid, input, writers, drains_since: None })
+                is_relay.then_some(Reader { pid, descriptor, input, writers, drains_since: None })
             })
         };
         Self(pids.iter().filter_map(reader).collect())
@@ -91,8 +116,9 @@ impl Readers {
                 reader.drains_since.get_or_insert(now);
             }
         }
-        let is_due =
-            |reader: &mut Reader| reader.drains_since.is_some_and(|since| now >= since.max(wrote_at) + DRAIN);
+        let is_due = |reader: &mut Reader| {
+            reader.drains_since.is_some_and(|since| now >= since.max(wrote_at) + DRAIN) && !reader.is_behind()
+        };
         self.0.extract_if(.., is_due).map(|reader| reader.pid).collect()
     }
 }

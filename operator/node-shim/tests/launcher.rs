@@ -212,3 +212,27 @@ fn a_slow_relay_is_not_ended_while_it_still_writes() {
     let (_, exits) = Node::start(&launch, &["app"]).stop();
     assert!(exits.iter().any(Exit::is_crash), "{exits:?}");
 }
+
+#[test]
+fn a_failing_exit_may_be_a_crash_if_its_relay_is_killed_before_the_end_of_the_output() {
+    let stop = |code: i32| {
+        let program = waiting("app", &format!("echo panic: closed channel; exit {code}"));
+        // It relays one line, and never reads another.
+        let script = format!("({program}) | (read -r line; echo $line; exec sleep 600)");
+        let launch = Launch { grace: Some(Duration::from_secs(1)), ..launch(&script, &[]) };
+        Node::start(&launch, &["app"]).stop().1
+    };
+    let doubts = |exits: Vec<Exit>| -> Vec<Option<i32>> {
+        exits.iter().filter(|exit| exit.may_be_crash()).map(|exit| exit.status.code()).collect()
+    };
+    assert_eq!([2, 0].map(stop).map(doubts), [vec![Some(2)], vec![]]);
+}
+
+#[test]
+fn a_relay_that_buffers_outlives_a_process_that_panics_and_then_hangs() {
+    let program = waiting("app", "echo panic: closed channel");
+    let script = format!("({program}) | (read -r line; echo $line; exec tac)");
+    let launch = Launch { grace: Some(Duration::from_secs(2)), ..launch(&script, &[]) };
+    let (_, exits) = Node::start(&launch, &["app"]).stop();
+    assert!(exits.iter().any(Exit::is_crash), "{exits:?}");
+}

@@ -201,6 +201,7 @@ fn observe_exit(id: u64, Exit { process, ending }: Exit) -> ExitObserved {
         status: ending.status(),
         cause: ExitCause::Shutdown,
         crashed: ending.is_crash(),
+        may_have_crashed: false,
         panic: ending.panic_message(),
         lines: Vec::new(),
     };

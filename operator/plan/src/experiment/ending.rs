@@ -123,13 +123,32 @@ impl State {
         self.end(End::Failed(vec![conflict]));
     }
 
-    /// The exits that fail the run.
-    pub(super) fn exits(&self) -> impl Iterator<Item = (&NodeState, &Exit)> {
+    /// The nodes whose exits and crashes fail the run.
+    fn nodes_that_must_not_exit(&self) -> impl Iterator<Item = &NodeState> {
         // An upgrade into a program that dies has not worked, whatever is expected of the chain.
         let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
         let counts = !self.allow_exits && self.phase != Phase::Pending && (!self.is_plain() || upgrades());
-        let honest = self.nodes.list.iter().filter(move |node| counts && node.is_honest());
-        honest.filter_map(|node| Some((node, node.exit.as_ref()?)))
+        self.nodes.list.iter().filter(move |node| counts && node.is_honest())
+    }
+
+    /// The exits that fail the run.
+    pub(super) fn exits(&self) -> impl Iterator<Item = (&NodeState, &Exit)> {
+        self.nodes_that_must_not_exit().filter_map(|node| Some((node, node.exit.as_ref()?)))
+    }
+
+    /// A shutdown that would have failed the run if the lost end of its output had a panic message.
+    fn possible_crash(&self) -> Option<Problem> {
+        let counts = |name: &str| self.nodes_that_must_not_exit().any(|node| node.name == name);
+        let event =
+            self.process_exits().iter().find(|event| event.exit.may_have_crashed && counts(&event.node))?;
+        let text = format!(
+            "{} may have crashed in its shutdown: {} {}, and the process that relays its output had not finished \
+             within the grace period. Raise the Chain's `gracePeriod`, or let the node write its output directly",
+            event.node,
+            event.exit.name(),
+            event.exit.status
+        );
+        Some(Problem::new(Reason::LogNotWhole, text))
     }
 
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {
@@ -192,6 +211,7 @@ impl State {
         let mut failed = self.problems_of(Outcome::Failed);
         let mut invalid = self.problems_of(Outcome::Invalid);
         invalid.extend(self.problems_of(Outcome::NotJudged));
+        invalid.extend(self.possible_crash());
         for node in self.nodes.list.iter().filter(|_| !self.is_plain()) {
             match node.attack_acts {
                 None => {}

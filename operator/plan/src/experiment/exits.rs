@@ -27,6 +27,9 @@ pub struct ProcessExit {
     /// It died of a crash signal, or exited from a shutdown with a non-zero code and a panic message.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crashed: bool,
+    /// It has failed in a shutdown, and the end of its output, where a panic message would be, is lost.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub may_have_crashed: bool,
     /// The first panic message of the shutdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
@@ -82,7 +85,7 @@ impl ProcessExit {
         self.crashed && !matches!(self.cause, ExitCause::ByItself | ExitCause::Dependency)
     }
 
-    fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         match &self.child_of {
             Some(parent) => format!("process `{}` below `{parent}`", self.process),
             None => format!("process `{}`", self.process),
@@ -144,8 +147,9 @@ impl ExitLog {
         log.note(TimelineKind::Note, format!("{node}{under_fault}: {exit}"));
         self.0.push(ExitEvent { at_ms: log.now_ms, node: node.to_owned(), exit: exit.clone() });
         if self.0.len() > MAX_EXITS {
-            let is_ordinary =
-                |event: &ExitEvent| !event.exit.crashed && event.exit.cause != ExitCause::ByItself;
+            let is_ordinary = |event: &ExitEvent| {
+                !event.exit.crashed && !event.exit.may_have_crashed && event.exit.cause != ExitCause::ByItself
+            };
             let dropped = self.0.iter().position(is_ordinary).unwrap_or(MAX_EXITS);
             self.0.remove(dropped);
         }
@@ -163,6 +167,7 @@ mod tests {
             status: "exited (2)".to_owned(),
             cause: ExitCause::Shutdown,
             crashed,
+            may_have_crashed: false,
             panic: None,
             lines: Vec::new(),
         }

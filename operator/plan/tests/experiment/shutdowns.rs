@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use netsplit_plan::experiment::{ConductObserved, ExitCause, ExitObserved, Observed, Phase, ProcessExit};
+use netsplit_plan::experiment::{
+    ConductObserved, ExitCause, ExitObserved, Observed, Phase, ProcessExit, Reason,
+};
 use netsplit_spec::ValidExperiment;
 
 use crate::world::{Run, World, experiment};
@@ -43,6 +45,7 @@ fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
         status: "exited (2)".to_owned(),
         cause,
         crashed,
+        may_have_crashed: false,
         panic: crashed.then(|| "panic: closed channel".to_owned()),
         lines: vec!["first".to_owned(), "last".to_owned()],
     }
@@ -79,6 +82,16 @@ fn another_code_in_a_shutdown_is_only_shown_and_only_once() {
     let note = "validator-2: process `app` exited (2) in the shutdown; it logged: last";
     assert_eq!(state.timeline().iter().filter(|event| event.text == note).count(), 1);
     assert_eq!(state.process_exits().len(), 1);
+}
+
+#[test]
+fn a_failing_code_is_invalid_if_the_end_of_the_output_is_lost() {
+    let world = || {
+        reporting(5_400, ProcessExit { may_have_crashed: true, ..exit("app", ExitCause::Shutdown, false) })
+    };
+    let verdict = run(world(), RESTART).verdict;
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LogNotWhole]));
+    assert_eq!(run(world(), &format!("{RESTART}\n  allowExits: true")).verdict.phase, Phase::Passed);
 }
 
 #[test]
