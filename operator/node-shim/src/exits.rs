@@ -13,13 +13,15 @@ use std::{
 
 use crate::{
     is_crash,
-    output::{LAST_LINES, Tail},
+    output::{LAST_LINES, Summary, Tail},
     processes, records,
 };
 
 const FILE: &str = "exits";
 /// The most exits in the file. Crashes are kept in preference to others.
 const MAX_EXITS: usize = 32;
+/// The exit codes of a Go and of a Rust program that has panicked.
+const PANIC_CODES: [i32; 2] = [2, 101];
 
 /// Why a process has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,25 +68,18 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// A relay was killed before it had passed on all of that output.
-    pub is_output_cut: bool,
+    /// That output may have had a panic message that was not found: a relay was killed before it had passed on all of
+    /// it, or the process has the exit code of a panic and a line that resembles its message.
+    pub may_hide_panic: bool,
 }
 
 impl Exit {
     /// Describes an exit that has just happened.
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
-        let (lines, panic) = output.summary();
+        let Summary { lines, panic, has_suspect } = output.summary();
+        let may_hide_panic = has_suspect && status.code().is_some_and(|code| PANIC_CODES.contains(&code));
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        Self {
-            id,
-            process: process.to_owned(),
-            child_of: None,
-            status,
-            cause,
-            lines,
-            panic,
-            is_output_cut: false,
-        }
+        Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
     }
 
     /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
@@ -92,9 +87,9 @@ impl Exit {
         is_crash(self.status.code(), self.status.signal()) || (self.has_failed() && self.panic.is_some())
     }
 
-    /// Whether a panic message would make it a crash, and may have been lost with the end of its output.
+    /// Whether a panic message would make it a crash, and its output may hide one.
     pub fn may_be_crash(&self) -> bool {
-        self.is_output_cut && self.has_failed() && !self.is_crash()
+        self.may_hide_panic && self.has_failed() && !self.is_crash()
     }
 
     fn has_failed(&self) -> bool {
@@ -140,7 +135,7 @@ impl Journal {
 fn encode(exits: &[Exit]) -> String {
     let mut all = Vec::new();
     let mut record = |word: &str, text: &str| records::push(&mut all, word, text.as_bytes());
-    for Exit { id, process, child_of, status, cause, lines, panic, is_output_cut } in exits {
+    for Exit { id, process, child_of, status, cause, lines, panic, may_hide_panic } in exits {
         record("exit", &format!("{id} {} {} {process}", status.into_raw(), cause.word()));
         if let Some(parent) = child_of {
             record("child-of", parent);
@@ -148,8 +143,8 @@ fn encode(exits: &[Exit]) -> String {
         if let Some(message) = panic {
             record("panic", message);
         }
-        if *is_output_cut {
-            record("output-cut", "");
+        if *may_hide_panic {
+            record("may-hide-panic", "");
         }
         for line in lines {
             record("line", line);
@@ -173,7 +168,7 @@ pub fn decode(text: &str) -> Option<Vec<Exit>> {
             "exit" => exits.push(decode_head(text)?),
             "child-of" => exits.last_mut()?.child_of = Some(text.to_owned()),
             "panic" => exits.last_mut()?.panic = Some(text.to_owned()),
-            "output-cut" => exits.last_mut()?.is_output_cut = true,
+            "may-hide-panic" => exits.last_mut()?.may_hide_panic = true,
             "line" => exits.last_mut()?.lines.push(text.to_owned()),
             // A later release may record more.
             _ => {}
@@ -193,7 +188,7 @@ fn decode_head(text: &str) -> Option<Exit> {
         cause: Cause::ALL.into_iter().find(|known| known.word() == cause)?,
         lines: Vec::new(),
         panic: None,
-        is_output_cut: false,
+        may_hide_panic: false,
     })
 }
 
@@ -226,6 +221,15 @@ mod tests {
         {
             assert!(!in_shutdown(status, output).is_crash(), "{status}");
         }
+    }
+
+    #[test]
+    fn the_exit_code_of_a_panic_may_be_a_crash_if_a_line_resembles_its_message() {
+        let may_be_crash = |(status, output)| in_shutdown(code(status), output).may_be_crash();
+        let unclear = [(2, "[a] panic: closed channel\n"), (101, "msg=main\\ panicked\\ at\\ a.rs:1\n")];
+        assert_eq!(unclear.map(may_be_crash), [true; 2]);
+        let clear = [(1, "[a] panic: closed\n"), (2, "recovered from panic: x\n"), (2, "panic: closed\n")];
+        assert_eq!(clear.map(may_be_crash), [false; 3]);
     }
 
     #[test]

@@ -218,7 +218,7 @@ impl Launcher<'_> {
     /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
     fn give_up_relays(&mut self) {
         if !std::mem::take(&mut self.readers).is_empty() {
-            self.postponed.iter_mut().for_each(|exit| exit.is_output_cut = true);
+            self.postponed.iter_mut().for_each(|exit| exit.may_hide_panic = true);
         }
     }
 
@@ -228,7 +228,8 @@ impl Launcher<'_> {
             let Some(member) = self.members.iter_mut().find(|member| member.name == *name) else { continue };
             member.relay_output(&mut self.buffer)?;
             let complete = Exit::new(&exit.process, exit.status, exit.cause, &member.tail);
-            self.record(Exit { child_of: exit.child_of, is_output_cut: exit.is_output_cut, ..complete });
+            let may_hide_panic = exit.may_hide_panic || complete.may_hide_panic;
+            self.record(Exit { child_of: exit.child_of, may_hide_panic, ..complete });
         }
         Ok(())
     }

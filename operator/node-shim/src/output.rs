@@ -13,6 +13,8 @@ const RUST_PANIC: &str = "panicked at ";
 const EYRE_PANIC: &str = "The application panicked";
 /// The Go runtime begins a line with one of these before it exits with code 2.
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
+/// What is left of a panic message if a relay has quoted it, or has put a prefix before it.
+const PANIC_WORDS: [&str; 3] = ["panic:", "panicked", "fatal error:"];
 const ESCAPE: char = '\u{1b}';
 
 /// The end of an output. It takes a bounded amount of memory, whatever is written.
@@ -25,6 +27,8 @@ pub struct Tail {
     is_in_shutdown: bool,
     /// The first panic message of the shutdown. A stack trace usually pushes it out of the last lines.
     panic: Option<String>,
+    /// The latest line of the shutdown that may be a panic message, from its first word of one on.
+    suspect: Option<String>,
 }
 
 impl Tail {
@@ -50,9 +54,7 @@ impl Tail {
             return;
         }
         if self.is_in_shutdown && self.panic.is_none() {
-            let text = printable(&line);
-            self.panic =
-                if is_panic(&text) { Some(text) } else { self.go_panic_before(&text) }.map(shortened);
+            self.search(printable(&line));
         }
         if self.lines.len() == LAST_LINES {
             self.lines.pop_front();
@@ -61,21 +63,39 @@ impl Tail {
     }
 
     /// Go's message does not begin a line if a relay adds a prefix, or if the output before it had no line feed. The stack
-    /// trace shows that it was one.
-    fn go_panic_before(&self, line: &str) -> Option<String> {
-        if !line.split_once("goroutine ").is_some_and(|(_, rest)| rest.contains(" [running")) {
-            return None;
+    /// trace then shows that it was one.
+    fn search(&mut self, line: String) {
+        let is_go_trace = line.split_once("goroutine ").is_some_and(|(_, rest)| rest.contains(" [running"));
+        if is_panic(&line) {
+            self.panic = Some(shortened(line));
+        } else if is_go_trace {
+            self.panic = self.suspect.take();
+        } else if let Some(start) = GO_PANICS.iter().chain(&PANIC_WORDS).find_map(|mark| line.find(mark))
+            && !line[..start].to_lowercase().contains("recover")
+            // Go adds such a line to the message of a panic that a signal has caused.
+            && !line[..start].ends_with("[signal ")
+        {
+            self.suspect = Some(shortened(line[start..].to_owned()));
         }
-        let mut lines = self.lines.iter().map(|line| printable(line));
-        lines.find_map(|line| Some(line[GO_PANICS.iter().find_map(|mark| line.find(mark))?..].to_owned()))
     }
 
-    /// Returns the last lines and the panic message. Both include an unfinished line.
-    pub(crate) fn summary(&self) -> (Vec<String>, Option<String>) {
+    /// It includes an unfinished line.
+    pub(crate) fn summary(&self) -> Summary {
         let mut finished = self.clone();
         finished.finish_line();
-        (finished.lines.iter().map(|line| shortened(printable(line))).collect(), finished.panic)
+        Summary {
+            lines: finished.lines.iter().map(|line| shortened(printable(line))).collect(),
+            panic: finished.panic,
+            has_suspect: finished.suspect.is_some(),
+        }
     }
+}
+
+pub(crate) struct Summary {
+    pub lines: Vec<String>,
+    pub panic: Option<String>,
+    /// Whether a line has the words of a panic message, but not its form.
+    pub has_suspect: bool,
 }
 
 fn is_panic(line: &str) -> bool {
@@ -118,7 +138,7 @@ mod tests {
         tail.push(before.as_bytes());
         tail.begin_shutdown();
         during.as_bytes().chunks(3).for_each(|chunk| tail.push(chunk));
-        tail.summary().1
+        tail.summary().panic
     }
 
     #[test]
@@ -131,6 +151,11 @@ mod tests {
         let unfinished = panic_in("", "flushing... panic: closed channel\n\ngoroutine 1 [running]:\n");
         assert_eq!(unfinished, go);
         assert_eq!(panic_in("", "[a] panic: closed channel\n[a] \n[a] goroutine 1 [running]:\n"), go);
+        let long = format!(
+            "[a] panic: closed channel\n{}[a] goroutine 1 [running]:\n",
+            "[a] [signal SIGSEGV: why]\n".repeat(20)
+        );
+        assert_eq!(panic_in("", &long), go);
         assert_eq!(panic_in("", "tasks: 12 finished, 0 panicked at shutdown\n"), None);
         assert_eq!(panic_in("panic: survived\n", "bye\n"), None);
         assert_eq!(panic_in("", "level=warn msg=\"recovered from panic: x\"\n"), None);
@@ -141,6 +166,6 @@ mod tests {
         let mut tail = Tail::default();
         tail.push(format!("0\n1\n\n2\r\n3\ta\n{}\nend", "é".repeat(10_000)).as_bytes());
         let long = format!("{}...", "é".repeat(KEPT_BYTES / 2));
-        assert_eq!(tail.summary().0, ["1", "2", "3 a", long.as_str(), "end"]);
+        assert_eq!(tail.summary().lines, ["1", "2", "3 a", long.as_str(), "end"]);
     }
 }

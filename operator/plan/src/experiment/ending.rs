@@ -136,14 +136,15 @@ impl State {
         self.nodes_that_must_not_exit().filter_map(|node| Some((node, node.exit.as_ref()?)))
     }
 
-    /// A shutdown that would have failed the run if the lost end of its output had a panic message.
+    /// A shutdown that would have failed the run if a panic message had been found in its output.
     fn possible_crash(&self) -> Option<Problem> {
         let counts = |name: &str| self.nodes_that_must_not_exit().any(|node| node.name == name);
         let event =
             self.process_exits().iter().find(|event| event.exit.may_have_crashed && counts(&event.node))?;
         let text = format!(
-            "{} may have crashed in its shutdown: {} {}, and the process that relays its output had not finished \
-             within the grace period. Raise the Chain's `gracePeriod`, or let the node write its output directly",
+            "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
+             A process that relays the output has changed its lines, or has not finished within the grace period: \
+             let the node write its output directly, or raise the Chain's `gracePeriod`",
             event.node,
             event.exit.name(),
             event.exit.status

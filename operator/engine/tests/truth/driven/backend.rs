@@ -136,7 +136,7 @@ fn report_exit(id: u64, Exit { process, ending }: Exit) -> netsplit_backend::Exi
         cause: ExitCause::Shutdown,
         lines: Vec::new(),
         panic: ending.panic_message(),
-        is_output_cut: false,
+        may_hide_panic: false,
     }
 }
 
