@@ -26,9 +26,9 @@ fn panic_place(line: &str) -> Option<&str> {
     Some(line.split_once(RUST_PANIC)?.1.split(' ').next()?.trim_end_matches(':'))
 }
 
-/// The function in a frame of a Go stack trace, unless it belongs to the runtime.
+/// The function in a frame of a Go stack trace, unless it belongs to the runtime. A relay may have added text after it.
 fn go_function(line: &str) -> Option<&str> {
-    let function = line.strip_suffix(')')?.rsplit_once('(')?.0.split_whitespace().next_back()?;
+    let function = line.rsplit_once(')')?.0.rsplit_once('(')?.0.split_whitespace().next_back()?;
     (function.contains('.') && !function.starts_with("runtime.")).then_some(function)
 }
 
@@ -42,10 +42,18 @@ pub fn panic_text(lines: &[String]) -> &[String] {
     let rest = &rest[..rest.len().min(MAX_PANIC_LINES)];
     let count = if panic_place(head).is_some() {
         let mut is_in_causes = false;
+        let mut follows_title = false;
         let is_detail = |line: &&String| {
-            is_in_causes |= line.ends_with(CAUSES);
-            let is_value = line.contains("  left: ") || line.contains(" right: ");
-            is_value || line.ends_with(CAUSES) || (is_in_causes && line.contains("    "))
+            // A relay such as `while read` removes the indentation.
+            let label = line.trim_start().split_once(": ").map(|(label, _)| label);
+            let is_value = matches!(label, Some("left" | "right"))
+                || line.contains("  left: ")
+                || line.contains(" right: ");
+            let is_numbered = label.is_some_and(|label| label.parse::<u8>().is_ok());
+            let is_cause = follows_title || (is_in_causes && (is_numbered || line.contains("    ")));
+            follows_title = line.ends_with(CAUSES);
+            is_in_causes |= follows_title;
+            is_value || follows_title || is_cause
         };
         rest.len().min(1) + rest.iter().skip(1).take_while(is_detail).count()
     } else if head.contains(EYRE_PANIC) {

@@ -33,7 +33,7 @@ const MARKS: [&str; 8] = [
 
 /// The first words of a panic. What precedes them in a line is a relay's prefix.
 const PANIC_STARTS: [&str; 4] = ["thread '", "The application panicked", "panic: ", "fatal error: "];
-/// Where relays that write JSON put a line.
+/// Where relays that write JSON or logfmt put a line.
 const MESSAGE_KEYS: [&str; 3] = ["msg", "message", "log"];
 
 /// One node's log as it was read.
@@ -89,8 +89,11 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
 /// If `lines` begin with a panic, it and its text, one for each line of the log. They are shown as the node wrote them,
 /// without what a relay has added, because `compare` and `explore` tell panics apart by them.
 fn panic_lines(lines: &[&str]) -> Vec<String> {
-    let mut lines: Vec<String> =
-        lines.iter().take(1 + MAX_PANIC_LINES).map(|line| plain(&message_of(line))).collect();
+    // A panic's own text may look like a field.
+    let is_wrapped =
+        lines.first().is_some_and(|head| !PANIC_STARTS.iter().any(|start| head.starts_with(start)));
+    let unwrapped = |line: &&str| if is_wrapped { plain(&message_of(line)) } else { plain(line) };
+    let mut lines: Vec<String> = lines.iter().take(1 + MAX_PANIC_LINES).map(unwrapped).collect();
     let head = lines.first().cloned().unwrap_or_default();
     let prefix = PANIC_STARTS.iter().find_map(|start| Some(&head[..head.find(start)?])).unwrap_or_default();
     for line in &mut lines {
@@ -103,10 +106,22 @@ fn panic_lines(lines: &[&str]) -> Vec<String> {
     lines
 }
 
-/// The message of a line in JSON, or else the line.
+/// The message of a line in JSON or logfmt, or else the line.
 fn message_of(line: &str) -> String {
     let fields = serde_json::from_str::<Value>(line).unwrap_or_default();
-    MESSAGE_KEYS.iter().find_map(|key| fields[key].as_str()).unwrap_or(line).to_owned()
+    let of_key = |key: &&str| fields[key].as_str().map(str::to_owned).or_else(|| logfmt_value(line, key));
+    MESSAGE_KEYS.iter().find_map(of_key).unwrap_or_else(|| line.to_owned())
+}
+
+/// The value of `key="value"`. A script may not escape the quotes within it, so it ends only where another field begins.
+fn logfmt_value(line: &str, key: &str) -> Option<String> {
+    let (_, rest) = line.split_once(&format!("{key}=\""))?;
+    let ends_value = |end: &usize| {
+        !rest[..*end].ends_with('\\')
+            && rest[end + 1..].split_whitespace().next().is_none_or(|word| word.contains('='))
+    };
+    let value = &rest[..rest.match_indices('"').map(|(end, _)| end).find(ends_value)?];
+    Some(serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_owned()))
 }
 
 /// Removes the prefix if the line has it. Its digits may differ, as those of a time do.
@@ -167,7 +182,8 @@ mod tests {
         type Relay = fn((usize, &&str)) -> String;
         let rust = ["thread 'main' panicked at a.rs:1:2:", "no store", "", "Caused by:", "    locked"];
         let go = ["panic: nil pointer", "", "goroutine 1 [running]:", "main.(*DB).Close(0x0)"];
-        let relays: [Relay; 2] = [
+        let relays: [Relay; 3] = [
+            |(_, line)| format!("level=info msg=\"{line}\" node=v-1\n"),
             |(second, line)| format!("Dec 30 08:00:0{second} v-1 {line}\n"),
             |(_, line)| format!("{}\n", serde_json::json!({"level": "info", "msg": line})),
         ];

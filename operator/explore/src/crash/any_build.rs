@@ -46,10 +46,13 @@ fn rust_panic(lines: &[String]) -> Option<String> {
         (None, place) if head.ends_with(':') => {
             (place?, panic_text(lines).iter().map(String::as_str).collect())
         }
-        // Before Rust 1.73, the text came before the place.
-        (None, _) => {
-            let (text, place) = head.split_once(RUST_PANIC)?.1.rsplit_once(' ').unzip();
-            (place.or(panic_place(head))?, text.into_iter().collect())
+        (None, place) => {
+            let rest = head.split_once(RUST_PANIC)?.1;
+            // Before Rust 1.73, the quoted text came before the place. A logger may put the text after it.
+            match rest.rsplit_once("', ").filter(|_| rest.starts_with('\'')) {
+                Some((text, place)) => (place, vec![&rest[..text.len() + "',".len()]]),
+                None => (place?, rest.split_once(' ').map(|(_, text)| text).into_iter().collect()),
+            }
         }
     };
     let mut place = place.split(':');
@@ -113,6 +116,10 @@ mod tests {
         for (log, different, same) in [
             ("panicked at /a/$/lib.rs:1:1:\nno", ["p2p", "bls12"], ["tokio-1.38.0", "3fa9c01"]),
             ("panicked at a.rs:1:1:\nvalue: $", ["Timeout(5s)", "BadRoot(0x1)"], ["Late(5s)", "Late(7s)"]),
+            ("panicked at $:1:1: no block", ["a.rs", "b.rs"], ["a.rs", "a.rs"]),
+            ("panicked at a.rs:1:1:\nassertion failed\nleft: $", ["Open", "Corrupt"], ["1", "2"]),
+            ("panicked at a.rs:1:1:\nno store\nCaused by:\n$", ["busy", "corrupt"], ["at 1", "at 2"]),
+            (go, ["db.Close() node=v-1", "db.Open() node=v-1"], ["db.Close() node=v-1", "db.Close()"]),
             ("panicked at 'no $', a.rs:1:1", ["block", "key"], ["7", "9"]),
             (
                 "The application panicked\nMessage:  no\nLocation: $",
