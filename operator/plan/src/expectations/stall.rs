@@ -20,6 +20,9 @@ use crate::experiment::{
     span::Span,
 };
 
+/// A generous estimate of how many writes a node makes before it answers again.
+const WRITES_IN_A_ROW: u64 = 20;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stall {
     within_ms: u64,
@@ -102,12 +105,8 @@ impl Seen {
         let hung = || {
             let Mute { node, during } = self.hung()?;
             let name = record.nodes.name(node);
-            let has_slowed_it = |fault: &&FaultState| {
-                matches!(&fault.plan.effect, Effect::Disk(disk) if disk.nodes.contains(&node))
-                    && fault.span(record.now_ms).is_some_and(|span| span.overlaps(during))
-            };
             // A node does not answer while it waits for a write, on any host.
-            if let Some(disk) = record.faults.iter().find(has_slowed_it) {
+            if let Some(disk) = slowest_disk(record, node, during) {
                 let text = format!(
                     "{name} did not answer while `{}` slowed down its disk, so the silence proves no stall: use a shorter `delay`",
                     disk.plan.id
@@ -168,6 +167,17 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     let ends = others.filter_map(|(_, other)| Some(other.span(record.now_ms)?.to_ms));
     let since_ms = ends.chain(record.nodes.advanced_at_ms).fold(record.running_ms, u64::max);
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
+}
+
+/// The disk fault with the longest delay on this node at that time, unless that delay is too short to explain a silence.
+fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'a FaultState> {
+    let delay_ms = |fault: &&FaultState| match &fault.plan.effect {
+        Effect::Disk(disk) if disk.nodes.contains(&node) => u64::from(disk.delay_ms),
+        _ => 0,
+    };
+    let in_force = |fault: &&FaultState| fault.span(record.now_ms).is_some_and(|span| span.overlaps(during));
+    let slowest = record.faults.iter().filter(in_force).max_by_key(delay_ms);
+    slowest.filter(|fault| delay_ms(fault) * WRITES_IN_A_ROW >= MUTE_MS)
 }
 
 /// Without an operator, blocks and the ends of other faults are seen late. A doubt about such a time names the gap.

@@ -65,7 +65,8 @@ fn a_clock_has_more_time_for_its_proof_only_on_a_node_with_a_slow_disk() {
 fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
     let reason = |slow: &str| {
         let valid = experiment(&format!(
-            "faults: [{{at: 5s, for: 15s, disk: [{slow}], delay: 6s}}, {{name: split, at: 5s, for: 15s, partition: \
+            "faults: [{{name: slight, at: 5s, for: 15s, disk: [validator-1], delay: 10ms}}, \
+             {{name: slow, at: 5s, for: 15s, disk: [{slow}], delay: 6s}}, {{name: split, at: 5s, for: 15s, partition: \
              [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}}]\n  \
              expect: [{{stall: {{within: 5s, after: split}}}}]"
         ));
