@@ -68,8 +68,7 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// That output may have had a panic message that was not found: a relay was killed before it had passed on all of
-    /// it, or the process has the exit code of a panic and a line that resembles its message.
+    /// It may have written a panic message that was not found, because that was changed or lost on its way.
     pub may_hide_panic: bool,
 }
 
@@ -77,7 +76,7 @@ impl Exit {
     /// Describes an exit that has just happened.
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
         let Summary { lines, panic, has_suspect } = output.summary();
-        let may_hide_panic = has_suspect && status.code().is_some_and(|code| PANIC_CODES.contains(&code));
+        let may_hide_panic = has_suspect && is_panic_code(status);
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
     }
@@ -92,9 +91,17 @@ impl Exit {
         self.may_hide_panic && self.has_failed() && !self.is_crash()
     }
 
-    fn has_failed(&self) -> bool {
+    pub(crate) fn has_panic_code(&self) -> bool {
+        is_panic_code(self.status)
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
         self.status.code().is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired
     }
+}
+
+fn is_panic_code(status: ExitStatus) -> bool {
+    status.code().is_some_and(|code| PANIC_CODES.contains(&code))
 }
 
 /// The exits since one start of a node.

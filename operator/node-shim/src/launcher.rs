@@ -30,6 +30,7 @@ use nix::{
 use crate::{
     Hold,
     control::KILL_REQUEST,
+    error_outputs::ErrorOutputs,
     exits::{Cause, Exit, Journal},
     is_crash,
     kernel::{self, ProcessTable},
@@ -75,8 +76,9 @@ struct Launcher<'a> {
     is_alone: bool,
     /// Of the member that is being stopped.
     readers: Readers,
+    error_outputs: ErrorOutputs,
     /// Exits whose last lines may still be in a relay.
-    postponed: Vec<Exit>,
+    postponed: Vec<(Pid, Exit)>,
     /// The states that were last written.
     reported: Vec<Process>,
     buffer: Vec<u8>,
@@ -103,6 +105,7 @@ pub(crate) fn run(
         is_overdue: false,
         is_alone: false,
         readers: Readers::default(),
+        error_outputs: ErrorOutputs::default(),
         postponed: Vec::new(),
         reported: Vec::new(),
         buffer: vec![0; BUFFER_BYTES],
@@ -185,6 +188,7 @@ impl Launcher<'_> {
         let mut others = left.clone();
         if self.phase != Phase::Killing {
             self.readers = Readers::among(&left);
+            self.error_outputs = ErrorOutputs::of(&left, self.members[index].output(), &self.readers);
             others.retain(|pid| !self.readers.contains(*pid));
             send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
@@ -218,18 +222,17 @@ impl Launcher<'_> {
     /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
     fn give_up_relays(&mut self) {
         if !std::mem::take(&mut self.readers).is_empty() {
-            self.postponed.iter_mut().for_each(|exit| exit.may_hide_panic = true);
+            self.error_outputs.note_unfinished_relay();
         }
     }
 
     fn record_postponed(&mut self) -> Result<(), String> {
-        for exit in std::mem::take(&mut self.postponed) {
+        for (pid, exit) in std::mem::take(&mut self.postponed) {
             let name = exit.child_of.as_ref().unwrap_or(&exit.process);
             let Some(member) = self.members.iter_mut().find(|member| member.name == *name) else { continue };
             member.relay_output(&mut self.buffer)?;
             let complete = Exit::new(&exit.process, exit.status, exit.cause, &member.tail);
-            let may_hide_panic = exit.may_hide_panic || complete.may_hide_panic;
-            self.record(Exit { child_of: exit.child_of, may_hide_panic, ..complete });
+            self.record(pid, Exit { child_of: exit.child_of, ..complete });
         }
         Ok(())
     }
@@ -285,9 +288,9 @@ impl Launcher<'_> {
             let Some(exit) = self.exit_of(pid, status) else { continue };
             ends_node |= exit.cause == Cause::ByItself;
             if self.readers.is_empty() && self.postponed.is_empty() {
-                self.record(exit);
+                self.record(pid, exit);
             } else {
-                self.postponed.push(exit);
+                self.postponed.push((pid, exit));
             }
         }
         if ends_node {
@@ -343,7 +346,8 @@ impl Launcher<'_> {
         }
     }
 
-    fn record(&mut self, exit: Exit) {
+    fn record(&mut self, pid: Pid, mut exit: Exit) {
+        self.error_outputs.complete(pid, &mut exit);
         let Exit { process, status, .. } = &exit;
         // The log of a node without sidecars ends with the node's own last words.
         match exit.cause {

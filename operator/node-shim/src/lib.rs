@@ -11,6 +11,7 @@
 
 pub mod control;
 pub mod cpu_wait;
+mod error_outputs;
 pub mod exits;
 pub mod kernel;
 pub mod launch;

@@ -42,7 +42,7 @@ impl Reader {
             return false;
         };
         let mut fds = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
-        input.metadata().is_ok_and(|file| file.file_type().is_fifo())
+        !self.input.is_file
             && poll(&mut fds, PollTimeout::ZERO).is_ok()
             && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN))
     }
@@ -54,17 +54,18 @@ pub(crate) struct Readers(Vec<Reader>);
 
 /// A pipe or a regular file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Channel {
+pub(crate) struct Channel {
     device: u64,
     inode: u64,
+    pub is_file: bool,
 }
 
 impl Channel {
     /// `descriptor` is a path below `/proc`. `None` for any other kind of file, or if the process has exited.
-    fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
+    pub fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
         let file =
             fs::metadata(descriptor).ok().filter(|file| file.is_file() || file.file_type().is_fifo())?;
-        Some(Self { device: file.dev(), inode: file.ino() })
+        Some(Self { device: file.dev(), inode: file.ino(), is_file: file.is_file() })
     }
 }
 
@@ -105,6 +106,11 @@ impl Readers {
 
     pub fn contains(&self, pid: Pid) -> bool {
         self.0.iter().any(|reader| reader.pid == pid)
+    }
+
+    /// The first one that reads this channel.
+    pub fn of(&self, channel: Channel) -> Option<Pid> {
+        self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
     }
 
     /// Forgets those that have exited, and removes and returns those that are due for SIGTERM. `wrote_at` is the time

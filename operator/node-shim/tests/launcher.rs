@@ -218,7 +218,7 @@ fn a_failing_exit_may_be_a_crash_if_its_relay_is_killed_before_the_end_of_the_ou
     let stop = |code: i32| {
         let program = waiting("app", &format!("echo panic: closed channel; exit {code}"));
         // It relays one line, and never reads another.
-        let script = format!("({program}) | (read -r line; echo $line; exec sleep 600)");
+        let script = format!("({program}) 2>&1 | (read -r line; echo $line; exec sleep 600)");
         let launch = Launch { grace: Some(Duration::from_secs(1)), ..launch(&script, &[]) };
         Node::start(&launch, &["app"]).stop().1
     };
@@ -235,4 +235,28 @@ fn a_relay_that_buffers_outlives_a_process_that_panics_and_then_hangs() {
     let launch = Launch { grace: Some(Duration::from_secs(2)), ..launch(&script, &[]) };
     let (_, exits) = Node::start(&launch, &["app"]).stop();
     assert!(exits.iter().any(Exit::is_crash), "{exits:?}");
+}
+
+#[test]
+fn a_panic_is_found_in_a_file_and_suspected_where_the_standard_error_is_lost() {
+    let stop = |(redirection, code): (&str, i32)| {
+        let program = waiting("node", &format!("echo panic: closed channel >&2; exit {code}"));
+        let (_, exits) =
+            Node::start(&launch(&format!("exec {redirection}; {program}"), &[]), &["node"]).stop();
+        (exits[0].is_crash(), exits[0].may_be_crash())
+    };
+    let outcomes = [("2>errors", 2), ("2>errors", 143), ("2>/dev/null", 2), ("2>/dev/null", 1)].map(stop);
+    assert_eq!(outcomes, [(true, false), (false, true), (false, true), (false, false)]);
+}
+
+#[test]
+fn a_panic_behind_a_relay_that_keeps_it_from_the_launcher_is_found_or_suspected() {
+    let stop = |relay: &str| {
+        let program = waiting("app", "echo panic: closed channel >&2; exit 2");
+        let script =
+            format!("({program}) 2>&1 | (read -r line; exec 4>&1 {relay}; echo $line >&4; exec cat)");
+        let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+        (exits.iter().any(Exit::is_crash), exits.iter().any(Exit::may_be_crash))
+    };
+    assert_eq!([">errors", ">/dev/null"].map(stop), [(true, false), (false, true)]);
 }

@@ -143,8 +143,8 @@ impl State {
             self.process_exits().iter().find(|event| event.exit.may_have_crashed && counts(&event.node))?;
         let text = format!(
             "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
-             A process that relays the output has changed its lines, or has not finished within the grace period: \
-             let the node write its output directly, or raise the Chain's `gracePeriod`",
+             Its standard error is redirected or relayed, so lines may be changed or lost: let the node write it \
+             directly, or raise the Chain's `gracePeriod` if a relay is slow",
             event.node,
             event.exit.name(),
             event.exit.status

@@ -27,7 +27,7 @@ pub struct ProcessExit {
     /// It died of a crash signal, or exited from a shutdown with a non-zero code and a panic message.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crashed: bool,
-    /// It has failed in a shutdown, and a relay has lost or changed the lines that would show whether it has panicked.
+    /// It has failed in a shutdown, and the lines that would show whether it has panicked were lost or changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_have_crashed: bool,
     /// The first panic message of the shutdown.
