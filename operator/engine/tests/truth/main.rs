@@ -34,6 +34,8 @@ const RARE_WORLDS: [u64; 16] = [
     11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 45_372, 59_832, 95_626, 226_187, 250_945,
     284_646, 398_582, 431_329, 442_920,
 ];
+/// The same for basic worlds.
+const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// Far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
@@ -148,11 +150,12 @@ fn the_state_machine_accounts_for_everything_on_any_host() {
 
 #[test]
 fn rare_worlds_get_the_right_verdict() {
-    let mistake = |seed| {
-        let world = World::draw_extended(seed);
+    let mistake = |(seed, world): (u64, World)| {
         compare(seed, &world, &direct::play(&world)).mistake.map(|(_, description)| description)
     };
-    let wrong: Vec<String> = RARE_WORLDS.into_iter().filter_map(mistake).collect();
+    let extended = RARE_WORLDS.map(|seed| (seed, World::draw_extended(seed)));
+    let basic = RARE_BASIC_WORLDS.map(|seed| (seed, World::draw(seed)));
+    let wrong: Vec<String> = extended.into_iter().chain(basic).filter_map(mistake).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

@@ -218,7 +218,11 @@ impl Stall {
         seen.proven_height = before_proof.map(|block| block.height).fold(seen.proven_height, u64::max);
         let is_new = |offence: &Offence| offence.height > seen.allowed_height;
         self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
-        for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < heal_ms) {
+        // Without an operator, the fault stays in force after its time. A block from then casts doubt on the stall.
+        let was_unattended =
+            |at_ms: &u64| *at_ms > heal_ms && record.gaps.of_run(Span::new(heal_ms, *at_ms)).is_some();
+        let end_ms = fault.confirmed_at_ms.filter(was_unattended).unwrap_or(heal_ms);
+        for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < end_ms) {
             let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
             if block.earliest_ms <= limit_ms || block.at_ms >= heal_ms {
                 seen.untimed = seen.untimed.max(Some((block.height, block.node)));

@@ -24,7 +24,7 @@ pub struct FaultState {
     proven_at_ms: Option<u64>,
     /// The last step before its heal at which it was proven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    confirmed_at_ms: Option<u64>,
+    pub(crate) confirmed_at_ms: Option<u64>,
     /// How long the next change (applied, proven, healed, open) is overdue. Time without an observation is
     /// not counted, because another operator may have taken over the run.
     #[serde(default)]
