@@ -144,6 +144,9 @@ impl State {
             self.nodes.unwatched_since(from_ms, log.now_ms);
             log.note_at(from_ms, TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
             from_ms = log.now_ms;
+        } else if log.now_ms.saturating_sub(from_ms) > STEP_GAP_MS {
+            // The blocks are read by the same process, so those of this time arrive only now.
+            self.nodes.unwatched_since(from_ms, log.now_ms);
         }
         if let Some(text) = self.pressure.record(from_ms, log.now_ms, &observed.host) {
             log.note(TimelineKind::HostOverloaded, format!("host overloaded: {text}"));

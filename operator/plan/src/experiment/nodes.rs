@@ -166,7 +166,8 @@ impl Nodes {
     /// No node was watched from this time on.
     pub fn unwatched_since(&mut self, from_ms: u64, now_ms: u64) {
         for node in &mut self.list {
-            let from_ms = node.unwatched_since_ms.map_or(from_ms, |since_ms| since_ms.min(from_ms));
+            let unread_ms = node.backlog.map(|backlog| backlog.from_ms);
+            let from_ms = node.unwatched_since_ms.into_iter().chain(unread_ms).fold(from_ms, u64::min);
             node.backlog = Some(Span::new(from_ms, now_ms + REPORT_GRACE_MS));
         }
     }
