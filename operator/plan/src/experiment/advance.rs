@@ -100,6 +100,9 @@ impl State {
 
     /// A recent fault from outside the run, such as a restart by hand, may be why one of the run's own did not work.
     fn name_other_fault(&self, now_ms: u64, problems: &mut [Problem]) {
+        if problems.is_empty() {
+            return;
+        }
         let lately = Span::new(now_ms.saturating_sub(PROOF_MS), now_ms);
         let Some(other) = self.record(now_ms, false).other_fault(lately) else { return };
         for problem in problems {
