@@ -26,6 +26,9 @@ pub(super) struct Progress {
     /// The pauses above the limit, the longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     misses: Vec<Pause>,
+    /// The first pause that is within the limit only if the block before it was read in time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lagged: Option<Pause>,
 }
 
 pub(super) fn text(within: Duration) -> String {
@@ -34,7 +37,7 @@ pub(super) fn text(within: Duration) -> String {
 
 impl Progress {
     pub fn new(within: Duration) -> Self {
-        Self { within_ms: within.as_millis() as u64, longest: (0, 0), misses: Vec::new() }
+        Self { within_ms: within.as_millis() as u64, longest: (0, 0), misses: Vec::new(), lagged: None }
     }
 
     pub fn advanced(&mut self, pause: Pause) {
@@ -46,7 +49,13 @@ impl Progress {
             self.misses.push(pause);
             self.misses.sort_by_key(|miss| Reverse(miss.least_ms));
             self.misses.truncate(MAX_MISSES);
+        } else if self.may_exceed(pause) {
+            self.lagged.get_or_insert(pause);
         }
+    }
+
+    fn may_exceed(&self, pause: Pause) -> bool {
+        pause.most.lasts_ms() + pause.lag_ms > self.within_ms
     }
 
     /// The pause that has not ended.
@@ -56,13 +65,14 @@ impl Progress {
         Pause {
             most: since(record.nodes.advanced_earliest_ms()),
             least_ms: since(record.nodes.advanced_at_ms).lasts_ms(),
+            lag_ms: record.nodes.advanced_lag_ms,
         }
     }
 
     /// The pause that is open when the run begins to close may be the one that never ends, so the run waits for
     /// its end, or for the limit.
     pub fn can_end(&self, record: &Record<'_>) -> bool {
-        let Pause { most, least_ms } = Self::open_pause(record);
+        let Pause { most, least_ms, .. } = Self::open_pause(record);
         let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
         let goes_on = Some(most.from_ms) >= record.closing.began_ms && most.lasts_ms() <= self.within_ms;
         goes_on || least_ms > self.within_ms + grace_ms
@@ -74,7 +84,12 @@ impl Progress {
             return None;
         }
         let open = Self::open_pause(record);
-        self.worst_miss(record, Some(open)).or_else(|| {
+        let lagged = || {
+            let Pause { most, lag_ms, .. } = self.lagged.or(self.may_exceed(open).then_some(open))?;
+            let doubt = format!("the pause after it may have lasted {}", seconds(most.lasts_ms() + lag_ms));
+            Some(Ruling::lacks(record.read_late(most.from_ms, &doubt)))
+        };
+        self.worst_miss(record, Some(open)).or_else(lagged).or_else(|| {
             let pause_ms = self.longest.0.max(open.most.lasts_ms());
             let detail = format!("the longest pause was {}", seconds(pause_ms));
             Some(Ruling::passed_with(record, &[Need::Streams], detail, Some(pause_ms)))
@@ -94,7 +109,8 @@ impl Progress {
         let mut misses = self.misses.clone();
         if misses.is_empty() {
             // An earlier release has stored only the longest.
-            misses.push(Pause { most: Span::new(ended_ms - longest_ms, ended_ms), least_ms: longest_ms });
+            let most = Span::new(ended_ms - longest_ms, ended_ms);
+            misses.push(Pause { most, least_ms: longest_ms, lag_ms: 0 });
         }
         misses.extend(open);
         misses.retain(|pause| pause.most.lasts_ms() > self.within_ms);
@@ -103,7 +119,12 @@ impl Progress {
         rulings.min_by_key(|ruling| (!ruling.has_failed(), !ruling.is_open()))
     }
 
-    fn missed(&self, record: &Record<'_>, Pause { most: pause, least_ms }: Pause, goes_on: bool) -> Ruling {
+    fn missed(
+        &self,
+        record: &Record<'_>,
+        Pause { most: pause, least_ms, .. }: Pause,
+        goes_on: bool,
+    ) -> Ruling {
         if least_ms <= self.within_ms {
             let detail = format!("no block has a known time {}", record.during(pause));
             return Ruling::invalid(Reason::NodeNotWatched, detail);

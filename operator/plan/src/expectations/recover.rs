@@ -18,6 +18,7 @@ use crate::experiment::{
     limits::{CLOSING_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
+    read_lag::LaggedBlock,
     record::Record,
     span::Span,
 };
@@ -41,6 +42,12 @@ pub(super) struct Recover {
     /// The node of a block that has raised the target, though it may be from after the heal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     untimed: Option<NodeIndex>,
+    /// The highest block that seems to be from after the heal only because it may have been read late.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lagged: Option<LaggedBlock>,
+    /// When each node first finalized a block above that one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    past_lagged_ms: BTreeMap<NodeIndex, u64>,
 }
 
 /// One honest node's recovery.
@@ -75,6 +82,8 @@ impl Recover {
             released_ms: BTreeMap::new(),
             back_heights: BTreeMap::new(),
             untimed: None,
+            lagged: None,
+            past_lagged_ms: BTreeMap::new(),
         }
     }
 
@@ -93,14 +102,26 @@ impl Recover {
             heal_ms = started_ms;
         }
         self.see_blocks(fresh, heal_ms);
+        self.see_lagged(fresh, heal_ms);
         for (node, released_ms) in std::mem::take(&mut self.released_ms) {
             self.pauses.add(node, Span::new(heal_ms, released_ms));
         }
         let is_excused = record.excused(self.fault);
         for (node, _) in record.honest() {
-            if is_excused[node] && self.back_ms[node].is_none() {
+            let is_in_doubt = self.lagged.is_some() && !self.past_lagged_ms.contains_key(&node);
+            if is_excused[node] && (self.back_ms[node].is_none() || is_in_doubt) {
                 self.pauses.add(node, record.step());
             }
+        }
+    }
+
+    fn see_lagged(&mut self, fresh: &[Fresh], heal_ms: u64) {
+        let Some(lagged) = LaggedBlock::highest(self.lagged, fresh, heal_ms) else { return };
+        if self.lagged.replace(lagged) != Some(lagged) {
+            self.past_lagged_ms.clear();
+        }
+        for block in fresh.iter().filter(|block| block.height > lagged.height) {
+            self.past_lagged_ms.entry(block.node).or_insert(block.at_ms);
         }
     }
 
@@ -150,6 +171,19 @@ impl Recover {
 
     fn passed(&self, record: &Record<'_>, all: &[Comeback], healed_ms: u64) -> Option<Ruling> {
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Heal(self.fault)]).ok()?;
+        // A block that may be from before the heal proves nothing, so each node needs a higher one in time.
+        let is_in_doubt = |one: &&Comeback| {
+            self.past_lagged_ms.get(&one.node).is_none_or(|at_ms| *at_ms > one.window.to_ms)
+        };
+        if let Some(block) = self.lagged.filter(|block| Some(block.height) > self.target)
+            && let Some(one) = all.iter().find(is_in_doubt)
+        {
+            let is_over = record.at_end || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
+            let name = record.nodes.name(one.node);
+            let doubt = format!("it may be from before the heal, and {name} had no higher one in time");
+            return is_over
+                .then(|| Ruling::lacks(record.read_late(block.at_ms, &doubt)).missed_at(one.window.to_ms));
+        }
         let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
         let mut detail = format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms));
@@ -236,7 +270,7 @@ mod tests {
         let mut recover = Recover::new(Duration::from_secs(5), 0, 2);
         recover.heal_requested(0, 20);
         let mut see = |node, height, at_ms| {
-            recover.see_blocks(&[Fresh { node, height, earliest_ms: at_ms, at_ms }], 2_000);
+            recover.see_blocks(&[Fresh { node, height, earliest_ms: at_ms, at_ms, lag_ms: 0 }], 2_000);
             recover.back_ms[0]
         };
         assert_eq!(see(0, 20, 2_100), None, "catching up is not progress");
@@ -251,7 +285,7 @@ mod tests {
         let mut recover = Recover::new(Duration::from_secs(5), 0, 5);
         recover.heal_requested(0, 20);
         let mut see = |node, height, earliest_ms, at_ms| {
-            recover.see_blocks(&[Fresh { node, height, earliest_ms, at_ms }], 2_000);
+            recover.see_blocks(&[Fresh { node, height, earliest_ms, at_ms, lag_ms: 0 }], 2_000);
             recover.untimed
         };
         assert_eq!(see(0, 22, 2_000, 2_000), None, "a block at the heal is a new one");

@@ -16,6 +16,7 @@ use crate::experiment::{
     },
     log::seconds,
     nodes::Fresh,
+    read_lag::LaggedBlock,
     record::Record,
     span::Span,
 };
@@ -43,6 +44,9 @@ struct Seen {
     highest: Option<Offence>,
     /// The highest block that may be from the time of the stall, but has no known time; and its node.
     untimed: Option<(u64, usize)>,
+    /// The highest block that seems to be from after the heal only because it may have been read late.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lagged: Option<LaggedBlock>,
     /// How long after the limit other faults have let an honest node make progress, as of `checked_ms`.
     #[serde(default)]
     free_ms: u64,
@@ -231,6 +235,7 @@ impl Stall {
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
+        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms);
         seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
         if fault.is_active() {
             seen.see_mute(record, observed);
@@ -326,6 +331,9 @@ impl Stall {
         let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
         if let Some(doubt) = self.too_short(record, if was_blocked { seen.free_ms } else { silent_ms }) {
             return Some(Ruling::lacks(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
+        }
+        if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {
+            return Some(Ruling::lacks(record.read_late(block.at_ms, "it may be from before the heal")));
         }
         let silent = seconds(silent_ms);
         let detail = if self.last_ms.is_some() {

@@ -61,6 +61,9 @@ impl State {
             // Nodes may report blocks out of order; the time of the last one must not decrease.
             let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
             let earliest_ms = block.earliest_ms.max(earliest_before_ms);
+            // A long lag is already a part of the time in which the block may have become final.
+            let further_lag_ms = block.lag_ms.saturating_sub(block.at_ms - block.earliest_ms);
+            let lag_ms = std::mem::replace(&mut self.nodes.advanced_lag_ms, further_lag_ms);
             self.nodes.advanced_at_ms = Some(at_ms);
             self.nodes.advanced_earliest_ms = Some(earliest_ms).filter(|earliest_ms| *earliest_ms < at_ms);
             // Until the baseline, streams may still deliver the chain's history.
@@ -73,6 +76,7 @@ impl State {
                 let pause = Pause {
                     most: Span::new(earliest_before_ms, at_ms),
                     least_ms: earliest_ms.saturating_sub(before_ms),
+                    lag_ms,
                 };
                 self.expect.iter_mut().for_each(|judge| judge.advanced(pause));
             }

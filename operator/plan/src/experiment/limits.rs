@@ -75,6 +75,8 @@ pub const HISTORY_MS: u64 = 60_000;
 pub const STEP_GAP_MS: u64 = 1_000;
 /// A 99th percentile of the scheduling lag above this counts as an overloaded host.
 pub const LAG_MS: f64 = 250.0;
+/// The blocks that such a lag has held back are read within this time after it.
+pub const LAGGED_READ_MS: u64 = 500;
 /// Shares of the time above which CPU pressure and steal count; they must last for [`BUSY_MS`].
 pub const CPU_PRESSURE: f64 = 0.8;
 pub const STEAL: f64 = 0.2;

@@ -54,6 +54,7 @@ mod phases;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;
+pub(crate) mod read_lag;
 mod reason;
 pub(crate) mod record;
 mod send_errors;

@@ -8,11 +8,12 @@ use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
 use super::observed::{ConductObserved, NodeObserved, Observed};
+use super::read_lag::ReadLags;
 use super::span::Span;
 use super::validity::Validity;
 use super::verdict::TimelineKind;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Nodes {
     pub list: Vec<NodeState>,
     /// The highest final height on any node, and when a node first had it.
@@ -21,8 +22,13 @@ pub(crate) struct Nodes {
     /// How soon that can have been, if the time of that block is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advanced_earliest_ms: Option<u64>,
+    /// How late that block may have been read.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub advanced_lag_ms: u64,
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub exits: ExitLog,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    read_lags: ReadLags,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,13 +155,15 @@ pub(crate) struct Fresh {
     /// It became final no sooner than this, which is `at_ms` unless its time is not known.
     pub earliest_ms: u64,
     pub at_ms: u64,
+    /// A busy host may have made both times so much too late.
+    pub lag_ms: u64,
 }
 
 impl Nodes {
     pub fn new(names: &[String]) -> Self {
         let list =
             names.iter().map(|name| NodeState { name: name.clone(), ..NodeState::default() }).collect();
-        Self { list, height: 0, advanced_at_ms: None, advanced_earliest_ms: None, exits: ExitLog::default() }
+        Self { list, ..Self::default() }
     }
 
     /// The earliest time at which the highest block can have become final.
@@ -183,6 +191,7 @@ impl Nodes {
         let Books { agreement, mut validity, gaps } = books;
         let gone = NodeObserved::default();
         let mut fresh = Vec::new();
+        self.read_lags.see(log.now_ms, &observed.host);
         for (index, node) in self.list.iter_mut().enumerate() {
             // As a rule both are in the same order.
             let mut candidates = observed.nodes.get(index).into_iter().chain(&observed.nodes);
@@ -224,7 +233,8 @@ impl Nodes {
                     let at_ms = block.at_ms;
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms });
+                    let lag_ms = self.read_lags.of(block);
+                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms, lag_ms });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -234,6 +244,7 @@ impl Nodes {
                 validity.lost(lost);
             }
         }
+        self.read_lags.prune(log.now_ms);
         let slowest =
             self.list.iter().filter(|node| node.is_honest()).map(|node| node.height).min().unwrap_or(0);
         agreement.prune(slowest);

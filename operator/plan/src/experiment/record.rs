@@ -202,6 +202,14 @@ impl Record<'_> {
         Problem::new(Reason::NodeNotWatched, text)
     }
 
+    /// A result depends on the time of a block that may have been read late. `doubt` says what may be true instead.
+    pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
+        let at = seconds(at_ms.saturating_sub(self.started_ms));
+        let text =
+            format!("host overloaded: netsplit was held up before it read the block at {at}, so {doubt}");
+        Problem::new(Reason::HostOverloaded, text)
+    }
+
     /// `for 7.10s from 6.00s on`, in the times of the timeline.
     pub fn during(&self, span: Span) -> String {
         let from = seconds(span.from_ms.saturating_sub(self.started_ms));

@@ -15,6 +15,9 @@ pub(crate) struct Pause {
     /// The longest that it can have been.
     pub most: Span,
     pub least_ms: u64,
+    /// It may have begun so much earlier still, because the block before it may have been read late.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub lag_ms: u64,
 }
 
 impl Span {

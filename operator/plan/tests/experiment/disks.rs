@@ -78,25 +78,3 @@ fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
     assert!(reason("validator-1").contains("slowed down its disk"), "{}", reason("validator-1"));
     assert!(reason("validator-2").contains("validator-1 did not answer, which may"));
 }
-
-#[test]
-fn a_stall_is_not_proven_by_blocks_that_a_delayed_observer_has_read_after_the_heal() {
-    let valid = experiment(
-        "faults: [{at: 5s, for: 15s, partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}]\n  \
-         expect: [{stall: {within: 5s}}]",
-    );
-    let phase = |is_delayed: bool| {
-        let edit = |now: u64, observed: &mut netsplit_plan::experiment::Observed| {
-            for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
-                block.at_ms = crate::world::EPOCH + now;
-                block.is_timed_on_arrival = true;
-            }
-        };
-        let asleep = Box::new(move |now| is_delayed && (14_000..23_000).contains(&now));
-        World { edit: Box::new(edit), asleep, recovers_after: Some(200), ..World::default() }
-            .run(&valid, &|_| false)
-            .verdict
-            .phase
-    };
-    assert_eq!([false, true].map(phase), [Phase::Passed, Phase::Invalid]);
-}

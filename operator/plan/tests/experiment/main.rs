@@ -9,6 +9,7 @@ mod evidence;
 mod expectations;
 mod forks;
 mod laggards;
+mod late_reads;
 mod links;
 mod node_faults;
 mod overload;

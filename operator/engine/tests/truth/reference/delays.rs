@@ -72,11 +72,25 @@ pub fn progress(past: &Past<'_>) -> Finding {
     };
     let silences = past.silences().into_iter().filter(|silence| silence.end > past.from_ms);
     let waits: Vec<Wait> = silences.map(wait).collect();
-    judge_all(past, &waits, &Reason::NoBlockFinalized, past.world.progress_ms(), SLACK_MS)
+    let limit_ms = past.world.progress_ms();
+    let is_within_lag = |wait: &Wait| {
+        let lag_ms = past.read_lag_ms(wait.time.start);
+        lag_ms.is_some_and(|lag_ms| wait.exceeds(limit_ms.saturating_sub(lag_ms + SLACK_MS)))
+    };
+    judge_all(past, &waits, &Reason::NoBlockFinalized, limit_ms, SLACK_MS)
+        .may_be_invalid(&[Reason::HostOverloaded], waits.iter().any(is_within_lag))
 }
 
 pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
+    let rests_on_lagged_block = past.history.healed_ms[fault].is_some_and(|healed_ms| {
+        let unclear_until_ms = healed_ms + past.read_lag_ms(healed_ms).unwrap_or(0) + SLACK_MS;
+        let limit_ms = past.world.recover_ms() - SLACK_MS;
+        let waits = waits_above(past, past.final_height_before(unclear_until_ms + 1), healed_ms);
+        past.has_lagged_block_after(healed_ms)
+            && waits.iter().any(|wait| wait.exceeds(limit_ms) || wait.time.end == past.end_ms)
+    });
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
+        .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block)
 }
 
 /// A node of the model shares a new block with the others exactly when it finalizes one.
@@ -103,9 +117,13 @@ pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
 
 /// By node, the wait for a final block that is higher than all before the heal.
 fn waits_after(past: &Past<'_>, healed_ms: u64) -> Vec<Wait> {
-    let before = past.final_height_before(healed_ms);
+    waits_above(past, past.final_height_before(healed_ms), healed_ms)
+}
+
+/// By node, the wait from the heal for a final block above this height.
+fn waits_above(past: &Past<'_>, height: u64, healed_ms: u64) -> Vec<Wait> {
     let wait = |node: usize| {
-        let back_ms = past.passed_ms(node, before).map(|at_ms| at_ms + 1);
+        let back_ms = past.passed_ms(node, height).map(|at_ms| at_ms + 1);
         Wait::for_block(past, Some(node), healed_ms..back_ms.unwrap_or(past.end_ms), back_ms.is_some())
     };
     (0..NODES).map(wait).collect()

@@ -97,6 +97,22 @@ impl<'a> Past<'a> {
         })
     }
 
+    /// How much later than its time netsplit may have read a block around then, if the chain does not tell that time.
+    pub fn read_lag_ms(&self, at_ms: u64) -> Option<u64> {
+        let lag_ms = self.world.overload.as_ref()?.lag_ms();
+        let applies =
+            !self.world.tells_times && self.was_overloaded(at_ms.saturating_sub(lag_ms)..at_ms + lag_ms);
+        (applies && lag_ms > 0).then_some(lag_ms)
+    }
+
+    /// Whether netsplit cannot tell, because it was held up, that a block was finalized after this time and not before.
+    pub fn has_lagged_block_after(&self, at_ms: u64) -> bool {
+        self.read_lag_ms(at_ms).is_some_and(|lag_ms| {
+            let unclear = at_ms.saturating_sub(SLACK_MS)..=at_ms + lag_ms + SLACK_MS;
+            self.firsts.values().any(|first_ms| unclear.contains(first_ms))
+        })
+    }
+
     /// Whether an overload in that time can be the reason for a miss. It can make a chain late. It cannot stop one
     /// for good, unless it starves the nodes.
     pub fn is_excused(&self, time: Range<u64>, is_for_good: bool) -> bool {

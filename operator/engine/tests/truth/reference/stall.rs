@@ -32,6 +32,7 @@ pub fn stall(past: &Past<'_>, fault: usize) -> Finding {
     let is_too_short = telling_ms <= longest_silence_without_faults_ms(past) + BLOCK_MS;
     let had_stopped = steps(during.start.saturating_sub(2 * BLOCK_MS)..during.start + STEP_MS)
         .any(|at_ms| past.world.is_halted(at_ms));
+    let has_lagged_block = past.has_lagged_block_after(during.end);
     // A busy host can delay the report of a block that was made in time.
     let was_overloaded = past.was_overloaded(during);
 
@@ -40,6 +41,7 @@ pub fn stall(past: &Past<'_>, fault: usize) -> Finding {
         .require(Demand::NoPass, telling_ms < past.world.pause_ms())
         .may_fail(Reason::NotStalled, may_be_violated)
         .may_be_invalid(&[Reason::HostOverloaded], was_overloaded && (may_be_violated || had_stopped))
+        .may_be_invalid(&[Reason::HostOverloaded], has_lagged_block)
         .may_be_invalid(&[Reason::NoProgressInBaseline], had_stopped)
         .may_be_invalid(&[Reason::FaultTooShort], is_too_short)
         .may_be_invalid(&[Reason::AllNodesHeld], masked_ms > 0 && (masked_ms >= telling_ms || is_too_short))

@@ -8,6 +8,9 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{BLOCK_MS, NEVER, NODES, STEP_MS, draw::pick, instant};
 
+/// How late netsplit's threads wake if the sign of an overload is a lag.
+const LAG_MS: u64 = 400;
+
 #[derive(Clone, Debug)]
 pub struct Overload {
     pub during: Range<u64>,
@@ -74,6 +77,11 @@ impl Overload {
         self.processors != Processors::Enough
     }
 
+    /// How long it holds netsplit up.
+    pub fn lag_ms(&self) -> u64 {
+        if matches!(self.sign, Sign::Lag) { LAG_MS } else { 0 }
+    }
+
     pub fn pressure(&self, now_ms: u64) -> HostPressure {
         let quiet = HostPressure::default();
         if !self.during.contains(&now_ms) {
@@ -82,7 +90,7 @@ impl Overload {
         match self.sign {
             Sign::Pressure => HostPressure { cpu_pressure: Some(0.95), ..quiet },
             Sign::Steal => HostPressure { steal: Some(0.6), ..quiet },
-            Sign::Lag => HostPressure { lag_p99_ms: 400.0, lag_max_ms: 400.0, ..quiet },
+            Sign::Lag => HostPressure { lag_p99_ms: LAG_MS as f64, lag_max_ms: LAG_MS as f64, ..quiet },
         }
     }
 

@@ -1,0 +1,67 @@
+//! How late netsplit may have read a block because the host held it up.
+//!
+//! A block that is timed on arrival is then dated too late. That can turn a miss into a pass: a pause looks shorter, and a
+//! block from within a fault seems to come after its heal. So an expectation does not pass by less than this lag.
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    limits::{LAG_MS, LAGGED_READ_MS},
+    nodes::Fresh,
+    observed::{FinalBlock, HostPressure},
+};
+
+/// The lags that are recent enough to have delayed a block, at most one for each step.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReadLags(Vec<Lag>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Lag {
+    seen_at_ms: u64,
+    lasted_ms: u64,
+}
+
+impl Lag {
+    fn affects(self, read_at_ms: u64) -> bool {
+        read_at_ms <= self.seen_at_ms + LAGGED_READ_MS
+    }
+}
+
+impl ReadLags {
+    pub fn see(&mut self, now_ms: u64, host: &HostPressure) {
+        if host.lag_max_ms > LAG_MS {
+            self.0.push(Lag { seen_at_ms: now_ms, lasted_ms: host.lag_max_ms as u64 });
+        }
+    }
+
+    /// A block whose node tells its time has no lag.
+    pub fn of(&self, block: &FinalBlock) -> u64 {
+        let lags = self.0.iter().filter(|lag| block.is_timed_on_arrival && lag.affects(block.at_ms));
+        lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
+    }
+
+    /// To be called after the blocks of a step, which may have been read long before that step.
+    pub fn prune(&mut self, now_ms: u64) {
+        self.0.retain(|lag| lag.affects(now_ms));
+    }
+}
+
+/// A block that seems to be from after a heal only because it may have been read late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LaggedBlock {
+    pub height: u64,
+    pub at_ms: u64,
+}
+
+impl LaggedBlock {
+    /// The highest among the one that is known and the new blocks. Of several reports of one height, the first counts.
+    pub fn highest(known: Option<Self>, fresh: &[Fresh], heal_ms: u64) -> Option<Self> {
+        let is_lagged =
+            |block: &&Fresh| (heal_ms..heal_ms.saturating_add(block.lag_ms)).contains(&block.at_ms);
+        let new =
+            fresh.iter().filter(is_lagged).map(|block| Self { height: block.height, at_ms: block.at_ms });
+        known.into_iter().chain(new).min_by_key(|block| Reverse(block.height))
+    }
+}

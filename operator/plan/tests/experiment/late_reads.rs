@@ -1,0 +1,75 @@
+//! Blocks that are timed on arrival while the host holds netsplit up.
+
+use netsplit_plan::experiment::{HostPressure, Observed, Phase, Reason};
+
+use crate::world::{EPOCH, World, experiment};
+
+/// It is healed at 20 s.
+const SPLIT: &str =
+    "{at: 5s, for: 15s, partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}";
+const PASSED: (Phase, Vec<Reason>) = (Phase::Passed, Vec::new());
+
+/// The chain does not tell when its blocks became final.
+fn untimed() -> World {
+    let edit = |now: u64, observed: &mut Observed| {
+        for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
+            block.at_ms = EPOCH + now;
+            block.is_timed_on_arrival = true;
+        }
+    };
+    World { edit: Box::new(edit), recovers_after: Some(200), ..World::default() }
+}
+
+/// The step at this time measures a scheduling lag of 900 ms.
+fn lagging(at_ms: u64, world: World) -> World {
+    let host = move |now: u64| {
+        let lag_ms = if now == at_ms { 900.0 } else { 1.0 };
+        HostPressure { lag_p99_ms: lag_ms, lag_max_ms: lag_ms, ..HostPressure::default() }
+    };
+    World { host: Box::new(host), ..world }
+}
+
+fn verdict(mut world: World, faults: &str, expect: &str) -> (Phase, Vec<Reason>) {
+    let valid = experiment(&format!("faults: [{faults}]\n  expect: [{{{expect}}}]"));
+    let verdict = world.run(&valid, &|_| false).verdict;
+    (verdict.phase, verdict.reason_codes)
+}
+
+fn overloaded() -> (Phase, Vec<Reason>) {
+    (Phase::Invalid, vec![Reason::HostOverloaded])
+}
+
+#[test]
+fn a_stall_is_not_proven_by_blocks_that_a_delayed_observer_has_read_after_the_heal() {
+    let stall = |world: World| verdict(world, SPLIT, "stall: {within: 5s}");
+    assert_eq!(stall(untimed()), PASSED);
+    let asleep = Box::new(|now| (14_000..23_000).contains(&now));
+    assert_eq!(stall(World { asleep, ..untimed() }).0, Phase::Invalid);
+    assert_eq!(stall(lagging(20_400, untimed())), overloaded());
+    assert_eq!(stall(lagging(15_000, untimed())), PASSED, "the lag is long over");
+    let timed = World { recovers_after: Some(200), ..World::default() };
+    assert_eq!(stall(lagging(20_400, timed)), PASSED);
+}
+
+#[test]
+fn progress_does_not_pass_by_less_than_the_lag_of_the_block_before_the_pause() {
+    let progress = |lag_at_ms: u64, within: &str| {
+        let world = World { dead: Box::new(|now| (10_100..12_400).contains(&now)), ..untimed() };
+        let fault = "{at: 15s, for: 2s, kill: [full-0]}";
+        verdict(lagging(lag_at_ms, world), fault, &format!("progress: {{within: {within}}}"))
+    };
+    assert_eq!(progress(9_800, "3s"), overloaded());
+    assert_eq!(progress(9_800, "4s"), PASSED);
+    assert_eq!(progress(7_000, "3s"), PASSED);
+    assert_eq!(progress(9_800, "1500ms").0, Phase::Failed, "a lag hides no miss");
+}
+
+#[test]
+fn a_block_that_may_be_from_before_the_heal_proves_a_recovery_only_if_another_follows() {
+    let recover = |world: World| verdict(world, SPLIT, "recover: {within: 5s}");
+    assert_eq!(recover(lagging(20_400, untimed())), PASSED);
+    for until_ms in [25_700, u64::MAX] {
+        let stops = World { dead: Box::new(move |now| (20_900..until_ms).contains(&now)), ..untimed() };
+        assert_eq!(recover(lagging(20_400, stops)), overloaded(), "until {until_ms}");
+    }
+}
