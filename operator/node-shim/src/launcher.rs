@@ -202,10 +202,7 @@ impl Launcher<'_> {
             }
             let must_kill = self.is_overdue || self.phase == Phase::Killing;
             if must_kill {
-                let spares_relays = self.phase != Phase::Killing && !self.readers.is_empty();
-                let mut victims = self.processes_of(index);
-                victims.retain(|pid| !spares_relays || others.contains(pid));
-                send(&victims, Signal::SIGKILL);
+                self.kill_member(index, &others);
             }
             let must_poll = must_kill || !self.readers.is_empty();
             let has_exits = self.wait(Some(if must_poll { Instant::now() + TICK } else { deadline }))?;
@@ -217,6 +214,15 @@ impl Launcher<'_> {
         }
         self.readers = Readers::default();
         self.record_postponed()
+    }
+
+    /// While relays have more to pass on, only `writers` are killed: the processes that were running, and are no relays.
+    fn kill_member(&self, index: usize, writers: &[Pid]) {
+        let mut victims = self.processes_of(index);
+        if self.phase != Phase::Killing && !self.readers.is_empty() {
+            victims.retain(|pid| writers.contains(pid));
+        }
+        send(&victims, Signal::SIGKILL);
     }
 
     /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.

@@ -38,12 +38,14 @@ struct Reader {
 impl Reader {
     /// Whether its input is a pipe with unread data. On a busy host, a reader may be silent for long before it reads on.
     fn is_behind(&self) -> bool {
+        if self.input.is_file {
+            return false;
+        }
         let Ok(input) = fs::File::options().read(true).custom_flags(O_NONBLOCK).open(&self.descriptor) else {
             return false;
         };
         let mut fds = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
-        !self.input.is_file
-            && poll(&mut fds, PollTimeout::ZERO).is_ok()
+        poll(&mut fds, PollTimeout::ZERO).is_ok()
             && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN))
     }
 }
