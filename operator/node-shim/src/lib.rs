@@ -16,6 +16,7 @@ pub mod exits;
 pub mod kernel;
 pub mod launch;
 mod launcher;
+pub mod log_file;
 mod member;
 pub mod output;
 pub mod processes;

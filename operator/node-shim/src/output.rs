@@ -69,7 +69,7 @@ impl Tail {
         if is_panic(&line) {
             self.panic = Some(shortened(line));
         } else if is_go_trace {
-            self.panic = self.suspect.take();
+            self.panic = self.suspect.take_if(|suspect| !suspect.starts_with("panicked"));
         } else if let Some(start) = GO_PANICS.iter().chain(&PANIC_WORDS).find_map(|mark| line.find(mark))
             && !line[..start].to_lowercase().contains("recover")
             // Go adds such a line to the message of a panic that a signal has caused.
@@ -157,6 +157,7 @@ mod tests {
         );
         assert_eq!(panic_in("", &long), go);
         assert_eq!(panic_in("", "tasks: 12 finished, 0 panicked at shutdown\n"), None);
+        assert_eq!(panic_in("", "0 tasks panicked\ngoroutine 1 [running]:\n"), None);
         assert_eq!(panic_in("panic: survived\n", "bye\n"), None);
         assert_eq!(panic_in("", "level=warn msg=\"recovered from panic: x\"\n"), None);
     }

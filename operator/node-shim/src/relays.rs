@@ -75,17 +75,20 @@ fn outputs(pid: Pid) -> Vec<Channel> {
     [1, 2].into_iter().filter_map(|number| Channel::of(format!("/proc/{pid}/fd/{number}"))).collect()
 }
 
+/// The descriptors of a process, each with whether it was opened for writing.
+fn descriptors(pid: Pid) -> impl Iterator<Item = (PathBuf, bool)> {
+    let entries = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    // The mode of the link tells how the file was opened.
+    entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.mode() & 0o200 != 0)))
+}
+
 /// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
 /// its own helpers that way, and must not have to wait for them.
 fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
-    let is_input = |entry: &fs::DirEntry| {
-        // The mode of the link tells how the file was opened.
-        let is_read_only = entry.metadata().is_ok_and(|link| link.mode() & 0o200 == 0);
-        is_read_only
-            && (entry.file_name() == "0" || fs::read_link(entry.path()).is_ok_and(|name| name.is_absolute()))
-    };
-    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    descriptors.filter(is_input).filter_map(|entry| Some((Channel::of(entry.path())?, entry.path())))
+    let is_input =
+        |path: &PathBuf| path.ends_with("0") || fs::read_link(path).is_ok_and(|name| name.is_absolute());
+    let read_only = descriptors(pid).filter_map(|(path, is_writable)| (!is_writable).then_some(path));
+    read_only.filter(is_input).filter_map(|path| Some((Channel::of(&path)?, path)))
 }
 
 impl Readers {
@@ -111,8 +114,27 @@ impl Readers {
     }
 
     /// The first one that reads this channel.
-    pub fn of(&self, channel: Channel) -> Option<Pid> {
+    fn of(&self, channel: Channel) -> Option<Pid> {
         self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
+    }
+
+    /// The descriptors to which the relays of this pipe write, followed through further relays. `tee` has several.
+    pub fn destinations(&self, pipe: Channel) -> Vec<PathBuf> {
+        let mut relays: Vec<Pid> = self.of(pipe).into_iter().collect();
+        let mut destinations = Vec::new();
+        let mut followed = 0;
+        while let Some(&relay) = relays.get(followed) {
+            followed += 1;
+            for (path, _) in descriptors(relay).filter(|(_, is_writable)| *is_writable) {
+                let next =
+                    Channel::of(&path).filter(|channel| !channel.is_file).and_then(|pipe| self.of(pipe));
+                if let Some(next) = next.filter(|next| !relays.contains(next)) {
+                    relays.push(next);
+                }
+                destinations.push(path);
+            }
+        }
+        destinations
     }
 
     /// Forgets those that have exited, and removes and returns those that are due for SIGTERM. `wrote_at` is the time

@@ -260,3 +260,29 @@ fn a_panic_behind_a_relay_that_keeps_it_from_the_launcher_is_found_or_suspected(
     };
     assert_eq!([">errors", ">/dev/null"].map(stop), [(true, false), (false, true)]);
 }
+
+#[test]
+fn a_panic_is_suspected_in_any_file_of_any_relay_and_however_much_follows_it() {
+    let program = waiting("app", "echo panic: closed channel >&2; seq 90000 >&2; exit 1");
+    let first_line = "read -r line; exec 4>&1 >/dev/null 5>errors; echo $line >&4";
+    for script in [
+        format!("({program}) 2>&1 | ({first_line}; exec cat >&5)"),
+        format!("({program}) 2>&1 | cat | ({first_line}; exec tee /dev/fd/5)"),
+    ] {
+        let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+        assert!(exits.iter().any(Exit::may_be_crash), "{script}: {exits:?}");
+    }
+}
+
+#[test]
+fn a_panic_from_before_the_shutdown_is_no_crash_if_a_script_prints_it_again() {
+    let is_crash = |on_term: &str| {
+        let program = waiting("app", &format!("{on_term}; exit 1"));
+        let script = format!(
+            "echo panic: closed channel >errors; trap : TERM; ({program}) 2>>errors; cat errors; exit 1"
+        );
+        let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+        exits.iter().any(Exit::is_crash)
+    };
+    assert_eq!(["echo bye >&2", "echo panic: closed channel >&2"].map(is_crash), [false, true]);
+}

@@ -1,29 +1,13 @@
 //! Records the exit of a node that runs without a launcher. Such a node is a single program that writes directly into
 //! its log, so the end of the log has its last lines.
 
-use std::{
-    fs::File,
-    io::{self, Read as _, Seek as _, SeekFrom},
-    path::Path,
-    process::ExitStatus,
-};
+use std::{fs::File, io, path::Path, process::ExitStatus};
 
 use netsplit_node_shim::{
     exits::{Cause, Exit, Journal},
     launch::MAIN_PROCESS,
-    output::Tail,
+    log_file::{LogEnd, LogOffsets},
 };
-
-/// How much of the end of a log is read. A panic with its stack trace is much shorter.
-const READ_BYTES: u64 = 256 << 10;
-
-/// The size of a node's log at two moments.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LogOffsets {
-    pub start: u64,
-    /// `None` unless the process was asked to shut down.
-    pub shutdown: Option<u64>,
-}
 
 /// A log that cannot be read counts as empty.
 pub(super) fn size_of_log(log: &Path) -> u64 {
@@ -37,27 +21,10 @@ pub(super) fn record(
     status: ExitStatus,
     cause: Cause,
 ) -> io::Result<()> {
-    Journal::new(Some(folder)).add(Exit::new(MAIN_PROCESS, status, cause, &tail(log, offsets)?))
-}
-
-fn tail(log: &Path, offsets: LogOffsets) -> io::Result<Tail> {
-    let mut file = File::open(log)?;
-    let size = file.metadata()?.len();
-    // An offset beyond the end shows that the log was rotated since.
-    let current = |offset: u64| if offset > size { 0 } else { offset };
-    let from = current(offsets.start).max(size.saturating_sub(READ_BYTES));
-    file.seek(SeekFrom::Start(from))?;
-    let mut bytes = Vec::new();
-    file.take(READ_BYTES).read_to_end(&mut bytes)?;
-    let before = offsets.shutdown.map_or(u64::MAX, |offset| current(offset).saturating_sub(from));
-    let (before, during) = bytes.split_at(before.min(bytes.len() as u64) as usize);
-    let mut tail = Tail::default();
-    tail.push(before);
-    if offsets.shutdown.is_some() {
-        tail.begin_shutdown();
-        tail.push(during);
-    }
-    Ok(tail)
+    let end = LogEnd::read(&File::open(log)?, offsets)?;
+    let mut exit = Exit::new(MAIN_PROCESS, status, cause, &end.tail());
+    exit.may_hide_panic |= end.is_cut;
+    Journal::new(Some(folder)).add(exit)
 }
 
 #[cfg(test)]
@@ -83,5 +50,9 @@ mod tests {
         };
         assert_eq!(exit("bye\n").lines, ["panic: survived", "bye"]);
         assert!(!exit("bye\n").is_crash() && exit("panic: closed channel\n").is_crash());
+        let panic_and =
+            |lines: usize| format!("panic: closed channel\n{}", format!("{:1023}\n", "peer").repeat(lines));
+        assert!(exit(&panic_and(1 << 10)).is_crash());
+        assert!(exit(&panic_and(17 << 10)).may_be_crash(), "too much follows it");
     }
 }

@@ -11,7 +11,9 @@ use std::{
     time::Duration,
 };
 
-use netsplit_node_shim::{control, exits::Cause, kernel::is_stopped, launch, processes, upgrade};
+use netsplit_node_shim::{
+    control, exits::Cause, kernel::is_stopped, launch, log_file::LogOffsets, processes, upgrade,
+};
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -19,8 +21,7 @@ use nix::{
 use tokio::{sync::watch, time::timeout};
 
 use super::{
-    LAUNCH_COMMAND,
-    exits::{self, LogOffsets},
+    LAUNCH_COMMAND, exits,
     files::is_script,
     spawn::{Group, confine},
     wire::{Failure, NodeSpec, Startup},

@@ -143,8 +143,8 @@ impl State {
             self.process_exits().iter().find(|event| event.exit.may_have_crashed && counts(&event.node))?;
         let text = format!(
             "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
-             Its standard error is redirected or relayed, so lines may be changed or lost: let the node write it \
-             directly, or raise the Chain's `gracePeriod` if a relay is slow",
+             Lines may have been changed, lost or repeated, or there were too many to search: let the node write its \
+             standard error directly, or raise the Chain's `gracePeriod` if a relay is slow",
             event.node,
             event.exit.name(),
             event.exit.status

@@ -1,0 +1,62 @@
+//! Reads the end of a log file that a process writes to directly, to find its last lines and the panic of its shutdown.
+
+use std::{
+    fs::File,
+    io::{self, Read as _, Seek as _, SeekFrom},
+};
+
+use crate::output::Tail;
+
+/// How much is read of what the process wrote before its shutdown.
+const EARLIER_BYTES: u64 = 256 << 10;
+/// How much is read of what it wrote during its shutdown. There is little time left at the end of a grace period.
+const SHUTDOWN_BYTES: u64 = 16 << 20;
+
+/// The size of a log at two moments.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogOffsets {
+    /// When the process was started.
+    pub start: u64,
+    /// `None` unless the process was asked to shut down.
+    pub shutdown: Option<u64>,
+}
+
+#[derive(Debug)]
+pub struct LogEnd {
+    /// From before the shutdown, or the end of the log if there was none.
+    pub(crate) earlier: Vec<u8>,
+    pub(crate) in_shutdown: Vec<u8>,
+    /// The shutdown wrote more than is read, so its beginning is missing.
+    pub is_cut: bool,
+}
+
+impl LogEnd {
+    pub fn read(file: &File, offsets: LogOffsets) -> io::Result<Self> {
+        let size = file.metadata()?.len();
+        // An offset beyond the end shows that the log was emptied or rotated since.
+        let current = |offset: u64| if offset > size { 0 } else { offset };
+        let shutdown = offsets.shutdown.map_or(size, current);
+        let earlier_from = current(offsets.start).max(shutdown.saturating_sub(EARLIER_BYTES));
+        let shutdown_from = shutdown.max(size.saturating_sub(SHUTDOWN_BYTES));
+        Ok(Self {
+            earlier: read_between(file, earlier_from, shutdown)?,
+            in_shutdown: read_between(file, shutdown_from, size)?,
+            is_cut: shutdown_from > shutdown,
+        })
+    }
+
+    pub fn tail(&self) -> Tail {
+        let mut tail = Tail::default();
+        tail.push(&self.earlier);
+        tail.begin_shutdown();
+        tail.push(&self.in_shutdown);
+        tail
+    }
+}
+
+fn read_between(mut file: &File, from: u64, to: u64) -> io::Result<Vec<u8>> {
+    file.seek(SeekFrom::Start(from))?;
+    let mut bytes = Vec::new();
+    file.take(to.saturating_sub(from)).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
