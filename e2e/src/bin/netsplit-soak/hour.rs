@@ -1,14 +1,14 @@
 //! An hour of load, kills and cuts on one testnet, with checks during and after it.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     path::Path,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use netsplit_e2e::{Kind, Lab, Status, kill};
+use netsplit_e2e::{Lab, Status, kill};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -16,6 +16,7 @@ use crate::{
     disturb::{Chooser, Disturbance},
     follow::Followers,
     judge::{Scope, judge},
+    leftovers::{networks, nothing_left},
     meter::Meter,
     progress::{Progress, clock},
     report::{Check, Hour, Recoveries},
@@ -453,49 +454,4 @@ fn now(meter: &Meter) -> (f64, f64, f64) {
     let nodes = readings.processes.iter().filter(|(name, _)| readings.disks.contains_key(*name));
     let memory = nodes.filter_map(|(_, usages)| Some(usages.last()?.memory)).fold(0.0, f64::max);
     (memory, store, wal)
-}
-
-/// The network namespaces of a lab's processes, this program's own excepted.
-fn networks(lab: &Lab) -> BTreeSet<String> {
-    let network = |pid: &str| {
-        fs::read_link(format!("/proc/{pid}/ns/net")).ok().map(|link| link.to_string_lossy().into_owned())
-    };
-    let own = network("self");
-    let theirs = lab.processes().into_iter().filter(|process| process.kind != Kind::Supervisor);
-    theirs
-        .filter_map(|process| network(&process.pid.to_string()))
-        .filter(|found| Some(found) != own.as_ref())
-        .collect()
-}
-
-/// No process, namespace or file is left of the testnet.
-fn nothing_left(lab: &Lab, down: Result<String>, networks: &BTreeSet<String>) -> Check {
-    let name = "`down` leaves no process, namespace or file";
-    let mut left = Vec::new();
-    left.extend(down.err().map(|error| format!("{error:#}")));
-    let processes = lab.processes();
-    left.extend(processes.iter().map(|process| format!("process {}: {}", process.pid, process.command)));
-    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let held =
-            fs::read_link(process.path().join("ns/net")).map(|link| link.to_string_lossy().into_owned());
-        if held.is_ok_and(|held| networks.contains(&held)) {
-            left.push(format!(
-                "a network namespace, held by process {}",
-                process.file_name().to_string_lossy()
-            ));
-        }
-    }
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    left.extend(
-        networks
-            .iter()
-            .filter(|network| mounts.contains(*network))
-            .map(|network| format!("a mount of {network}")),
-    );
-    for file in fs::read_dir(lab.state()).into_iter().flatten().flatten() {
-        left.push(format!("the file {}", file.path().display()));
-    }
-    let detail =
-        if left.is_empty() { format!("{} namespaces are gone", networks.len()) } else { left.join("; ") };
-    Check { name, held: left.is_empty() && !networks.is_empty(), detail }
 }

@@ -10,6 +10,7 @@ mod disturb;
 mod follow;
 mod hour;
 mod judge;
+mod leftovers;
 mod meter;
 mod progress;
 mod report;
