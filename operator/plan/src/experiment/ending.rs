@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::evidence::{Evidence, Need};
+use super::exits::ExitEvent;
 use super::limits::{CLOSING_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
 use super::nodes::{Exit, NodeState};
@@ -138,9 +139,11 @@ impl State {
 
     /// A shutdown that would have failed the run if a panic message had been found in its output.
     fn possible_crash(&self) -> Option<Problem> {
-        let counts = |name: &str| self.nodes_that_must_not_exit().any(|node| node.name == name);
-        let event =
-            self.process_exits().iter().find(|event| event.exit.may_have_crashed && counts(&event.node))?;
+        let counts = |event: &&ExitEvent| {
+            event.at_ms > self.nodes.exits_forgotten_at_ms
+                && self.nodes_that_must_not_exit().any(|node| node.name == event.node)
+        };
+        let event = self.process_exits().iter().filter(|event| event.exit.may_have_crashed).find(counts)?;
         let text = format!(
             "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
              Lines may have been changed, lost or repeated, or there were too many to search: let the node write its \

@@ -19,6 +19,9 @@ pub(crate) struct Nodes {
     /// The highest final height on any node, and when a node first had it.
     pub height: u64,
     pub advanced_at_ms: Option<u64>,
+    /// The exits until this time are shown, but do not count.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub exits_forgotten_at_ms: u64,
     /// How soon that can have been, if the time of that block is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advanced_earliest_ms: Option<u64>,
@@ -259,7 +262,8 @@ impl Nodes {
     }
 
     /// What nodes did before the baseline does not count: their pods may still have been replaced.
-    pub fn forget_exits(&mut self) {
+    pub fn forget_exits(&mut self, now_ms: u64) {
+        self.exits_forgotten_at_ms = now_ms;
         self.list.iter_mut().for_each(|node| node.exit = None);
     }
 }

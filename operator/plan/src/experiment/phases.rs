@@ -59,7 +59,7 @@ impl State {
         } else {
             self.zero_ms = Some(now_ms);
             self.baseline_heights = self.nodes.list.iter().map(|node| node.height).collect();
-            self.nodes.forget_exits();
+            self.nodes.forget_exits(now_ms);
             self.closing.need(self.nodes.height + 1);
             self.enter(log, Phase::Baseline, "all nodes up; waiting for finalized blocks");
         }

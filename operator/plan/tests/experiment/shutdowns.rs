@@ -95,6 +95,14 @@ fn a_failing_code_is_invalid_if_the_end_of_the_output_is_lost() {
 }
 
 #[test]
+fn a_possible_crash_does_not_count_before_the_baseline() {
+    let unclear = ProcessExit { may_have_crashed: true, ..exit("app", ExitCause::Shutdown, false) };
+    let following = Box::new(|node, now| node != 0 || now >= 2_000);
+    let Run { verdict, state, .. } = run(World { following, ..reporting(1_000, unclear) }, RESTART);
+    assert_eq!((verdict.phase, state.process_exits().len()), (Phase::Passed, 1), "{verdict:?}");
+}
+
+#[test]
 fn a_crash_does_not_count_before_the_run_with_allowed_exits_or_on_a_byzantine_node() {
     let crash = |from_ms| reporting(from_ms, exit("node", ExitCause::Shutdown, true));
     let earlier = run(crash(0), RESTART);
