@@ -29,6 +29,10 @@ struct Laggard {
     /// For how long it is proven not to have exceeded that height. An audit waits for the slowest node, so an answer
     /// may be as old as the end of the audit before.
     still_ms: u64,
+    /// A node that was allowed to exit, and was down in that time. It may have been the only way to this one, or the only
+    /// one with the newest blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    down_node: Option<NodeIndex>,
 }
 
 /// The nodes that have stopped following the chain.
@@ -43,10 +47,6 @@ pub(crate) struct Stopped {
 impl Laggards {
     /// The nodes that are behind after this step, which `watched_ms` have preceded.
     pub fn next(&self, record: &Record<'_>, observed: &Observed, watched_ms: u64) -> Self {
-        // A node that was allowed to exit may have been the only way to another one.
-        if record.honest().any(|(_, node)| node.is_known_down()) {
-            return Self::default();
-        }
         // If every node is lower, there is no chain left to follow, which fails the run by itself.
         if record.closing.lost_blocks(record).is_some() {
             return Self::default();
@@ -55,9 +55,10 @@ impl Laggards {
         let is_eclipsed = |name: &str| {
             has_attackers && observed.nodes.iter().any(|seen| seen.name == name && !seen.has_honest_peer)
         };
+        let down_node = record.honest().find(|(_, node)| node.is_known_down()).map(|(index, _)| index);
         let behind = record.honest().filter_map(|(index, node)| {
             let height = record.closing.audited_height(index)?;
-            if height >= record.closing.final_height || is_eclipsed(&node.name) {
+            if height >= record.closing.final_height || node.is_known_down() || is_eclipsed(&node.name) {
                 return None;
             }
             let laggard = match self.0.get(&index) {
@@ -69,9 +70,9 @@ impl Laggards {
                         Laggard { known_ms, ..*before }
                     }
                 }
-                _ => Laggard { height, known_ms: 0, audited_ms: 0, still_ms: 0 },
+                _ => Laggard { height, known_ms: 0, audited_ms: 0, still_ms: 0, down_node: None },
             };
-            Some((index, laggard))
+            Some((index, Laggard { down_node: laggard.down_node.or(down_node), ..laggard }))
         });
         Self(behind.collect())
     }
@@ -81,8 +82,16 @@ impl Laggards {
         self.0.values().any(|laggard| laggard.still_ms <= patience_ms(record, limit_ms))
     }
 
-    /// The nodes that have stopped, for an expectation with this limit.
+    /// The nodes that have stopped by their own fault, for an expectation with this limit.
     pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
+        self.standing_still(record, limit_ms).filter(|_| self.down_node().is_none())
+    }
+
+    fn down_node(&self) -> Option<NodeIndex> {
+        self.0.values().find_map(|laggard| laggard.down_node)
+    }
+
+    fn standing_still(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
         let stopped =
             || self.0.iter().filter(|(_, laggard)| laggard.still_ms > patience_ms(record, limit_ms));
         let still_ms = stopped().map(|(_, laggard)| laggard.still_ms).min()?;
@@ -111,7 +120,10 @@ impl Laggards {
                 record.closing.final_height
             )
         };
-        let text = self.stopped(record, 0).map_or_else(behind, |stopped| stopped.text);
+        let mut text = self.standing_still(record, 0).map_or_else(behind, |stopped| stopped.text);
+        if let Some(down) = self.down_node().map(|node| record.nodes.name(node)) {
+            text = format!("{text}; {down} was down, which may be the cause");
+        }
         Some(Problem::new(Reason::BlocksNotCompared, text))
     }
 }

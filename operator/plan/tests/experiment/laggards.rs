@@ -1,6 +1,7 @@
 //! A node that falls behind after the last heal.
 
 use netsplit_plan::experiment::{ConductObserved, HostPressure, Observed, Phase, Reason, Verdict};
+use netsplit_spec::ValidExperiment;
 
 use crate::world::{World, experiment};
 
@@ -17,7 +18,8 @@ fn verdict(world: World, expect: &str, highest: fn(u64) -> u64) -> Verdict {
     };
     let fields =
         format!("settle: 10s\n  faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{expect}}}]");
-    World { edit: Box::new(edit), ..world }.run(&experiment(&fields), &|_| false).verdict
+    let valid = ValidExperiment { allow_exits: world.allows_exits, ..experiment(&fields) };
+    World { edit: Box::new(edit), ..world }.run(&valid, &|_| false).verdict
 }
 
 #[test]
@@ -84,4 +86,18 @@ fn an_excused_delay_does_not_hide_a_node_that_stops_later() {
         assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![reason]));
         assert!(verdict.reasons[0].contains("full-0 at 32 stopped following"), "{:?}", verdict.reasons);
     }
+}
+
+#[test]
+fn an_allowed_exit_of_one_node_does_not_let_another_one_stop() {
+    // full-1 exits after every node has recovered.
+    let world = || World {
+        up: Box::new(|node, now| node != 5 || now < 14_000),
+        allows_exits: true,
+        ..World::default()
+    };
+    assert_eq!(verdict(world(), RECOVER, |_| u64::MAX).phase, Phase::Passed);
+    let verdict = verdict(world(), RECOVER, |_| 34);
+    assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Invalid, &Reason::BlocksNotCompared));
+    assert!(verdict.reasons[0].ends_with("full-1 was down, which may be the cause"), "{:?}", verdict.reasons);
 }
