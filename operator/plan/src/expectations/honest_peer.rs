@@ -7,8 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
-    Observed, Reason, evidence::Need, is_default, limits::GAP_MS, log::seconds, nodes::NodeState,
-    record::Record, span::Span,
+    Observed, Reason,
+    evidence::Need,
+    is_default,
+    limits::{GAP_MS, STEP_GAP_MS, UNWATCHED_MS},
+    log::seconds,
+    nodes::NodeState,
+    record::Record,
+    span::Span,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,9 +53,10 @@ impl HonestPeer {
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
         let Record { now_ms, nodes, .. } = *record;
-        let was_away = record.gaps.of_run(Span::new(now_ms, now_ms)).is_some();
+        let was_away =
+            record.gaps.of_run(Span::new(now_ms, now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
         for (node, since_ms) in &mut self.nodes {
-            // Peers are sampled, so the node may have had none for the whole time without an operator.
+            // Peers are sampled, so the node may have had none for the whole time in which netsplit was away or held up.
             if was_away && !record.is_held(*node) {
                 let from_ms = *since_ms.get_or_insert(record.last_step_ms);
                 let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
@@ -109,10 +116,12 @@ impl HonestPeer {
         Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(lacked_ms)))
     }
 
-    /// Invalid if a node's limit has expired and its stream is disconnected.
+    /// Invalid if a node's limit has expired and its stream is disconnected, or if netsplit is still held up long after that.
     fn not_watched(&self, record: &Record<'_>) -> Option<Ruling> {
         let (node, window) = self.lacking(record.now_ms).find(|(node, window)| {
-            is_disconnected(&record.nodes.list[*node])
+            let is_given_up = record.step().lasts_ms() > STEP_GAP_MS
+                && window.lasts_ms() > 2 * self.within_ms + UNWATCHED_MS;
+            (is_given_up || is_disconnected(&record.nodes.list[*node]))
                 && self.pauses.counted_ms(*node, *window) > self.within_ms
         })?;
         Some(Ruling::lacks(record.not_watched(&[&record.nodes.list[node]], window)))
@@ -131,7 +140,8 @@ impl HonestPeer {
             Ruling::invalid(Reason::RunNotWatched, detail)
         } else {
             let detail = format!(
-                "no honest peer was seen for {longest}, but the node's block stream was disconnected for a part of that time"
+                "no honest peer was seen for {longest}, but netsplit was held up or the node's block stream was \
+                 disconnected for a part of that time"
             );
             Ruling::invalid(Reason::NodeNotWatched, detail)
         }

@@ -377,3 +377,22 @@ fn durability_needs_transactions_and_their_blocks() {
         "took over",
     );
 }
+
+#[test]
+fn a_metric_does_not_pass_over_a_time_in_which_netsplit_was_held_up() {
+    let held_up = |until_ms: u64| {
+        let mut world = World {
+            asleep: Box::new(move |now| (6_000..until_ms).contains(&now)),
+            edit: Box::new(|now, observed| {
+                observed.checks.insert(0, samples(|_| Some(vec![0.0]))(now));
+            }),
+            ..World::default()
+        };
+        world.run(
+            &experiment("settle: 15s\n  expect: [metric: {series: errors, atMost: 0, when: always}]"),
+            &|_| false,
+        )
+    };
+    passes(&held_up(9_000), "0 on 6 nodes");
+    is_invalid(&held_up(13_000), Reason::NodeNotWatched, "was not sampled for 7.10s");
+}

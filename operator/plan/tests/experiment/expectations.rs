@@ -74,6 +74,11 @@ fn honest_peer_is_not_judged_without_a_view_of_the_node() {
     assert!(said_with(away(8_000), &expecting(HONEST_PEER), 6_000).starts_with("Passed"));
     let gap = "Invalid RunNotWatched: no operator watched the run for 2.10s from 6.00s on";
     assert_eq!(said_with(away(8_100), &expecting(HONEST_PEER), 6_000), gap);
+    assert!(said(away(8_000), HONEST_PEER).starts_with("Passed"));
+    assert!(
+        said(away(8_100), HONEST_PEER).starts_with("Invalid NodeNotWatched"),
+        "netsplit was only held up"
+    );
     let late = World { asleep: Box::new(|now| (6_100..7_500).contains(&now)), ..eclipsed(5_500, 8_000) };
     let unjudged = "Invalid RunNotWatched: no honest peer was seen for 2.40s after a change of operator";
     assert_eq!(said_with(late, &expecting(HONEST_PEER), 6_000), unjudged);

@@ -51,6 +51,19 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
     }
 }
 
+impl Sampled {
+    /// The problem if it has given no sample for too long between these times.
+    fn hole(&self, record: &Record<'_>, from_ms: u64, to_ms: u64) -> Option<Problem> {
+        let last_ms = self.good_ms.max(self.held_ms).max(self.excused_ms);
+        let unsampled_ms = to_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
+        (unsampled_ms > UNSAMPLED_MS).then(|| {
+            let text =
+                format!("{} was not sampled for {}", record.nodes.name(self.node), seconds(unsampled_ms));
+            self.trouble.clone().unwrap_or(Problem::new(Reason::NodeNotWatched, text))
+        })
+    }
+}
+
 impl Metric {
     pub fn new(wanted: &ValidMetric) -> Self {
         let sampled = |node: &NodeIndex| Sampled {
@@ -91,17 +104,9 @@ impl Metric {
             if step.due_ms.is_some() && sampled.good_ms >= step.due_ms {
                 continue;
             }
-            let last_ms = sampled.good_ms.max(sampled.held_ms).max(sampled.excused_ms);
-            let unsampled_ms = record.now_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
-            if unsampled_ms <= UNSAMPLED_MS {
-                is_whole = false;
-            } else if self.lack.is_none() {
-                let text = format!(
-                    "{} was not sampled for {}",
-                    record.nodes.name(sampled.node),
-                    seconds(unsampled_ms)
-                );
-                self.lack = sampled.trouble.clone().or(Some(Problem::new(Reason::NodeNotWatched, text)));
+            match sampled.hole(record, from_ms, record.now_ms) {
+                None => is_whole = false,
+                hole => self.lack = self.lack.take().or(hole),
             }
         }
         is_whole.then(|| self.lack.clone().map_or_else(|| self.met(), Finding::Lacks))
@@ -114,6 +119,10 @@ impl Metric {
         let values = sample.values.as_deref().unwrap_or_default();
         let outside = values.iter().find(|one| self.is_outside(one.value));
         let sampled = self.nodes.iter_mut().find(|sampled| sampled.node == sample.node)?;
+        // If netsplit was held up, no step has seen the hole that this sample ends.
+        if self.when == When::Always && self.lack.is_none() {
+            self.lack = sampled.hole(record, record.running_ms, sample.at_ms);
+        }
         // A node that has just been started or resumed may serve metrics before they are complete or normal.
         let is_starting = sampled.held_ms.is_some_and(|held_ms| sample.at_ms <= held_ms + UNSAMPLED_MS);
         if let Some(SeriesValue { series, value }) = outside {
