@@ -32,7 +32,8 @@ pub(super) fn faults(left: &[Adopted], lease: Duration, now_ms: u64) -> Vec<Faul
     // were now.
     let first_ms = left.iter().filter_map(|one| one.applied_at_ms).min().unwrap_or(now_ms);
     let first = Instant::now();
-    let in_force = left.iter().filter(|one| !one.is_over);
+    // A heal that was only requested may not have reached the agents.
+    let in_force = left.iter().filter(|one| one.healed_at_ms.is_none());
     let ends = ends(&in_force.map(|one| one.in_force(first, first_ms)).collect::<Vec<_>>());
     let fault = |one: &Adopted| {
         let fault = one.in_force(first, now_ms);
@@ -74,7 +75,7 @@ impl Adopted {
                     .to_owned(),
             );
         } else if self.is_over {
-            fault.healed_at_ms = Some(self.healed_at_ms.unwrap_or(now_ms));
+            fault.healed_at_ms = Some(self.healed_at_ms.unwrap_or(ended_ms));
         } else if now_ms.min(until_ms) >= surely_leased_ms {
             // To apply it again would hide the gap.
             fault.healed_at_ms = Some(ended_ms);
@@ -157,6 +158,12 @@ mod tests {
         let over = Adopted { is_over: true, healed_at_ms: Some(1_099_000), ..left(1_100_000) };
         let fault = adopt(over, 1_162_000);
         assert_eq!((fault.state(), fault.healed_at_ms), ("open", Some(1_099_000)));
+    }
+
+    #[test]
+    fn a_fault_whose_heal_was_only_requested_has_ended_by_itself_at_the_latest() {
+        let healed_at_ms = |now_ms| adopt(Adopted { is_over: true, ..left(1_600_000) }, now_ms).healed_at_ms;
+        assert_eq!([1_600_400, 1_608_000].map(healed_at_ms), [Some(1_600_400), Some(1_601_000)]);
     }
 
     /// Measurements after a heal show only that the fault is gone.
