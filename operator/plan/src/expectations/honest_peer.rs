@@ -1,6 +1,6 @@
 //! `honestPeer`: no node is without an honest outbound peer for longer than `within`.
 
-use std::{cmp::Reverse, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,12 @@ pub(super) struct HonestPeer {
     unseen: Pauses,
     /// `None` until the nodes are watched.
     longest_ms: Option<u64>,
+    /// By node, how late netsplit may have noticed the loss of its last peer, because it was held up.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    lags_ms: BTreeMap<NodeIndex, u64>,
+    /// The longest time without one, if each such lag is added to it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    longest_with_lag_ms: u64,
 }
 
 pub(super) fn text(within: Duration) -> String {
@@ -48,6 +54,8 @@ impl HonestPeer {
             pauses: Pauses::default(),
             unseen: Pauses::default(),
             longest_ms: None,
+            lags_ms: BTreeMap::new(),
+            longest_with_lag_ms: 0,
         }
     }
 
@@ -71,7 +79,12 @@ impl HonestPeer {
                 *since_ms = None;
                 self.pauses.forget(*node);
                 self.unseen.forget(*node);
+                self.lags_ms.remove(node);
             } else if !record.is_held(*node) {
+                let lag_ms = nodes.read_lags.longest_ms();
+                if since_ms.is_none() && lag_ms > 0 {
+                    self.lags_ms.insert(*node, lag_ms);
+                }
                 since_ms.get_or_insert(now_ms);
                 if is_disconnected(&nodes.list[*node]) {
                     self.unseen.add(*node, record.step());
@@ -81,6 +94,9 @@ impl HonestPeer {
             }
             let lacked_ms = self.pauses.counted_ms(*node, Span::new(since_ms.unwrap_or(now_ms), now_ms));
             self.longest_ms = self.longest_ms.max(Some(lacked_ms));
+            if let Some(lag_ms) = self.lags_ms.get(node) {
+                self.longest_with_lag_ms = self.longest_with_lag_ms.max(lacked_ms + lag_ms);
+            }
         }
     }
 
@@ -132,6 +148,12 @@ impl HonestPeer {
         let longest = seconds(longest_ms);
         if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
             Ruling::lacks(gap)
+        } else if longest_ms <= self.within_ms && self.longest_with_lag_ms > self.within_ms {
+            let detail = format!(
+                "host overloaded: netsplit was held up when a node lost its honest peers, so it may have had none for {}",
+                seconds(self.longest_with_lag_ms)
+            );
+            Ruling::invalid(Reason::HostOverloaded, detail)
         } else if longest_ms <= self.within_ms {
             let detail = format!("the longest time without one was {longest}");
             Ruling::passed_with(record, &[Need::Streams], detail, Some(longest_ms))

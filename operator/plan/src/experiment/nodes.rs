@@ -31,7 +31,7 @@ pub(crate) struct Nodes {
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub exits: ExitLog,
     #[serde(default, skip_serializing_if = "super::is_default")]
-    read_lags: ReadLags,
+    pub read_lags: ReadLags,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -42,6 +42,11 @@ impl ReadLags {
         lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
     }
 
+    /// The lag of what was sampled in this step, such as a node's peers.
+    pub fn longest_ms(&self) -> u64 {
+        self.0.iter().map(|lag| lag.lasted_ms).max().unwrap_or(0)
+    }
+
     /// To be called after the blocks of a step, which may have been read long before that step.
     pub fn prune(&mut self, now_ms: u64) {
         self.0.retain(|lag| lag.affects(now_ms));

@@ -85,6 +85,19 @@ fn honest_peer_is_not_judged_without_a_view_of_the_node() {
 }
 
 #[test]
+fn honest_peer_does_not_pass_by_less_than_the_lag_with_which_the_loss_was_noticed() {
+    let lagging = |at_ms: u64| {
+        let host = move |now| HostPressure {
+            lag_max_ms: if now == at_ms { 900.0 } else { 1.0 },
+            ..HostPressure::default()
+        };
+        said(World { host: Box::new(host), ..eclipsed(6_000, 7_500) }, HONEST_PEER)
+    };
+    assert!(lagging(6_000).starts_with("Invalid HostOverloaded"), "{}", lagging(6_000));
+    assert!(lagging(7_000).starts_with("Passed"), "{}", lagging(7_000));
+}
+
+#[test]
 fn a_takeover_hides_neither_end_of_a_time_without_an_honest_peer() {
     for (from_ms, to_ms) in [(6_200, 8_400), (5_200, 7_400)] {
         let world =
