@@ -1,65 +1,77 @@
-//! The processes whose standard error a start script has redirected. Rust and Go write a panic message there, and it may
-//! be filtered, overwritten or discarded before the launcher sees it. So the absence of that message proves nothing for
-//! such a process if it has the exit code of a panic.
+//! Where the standard error of a member's processes leads if a start script has redirected it. Rust and Go write a panic
+//! message there, and it may be filtered, overwritten or discarded before the launcher sees it. The absence of that message
+//! then proves nothing.
 
 use std::{
-    fs::File,
     os::fd::{AsRawFd as _, BorrowedFd},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use nix::unistd::Pid;
 
 use crate::{
     exits::Exit,
-    log_file::{LogEnd, LogOffsets},
+    kernel,
+    log_file::LogEnd,
     member::say,
     output::printable,
-    relays::{Channel, Readers},
+    relays::{self, Channel, Readers},
+    watched_log::WatchedLog,
 };
 
 /// Enough for the text of a panic and the top of its stack trace.
 const COPIED_LINES: usize = 40;
+/// The relays that are known to pass every line on unchanged.
+const FAITHFUL_RELAYS: [&str; 2] = ["cat", "tee"];
 
 struct Redirection {
     pid: Pid,
     is_relayed: bool,
-    /// The files to which it leads, directly or through relays.
-    logs: Vec<LogFile>,
+    /// All that the process writes arrives unchanged in a file or at the launcher.
+    is_faithful: bool,
 }
 
-/// Those of the processes that are being stopped.
 #[derive(Default)]
 pub(crate) struct ErrorOutputs {
     redirections: Vec<Redirection>,
+    /// The files to which they lead, directly or through relays.
+    logs: Vec<WatchedLog>,
     has_unfinished_relay: bool,
 }
 
-impl Redirection {
-    fn of(pid: Pid, captured: Option<Channel>, readers: &Readers) -> Option<Self> {
-        let own = PathBuf::from(format!("/proc/{pid}/fd/2"));
-        let channel = Channel::of(&own);
-        if channel == captured {
-            return None;
-        }
-        let pipe = channel.filter(|channel| !channel.is_file);
-        let relayed_to = pipe.map(|pipe| readers.destinations(pipe)).unwrap_or_default();
-        let mut logs: Vec<LogFile> = Vec::new();
-        for log in relayed_to.iter().chain([&own]).filter_map(|descriptor| LogFile::open(descriptor)) {
-            if logs.iter().all(|known| known.channel != log.channel) {
-                logs.push(log);
+impl ErrorOutputs {
+    /// To be called before the processes can exit. `captured` is the pipe from which the launcher reads their output.
+    pub fn follow(&mut self, pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) {
+        let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
+        for &pid in pids {
+            let own = PathBuf::from(format!("/proc/{pid}/fd/2"));
+            let channel = Channel::of(&own);
+            // A process that has just exited has no descriptors.
+            if channel == captured || !own.exists() || self.redirection(pid).is_some() {
+                continue;
+            }
+            let pipe = channel.filter(|channel| !channel.is_file);
+            let relays = pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default();
+            let ends = relays.iter().flat_map(|relay| relays::writable(*relay)).chain([own]);
+            let logs: Vec<WatchedLog> = ends.filter_map(|descriptor| WatchedLog::open(&descriptor)).collect();
+            let is_captured = |relay: &Pid| Channel::of(format!("/proc/{relay}/fd/1")) == captured;
+            let arrives = !logs.is_empty() || relays.iter().any(is_captured);
+            let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
+            self.redirections.push(Redirection { pid, is_relayed: !relays.is_empty(), is_faithful });
+            for log in logs {
+                if self.logs.iter().all(|known| known.channel != log.channel) {
+                    self.logs.push(log);
+                }
             }
         }
-        Some(Self { pid, is_relayed: !relayed_to.is_empty(), logs })
     }
-}
 
-impl ErrorOutputs {
-    /// To be called before the processes get SIGTERM. `captured` is the pipe from which the launcher reads their output.
-    pub fn of(pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) -> Self {
-        let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
-        let redirections = pids.iter().filter_map(|pid| Redirection::of(*pid, captured, readers)).collect();
-        Self { redirections, has_unfinished_relay: false }
+    fn redirection(&self, pid: Pid) -> Option<&Redirection> {
+        self.redirections.iter().find(|known| known.pid == pid)
+    }
+
+    pub fn is_relayed(&self, pid: Pid) -> bool {
+        self.redirection(pid).is_some_and(|redirection| redirection.is_relayed)
     }
 
     /// The launcher is about to kill relays that have more to pass on.
@@ -69,60 +81,52 @@ impl ErrorOutputs {
 
     /// Corrects the exit of a process by what the launcher's own view of its output lacks.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
-        if !exit.has_failed() {
+        if !exit.has_failed() || self.redirections.is_empty() {
             return;
         }
-        if exit.panic.take_if(|message| self.is_replayed(message)).is_some() {
-            exit.may_hide_panic = true;
+        let ends = self.read_logs();
+        let is_whole = ends.as_ref().is_some_and(|ends| ends.iter().all(|end| !end.is_cut));
+        let ends = ends.unwrap_or_default();
+        let is_replayed = exit.panic.take_if(|message| is_whole && is_replayed(&ends, message)).is_some();
+        if exit.is_crash() {
+            return;
         }
-        if !exit.is_crash()
-            && let Some(redirection) = self.redirections.iter().find(|known| known.pid == pid)
-        {
-            self.search(redirection, exit);
-        }
-    }
-
-    /// A script may print the end of a log when its node has exited, and so repeat a panic from before the shutdown.
-    fn is_replayed(&self, message: &str) -> bool {
-        let logs = self.redirections.iter().flat_map(|redirection| &redirection.logs);
-        let ends: Vec<LogEnd> = logs.filter_map(LogFile::read).collect();
-        ends.iter().any(|end| lines_from(&end.earlier, message).next().is_some())
-            && ends.iter().all(|end| !end.is_cut && end.tail().summary().panic.is_none())
-    }
-
-    fn search(&self, redirection: &Redirection, exit: &mut Exit) {
-        let ends: Vec<LogEnd> = redirection.logs.iter().filter_map(LogFile::read).collect();
         let panic = ends.iter().find_map(copy_panic);
-        let has_lost_lines = ends.len() < redirection.logs.len()
-            || ends.iter().any(|end| end.is_cut)
-            || (redirection.is_relayed && self.has_unfinished_relay);
-        exit.may_hide_panic |= exit.has_panic_code() || panic.is_some() || has_lost_lines;
-        // Other processes may write into the same file, so only the exit code shows whose panic it is.
+        exit.may_hide_panic |= is_replayed || panic.is_some() || !is_whole || self.may_lose_panic(pid, exit);
+        // Other processes may write into the same files, so only the exit code shows whose panic it is.
         if exit.has_panic_code() {
             exit.panic = panic;
         }
     }
-}
 
-struct LogFile {
-    channel: Channel,
-    file: File,
-    offsets: LogOffsets,
-}
-
-impl LogFile {
-    /// `descriptor` is a path below `/proc`. `None` unless it is a regular file that can be read.
-    fn open(descriptor: &Path) -> Option<Self> {
-        let channel = Channel::of(descriptor).filter(|channel| channel.is_file)?;
-        let file = File::open(descriptor).ok()?;
-        let offsets = LogOffsets { start: 0, shutdown: Some(file.metadata().ok()?.len()) };
-        Some(Self { channel, file, offsets })
+    fn may_lose_panic(&self, pid: Pid, exit: &Exit) -> bool {
+        match self.redirection(pid) {
+            Some(Redirection { is_relayed: true, .. }) if self.has_unfinished_relay => true,
+            Some(Redirection { is_faithful: false, .. }) => exit.has_error_code(),
+            Some(_) => exit.has_panic_code(),
+            // A script that redirects may also start a step in the shutdown, redirect that, and pass its code on.
+            None => exit.child_of.is_none() && exit.has_panic_code(),
+        }
     }
 
-    fn read(&self) -> Option<LogEnd> {
-        let end = LogEnd::read(&self.file, self.offsets);
-        end.inspect_err(|error| say(&format!("cannot read a log file: {error}"))).ok()
+    /// `None` if one of them cannot be read.
+    fn read_logs(&self) -> Option<Vec<LogEnd>> {
+        let read = |log: &WatchedLog| {
+            log.read().inspect_err(|error| say(&format!("cannot read a log file: {error}"))).ok()
+        };
+        let ends: Option<Vec<Vec<LogEnd>>> = self.logs.iter().map(read).collect();
+        Some(ends?.into_iter().flatten().collect())
     }
+}
+
+fn is_faithful_relay(pid: Pid) -> bool {
+    kernel::name_of_running(pid).is_some_and(|name| FAITHFUL_RELAYS.contains(&name.as_str()))
+}
+
+/// A script may print the end of a log when its node has exited, and so repeat a panic from before the shutdown.
+fn is_replayed(ends: &[LogEnd], message: &str) -> bool {
+    ends.iter().any(|end| lines_from(&end.earlier, message).next().is_some())
+        && ends.iter().all(|end| end.tail().summary().panic.is_none())
 }
 
 /// Returns the panic message of the shutdown, and copies the panic into the node's log, from which reports and `compare`

@@ -22,6 +22,8 @@ const FILE: &str = "exits";
 const MAX_EXITS: usize = 32;
 /// The exit codes of a Go and of a Rust program that has panicked.
 const PANIC_CODES: [i32; 2] = [2, 101];
+/// The exit codes that stand for SIGINT and SIGTERM.
+const STOP_CODES: [i32; 2] = [130, 143];
 
 /// Why a process has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +95,11 @@ impl Exit {
 
     pub(crate) fn has_panic_code(&self) -> bool {
         is_panic_code(self.status)
+    }
+
+    /// Whether its code may be that of a panic hook, which can choose any.
+    pub(crate) fn has_error_code(&self) -> bool {
+        self.status.code().is_some_and(|code| code != 0 && !STOP_CODES.contains(&code))
     }
 
     pub(crate) fn has_failed(&self) -> bool {

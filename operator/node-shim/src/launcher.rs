@@ -30,7 +30,6 @@ use nix::{
 use crate::{
     Hold,
     control::KILL_REQUEST,
-    error_outputs::ErrorOutputs,
     exits::{Cause, Exit, Journal},
     is_crash,
     kernel::{self, ProcessTable},
@@ -61,6 +60,14 @@ struct Child {
     member: usize,
 }
 
+/// A process that was reaped.
+struct Ended {
+    pid: Pid,
+    /// The index of the member that it was, or that it descends from.
+    member: usize,
+    exit: Exit,
+}
+
 struct Launcher<'a> {
     /// In the order of their start. The last one is the node's own process.
     members: Vec<Member>,
@@ -76,9 +83,8 @@ struct Launcher<'a> {
     is_alone: bool,
     /// Of the member that is being stopped.
     readers: Readers,
-    error_outputs: ErrorOutputs,
     /// Exits whose last lines may still be in a relay.
-    postponed: Vec<(Pid, Exit)>,
+    postponed: Vec<Ended>,
     /// The states that were last written.
     reported: Vec<Process>,
     buffer: Vec<u8>,
@@ -105,7 +111,6 @@ pub(crate) fn run(
         is_overdue: false,
         is_alone: false,
         readers: Readers::default(),
-        error_outputs: ErrorOutputs::default(),
         postponed: Vec::new(),
         reported: Vec::new(),
         buffer: vec![0; BUFFER_BYTES],
@@ -172,11 +177,13 @@ impl Launcher<'_> {
 
     fn shut_down(&mut self, grace: Duration) -> Result<(), String> {
         self.enter(Phase::ShuttingDown);
-        // A sidecar's child may exit before its turn, for example because the node is gone.
+        // A sidecar or its child may exit before its turn, for example because the node is gone.
         if self.has_sidecars() {
             let table = ProcessTable::read();
             for index in 0..self.members.len() {
-                self.follow_children(index, &table.families(self.members[index].pid));
+                let family = table.families(self.members[index].pid);
+                self.follow_children(index, &family);
+                self.members[index].follow_error_outputs(&family, &Readers::among(&family));
             }
         }
         (0..self.members.len()).rev().try_for_each(|index| self.stop_member(index, grace))
@@ -188,7 +195,7 @@ impl Launcher<'_> {
         let mut others = left.clone();
         if self.phase != Phase::Killing {
             self.readers = Readers::among(&left);
-            self.error_outputs = ErrorOutputs::of(&left, self.members[index].output(), &self.readers);
+            self.members[index].follow_error_outputs(&left, &self.readers);
             others.retain(|pid| !self.readers.contains(*pid));
             send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
@@ -198,7 +205,7 @@ impl Launcher<'_> {
         while !left.is_empty() {
             self.is_overdue = Instant::now() >= deadline;
             if Instant::now() >= deadline + relays::OVERTIME {
-                self.give_up_relays();
+                self.give_up_relays(index);
             }
             let must_kill = self.is_overdue || self.phase == Phase::Killing;
             if must_kill {
@@ -213,7 +220,7 @@ impl Launcher<'_> {
             }
         }
         self.readers = Readers::default();
-        self.record_postponed()
+        self.record_postponed(index)
     }
 
     /// While relays have more to pass on, only `writers` are killed: the processes that were running, and are no relays.
@@ -226,19 +233,19 @@ impl Launcher<'_> {
     }
 
     /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
-    fn give_up_relays(&mut self) {
+    fn give_up_relays(&mut self, index: usize) {
         if !std::mem::take(&mut self.readers).is_empty() {
-            self.error_outputs.note_unfinished_relay();
+            self.members[index].error_outputs.note_unfinished_relay();
         }
     }
 
-    fn record_postponed(&mut self) -> Result<(), String> {
-        for (pid, exit) in std::mem::take(&mut self.postponed) {
-            let name = exit.child_of.as_ref().unwrap_or(&exit.process);
-            let Some(member) = self.members.iter_mut().find(|member| member.name == *name) else { continue };
-            member.relay_output(&mut self.buffer)?;
-            let complete = Exit::new(&exit.process, exit.status, exit.cause, &member.tail);
-            self.record(pid, Exit { child_of: exit.child_of, ..complete });
+    /// To be called when this member has stopped. The relays of those that stop later may still be at work.
+    fn record_postponed(&mut self, index: usize) -> Result<(), String> {
+        let stopped: Vec<Ended> = self.postponed.extract_if(.., |ended| ended.member >= index).collect();
+        for Ended { pid, member, exit } in stopped {
+            self.members[member].relay_output(&mut self.buffer)?;
+            let complete = Exit::new(&exit.process, exit.status, exit.cause, &self.members[member].tail);
+            self.record(Ended { pid, member, exit: Exit { child_of: exit.child_of, ..complete } });
         }
         Ok(())
     }
@@ -291,12 +298,13 @@ impl Launcher<'_> {
         }
         let mut ends_node = false;
         for &(pid, status) in &reaped.exits {
-            let Some(exit) = self.exit_of(pid, status) else { continue };
-            ends_node |= exit.cause == Cause::ByItself;
-            if self.readers.is_empty() && self.postponed.is_empty() {
-                self.record(pid, exit);
+            let Some(ended) = self.exit_of(pid, status) else { continue };
+            ends_node |= ended.exit.cause == Cause::ByItself;
+            let is_relayed = self.members[ended.member].error_outputs.is_relayed(pid);
+            if self.readers.is_empty() && self.postponed.is_empty() && !is_relayed {
+                self.record(ended);
             } else {
-                self.postponed.push((pid, exit));
+                self.postponed.push(ended);
             }
         }
         if ends_node {
@@ -322,19 +330,23 @@ impl Launcher<'_> {
     }
 
     /// Forgets a process that was reaped, and describes its exit. Returns `None` for an orphan that is not followed.
-    fn exit_of(&mut self, pid: Pid, status: ExitStatus) -> Option<Exit> {
+    fn exit_of(&mut self, pid: Pid, status: ExitStatus) -> Option<Ended> {
         if let Some(index) = self.members.iter().position(|member| member.pid == Some(pid)) {
             let cause = self.cause(index, status);
             let member = &mut self.members[index];
             member.pid = None;
             member.status = Some(status);
-            return Some(Exit::new(&member.name, status, cause, &member.tail));
+            return Some(Ended {
+                pid,
+                member: index,
+                exit: Exit::new(&member.name, status, cause, &member.tail),
+            });
         }
         let position = self.children.iter().position(|child| child.pid == pid)?;
         let child = self.children.swap_remove(position);
         let parent = &self.members[child.member];
         let exit = Exit::new(&child.name, status, self.cause(child.member, status), &parent.tail);
-        Some(Exit { child_of: Some(parent.name.clone()), ..exit })
+        Some(Ended { pid, member: child.member, exit: Exit { child_of: Some(parent.name.clone()), ..exit } })
     }
 
     fn cause(&self, member: usize, status: ExitStatus) -> Cause {
@@ -352,8 +364,8 @@ impl Launcher<'_> {
         }
     }
 
-    fn record(&mut self, pid: Pid, mut exit: Exit) {
-        self.error_outputs.complete(pid, &mut exit);
+    fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
+        self.members[member].error_outputs.complete(pid, &mut exit);
         let Exit { process, status, .. } = &exit;
         // The log of a node without sidecars ends with the node's own last words.
         match exit.cause {

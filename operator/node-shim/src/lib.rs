@@ -24,6 +24,7 @@ mod reaper;
 mod records;
 mod relays;
 pub mod upgrade;
+mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 

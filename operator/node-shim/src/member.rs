@@ -21,10 +21,13 @@ use nix::{
 };
 
 use crate::{
-    Hold, kernel,
+    Hold,
+    error_outputs::ErrorOutputs,
+    kernel,
     launch::not_started,
     output::Tail,
     processes::{Held, Process},
+    relays::Readers,
 };
 
 /// From the start of a sidecar until it listens.
@@ -40,6 +43,8 @@ pub(crate) struct Member {
     /// Receives standard output and error of the process and its children.
     output: PipeReader,
     pub tail: Tail,
+    /// Empty until the shutdown.
+    pub error_outputs: ErrorOutputs,
     /// When output was last received.
     pub wrote_at: Instant,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
@@ -75,6 +80,7 @@ impl Member {
             port,
             output,
             tail: Tail::default(),
+            error_outputs: ErrorOutputs::default(),
             wrote_at: Instant::now(),
             pid: None,
             last_pid: None,
@@ -89,6 +95,11 @@ impl Member {
 
     pub fn output(&self) -> BorrowedFd<'_> {
         self.output.as_fd()
+    }
+
+    /// `pids` are its processes, and `readers` the relays among them.
+    pub fn follow_error_outputs(&mut self, pids: &[Pid], readers: &Readers) {
+        self.error_outputs.follow(pids, self.output.as_fd(), readers);
     }
 
     /// Copies what the process has written to the node's log.

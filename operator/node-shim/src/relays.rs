@@ -82,6 +82,11 @@ fn descriptors(pid: Pid) -> impl Iterator<Item = (PathBuf, bool)> {
     entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.mode() & 0o200 != 0)))
 }
 
+/// The descriptors to which it can write. `tee` has several.
+pub(crate) fn writable(pid: Pid) -> impl Iterator<Item = PathBuf> {
+    descriptors(pid).filter_map(|(path, is_writable)| is_writable.then_some(path))
+}
+
 /// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
 /// its own helpers that way, and must not have to wait for them.
 fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
@@ -118,23 +123,20 @@ impl Readers {
         self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
     }
 
-    /// The descriptors to which the relays of this pipe write, followed through further relays. `tee` has several.
-    pub fn destinations(&self, pipe: Channel) -> Vec<PathBuf> {
+    /// The relay that reads this pipe, and the further ones that read what it writes.
+    pub fn downstream_of(&self, pipe: Channel) -> Vec<Pid> {
         let mut relays: Vec<Pid> = self.of(pipe).into_iter().collect();
-        let mut destinations = Vec::new();
         let mut followed = 0;
         while let Some(&relay) = relays.get(followed) {
             followed += 1;
-            for (path, _) in descriptors(relay).filter(|(_, is_writable)| *is_writable) {
-                let next =
-                    Channel::of(&path).filter(|channel| !channel.is_file).and_then(|pipe| self.of(pipe));
-                if let Some(next) = next.filter(|next| !relays.contains(next)) {
+            let pipes = writable(relay).filter_map(Channel::of).filter(|channel| !channel.is_file);
+            for next in pipes.filter_map(|pipe| self.of(pipe)) {
+                if !relays.contains(&next) {
                     relays.push(next);
                 }
-                destinations.push(path);
             }
         }
-        destinations
+        relays
     }
 
     /// Forgets those that have exited, and removes and returns those that are due for SIGTERM. `wrote_at` is the time

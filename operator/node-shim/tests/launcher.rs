@@ -245,7 +245,7 @@ fn a_panic_is_found_in_a_file_and_suspected_where_the_standard_error_is_lost() {
             Node::start(&launch(&format!("exec {redirection}; {program}"), &[]), &["node"]).stop();
         (exits[0].is_crash(), exits[0].may_be_crash())
     };
-    let outcomes = [("2>errors", 2), ("2>errors", 143), ("2>/dev/null", 2), ("2>/dev/null", 1)].map(stop);
+    let outcomes = [("2>errors", 2), ("2>errors", 143), ("2>/dev/null", 1), ("2>/dev/null", 143)].map(stop);
     assert_eq!(outcomes, [(true, false), (false, true), (false, true), (false, false)]);
 }
 
@@ -285,4 +285,43 @@ fn a_panic_from_before_the_shutdown_is_no_crash_if_a_script_prints_it_again() {
         exits.iter().any(Exit::is_crash)
     };
     assert_eq!(["echo bye >&2", "echo panic: closed channel >&2"].map(is_crash), [false, true]);
+}
+
+#[test]
+fn a_sidecar_that_panics_into_a_file_before_its_turn_is_a_crash() {
+    let app = "exec 2>errors; echo app runs; until [ -e stopping ]; do sleep 0.01; done; echo panic: gone >&2; exit 2";
+    let node = waiting("node", "touch stopping; until [ -s errors ]; do sleep 0.01; done; sleep 0.2; exit 0");
+    let (_, exits) = Node::start(&launch(&node, &[("app", app)]), &["app", "node"]).stop();
+    assert!(exits.iter().any(|exit| exit.process == "app" && exit.is_crash()), "{exits:?}");
+}
+
+#[test]
+fn a_step_that_a_script_begins_in_the_shutdown_cannot_hide_its_panic() {
+    let stop = |file: &str| {
+        let program = waiting("app", "exit 0");
+        let script = format!("trap : TERM; ({program}) 2>>errors; echo panic: flush >>{file}; exit 2");
+        let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+        (exits.iter().any(Exit::is_crash), exits.iter().any(Exit::may_be_crash))
+    };
+    assert_eq!(["errors", "other"].map(stop), [(true, false), (false, true)]);
+}
+
+#[test]
+fn a_panic_is_found_in_a_log_that_the_shutdown_has_emptied_or_rotated() {
+    for change in [": >errors", "mv errors old; exec 2>errors"] {
+        let program = waiting("node", &format!("{change}; echo panic: closed channel >&2; exit 2"));
+        let script = format!("echo short >errors; exec 2>>errors; {program}");
+        let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
+        assert!(exits[0].is_crash(), "{change}: {exits:?}");
+    }
+}
+
+#[test]
+fn an_error_code_is_harmless_only_behind_a_relay_that_changes_nothing() {
+    let may_be_crash = |relay: &str| {
+        let program = waiting("app", "exit 1");
+        let (_, exits) = Node::start(&launch(&format!("({program}) 2>&1 | {relay}"), &[]), &["app"]).stop();
+        exits.iter().any(Exit::may_be_crash)
+    };
+    assert_eq!(["tee log", "grep --line-buffered runs"].map(may_be_crash), [false, true]);
 }
