@@ -102,7 +102,7 @@ impl ErrorOutputs {
     fn may_lose_panic(&self, pid: Pid, exit: &Exit) -> bool {
         match self.redirection(pid) {
             Some(Redirection { is_relayed: true, .. }) if self.has_unfinished_relay => true,
-            Some(Redirection { is_faithful: false, .. }) => exit.has_error_code(),
+            Some(Redirection { is_faithful: false, .. }) => exit.may_follow_panic(),
             Some(_) => exit.has_panic_code(),
             // A script that redirects may also start a step in the shutdown, redirect that, and pass its code on.
             None => exit.child_of.is_none() && exit.has_panic_code(),

@@ -97,9 +97,10 @@ impl Exit {
         is_panic_code(self.status)
     }
 
-    /// Whether its code may be that of a panic hook, which can choose any.
-    pub(crate) fn has_error_code(&self) -> bool {
-        self.status.code().is_some_and(|code| code != 0 && !STOP_CODES.contains(&code))
+    /// Whether a panic could end this way. A panic hook can choose any code, and a process may hang after a thread of
+    /// it has panicked.
+    pub(crate) fn may_follow_panic(&self) -> bool {
+        self.has_failed() && !self.status.code().is_some_and(|code| STOP_CODES.contains(&code))
     }
 
     pub(crate) fn has_failed(&self) -> bool {

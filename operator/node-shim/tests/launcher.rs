@@ -325,3 +325,15 @@ fn an_error_code_is_harmless_only_behind_a_relay_that_changes_nothing() {
     };
     assert_eq!(["tee log", "grep --line-buffered runs"].map(may_be_crash), [false, true]);
 }
+
+#[test]
+fn a_process_that_hangs_may_have_panicked_if_its_standard_error_is_discarded() {
+    let may_be_crash = |file: &str| {
+        let script = format!("exec 2>{file}; {}", waiting("node", ":"));
+        let launch = Launch { grace: Some(Duration::from_millis(200)), ..launch(&script, &[]) };
+        let (_, exits) = Node::start(&launch, &["node"]).stop();
+        assert_eq!(exits[0].cause, Cause::GraceExpired);
+        exits[0].may_be_crash()
+    };
+    assert_eq!(["errors", "/dev/null"].map(may_be_crash), [false, true]);
+}

@@ -147,7 +147,7 @@ impl State {
         let text = format!(
             "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
              Lines may have been changed, lost or repeated, or there were too many to search: let the node write its \
-             standard error directly, or raise the Chain's `gracePeriod` if a relay is slow",
+             standard error directly, or raise the Chain's `gracePeriod` if it or a relay is slow",
             event.node,
             event.exit.name(),
             event.exit.status
