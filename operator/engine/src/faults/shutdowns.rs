@@ -34,9 +34,17 @@ impl FaultTable {
 }
 
 fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
-    let is_down =
-        |name: &String| nodes.iter().any(|node| node.name == *name && node.state != NodeState::Running);
+    let is_down = |name: &String| nodes.iter().any(|node| node.name == *name && is_known_to_be_down(node));
     fault.applied_at_ms.is_none() && fault.effect.is_shutdown() && fault.nodes().iter().all(is_down)
+}
+
+/// After a takeover, a held node counts as starting until its agent reports, though it may still be shutting down.
+fn is_known_to_be_down(node: &NodeStatus) -> bool {
+    match node.state {
+        NodeState::Running => false,
+        NodeState::Starting => !node.runs.are_exits_unknown,
+        NodeState::Exited { .. } | NodeState::Failed { .. } => true,
+    }
 }
 
 #[cfg(test)]
@@ -65,6 +73,10 @@ mod tests {
         let kind = FaultKind::Restart { restart: vec!["a".to_owned(), "b".to_owned()] };
         let mut fault = Fault::new("e", "again", Effect::of(&kind, None), None);
         assert!(!can_begin(&fault, &[down("a"), status("b", NodeState::Running)]));
+        let mut unreported = status("b", NodeState::Starting);
+        assert!(can_begin(&fault, &[down("a"), unreported.clone()]));
+        unreported.runs.are_exits_unknown = true;
+        assert!(!can_begin(&fault, &[down("a"), unreported]));
         assert!(can_begin(&fault, &[down("a"), down("b")]));
         fault.begin(Instant::now(), 1);
         assert!(!can_begin(&fault, &[down("a"), down("b")]));
