@@ -4,7 +4,7 @@
 
 use std::{
     os::fd::{AsRawFd as _, BorrowedFd},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use nix::unistd::Pid;
@@ -27,14 +27,14 @@ const FAITHFUL_RELAYS: [&str; 2] = ["cat", "tee"];
 struct Redirection {
     pid: Pid,
     is_relayed: bool,
-    /// All that the process writes arrives unchanged in a file or at the launcher.
+    /// Nothing is known to change or discard what the process writes.
     is_faithful: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct ErrorOutputs {
     redirections: Vec<Redirection>,
-    /// The files to which they lead, directly or through relays.
+    /// The files to which they lead, directly or through relays, and those that take a standard output.
     logs: Vec<WatchedLog>,
     has_unfinished_relay: bool,
 }
@@ -44,24 +44,42 @@ impl ErrorOutputs {
     pub fn follow(&mut self, pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) {
         let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
         for &pid in pids {
-            let own = PathBuf::from(format!("/proc/{pid}/fd/2"));
-            let channel = Channel::of(&own);
-            // A process that has just exited has no descriptors.
-            if channel == captured || !own.exists() || self.redirection(pid).is_some() {
-                continue;
+            if self.redirection(pid).is_none() {
+                self.follow_errors(pid, captured, readers);
             }
-            let pipe = channel.filter(|channel| !channel.is_file);
-            let relays = pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default();
-            let ends = relays.iter().flat_map(|relay| relays::writable(*relay)).chain([own]);
-            let logs: Vec<WatchedLog> = ends.filter_map(|descriptor| WatchedLog::open(&descriptor)).collect();
-            let is_captured = |relay: &Pid| Channel::of(format!("/proc/{relay}/fd/1")) == captured;
-            let arrives = !logs.is_empty() || relays.iter().any(is_captured);
-            let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
-            self.redirections.push(Redirection { pid, is_relayed: !relays.is_empty(), is_faithful });
-            for log in logs {
-                if self.logs.iter().all(|known| known.channel != log.channel) {
-                    self.logs.push(log);
-                }
+            // A panic hook may log the message, and loggers often write to standard output.
+            self.watch(WatchedLog::open(Path::new(&format!("/proc/{pid}/fd/1"))));
+        }
+    }
+
+    fn follow_errors(&mut self, pid: Pid, captured: Option<Channel>, readers: &Readers) {
+        let own = PathBuf::from(format!("/proc/{pid}/fd/2"));
+        let channel = Channel::of(&own);
+        match own.try_exists() {
+            Ok(true) if channel != captured => {}
+            // A process that has just exited has no descriptors.
+            Ok(_) => return,
+            // The kernel hides them, for example because the process has changed its user. It may write into any file.
+            Err(_) => {
+                self.redirections.push(Redirection { pid, is_relayed: false, is_faithful: true });
+                return;
+            }
+        }
+        let pipe = channel.filter(|channel| !channel.is_file);
+        let relays = pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default();
+        let ends = relays.iter().flat_map(|relay| relays::writable(*relay)).chain([own]);
+        let logs: Vec<WatchedLog> = ends.filter_map(|descriptor| WatchedLog::open(&descriptor)).collect();
+        let is_captured = |relay: &Pid| Channel::of(format!("/proc/{relay}/fd/1")) == captured;
+        let arrives = !logs.is_empty() || relays.iter().any(is_captured);
+        let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
+        self.redirections.push(Redirection { pid, is_relayed: !relays.is_empty(), is_faithful });
+        self.watch(logs);
+    }
+
+    fn watch(&mut self, logs: impl IntoIterator<Item = WatchedLog>) {
+        for log in logs {
+            if self.logs.iter().all(|known| known.channel != log.channel) {
+                self.logs.push(log);
             }
         }
     }
@@ -81,7 +99,7 @@ impl ErrorOutputs {
 
     /// Corrects the exit of a process by what the launcher's own view of its output lacks.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
-        if !exit.has_failed() || self.redirections.is_empty() {
+        if !exit.has_failed() {
             return;
         }
         let ends = self.read_logs();
@@ -105,7 +123,7 @@ impl ErrorOutputs {
             Some(Redirection { is_faithful: false, .. }) => exit.may_follow_panic(),
             Some(_) => exit.has_panic_code(),
             // A script that redirects may also start a step in the shutdown, redirect that, and pass its code on.
-            None => exit.child_of.is_none() && exit.has_panic_code(),
+            None => !self.redirections.is_empty() && exit.child_of.is_none() && exit.has_panic_code(),
         }
     }
 

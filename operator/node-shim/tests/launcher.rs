@@ -337,3 +337,13 @@ fn a_process_that_hangs_may_have_panicked_if_its_standard_error_is_discarded() {
     };
     assert_eq!(["errors", "/dev/null"].map(may_be_crash), [false, true]);
 }
+
+#[test]
+fn a_panic_is_found_in_a_file_that_takes_only_the_standard_output() {
+    let stop = |line: &str| {
+        let program = waiting("node", &format!("echo {line}; exit 101")).replace("runs;", "runs >&2;");
+        let (_, exits) = Node::start(&launch(&format!("exec >out; {program}"), &[]), &["node"]).stop();
+        (exits[0].is_crash(), exits[0].may_be_crash())
+    };
+    assert_eq!(["panicked at src/db.rs:7", "bye"].map(stop), [(true, false), (false, false)]);
+}
