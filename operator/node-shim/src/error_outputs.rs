@@ -37,6 +37,7 @@ pub(crate) struct ErrorOutputs {
     /// The files to which they lead, directly or through relays, and those that take a standard output.
     logs: Vec<WatchedLog>,
     has_unfinished_relay: bool,
+    has_untraced_child: bool,
 }
 
 impl ErrorOutputs {
@@ -97,9 +98,16 @@ impl ErrorOutputs {
         self.has_unfinished_relay = true;
     }
 
+    /// The launcher may never learn the exit status of one of the member's children.
+    pub fn note_untraced_child(&mut self) {
+        self.has_untraced_child = true;
+    }
+
     /// Corrects the exit of a process by what the launcher's own view of its output lacks.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
         if !exit.has_failed() {
+            // A script may have discarded the status of the child that panicked.
+            exit.may_hide_panic |= self.has_untraced_child && exit.child_of.is_none() && exit.panic.is_some();
             return;
         }
         let ends = self.read_logs();
@@ -160,4 +168,26 @@ fn copy_panic(end: &LogEnd) -> Option<String> {
 fn lines_from<'a>(log: &'a [u8], message: &'a str) -> impl Iterator<Item = &'a [u8]> {
     let start = message.trim_end_matches('.');
     log.split(|byte| *byte == b'\n').skip_while(move |line| !printable(line).contains(start))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::ExitStatus;
+
+    use super::*;
+    use crate::{exits::Cause, output::Tail};
+
+    #[test]
+    fn a_script_that_succeeds_may_hide_the_panic_of_a_child_that_is_not_traced() {
+        let may_be_crash = |(has_untraced_child, output): (bool, &str)| {
+            let mut tail = Tail::default();
+            tail.begin_shutdown();
+            tail.push(output.as_bytes());
+            let mut exit = Exit::new("node", ExitStatus::default(), Cause::Shutdown, &tail);
+            ErrorOutputs { has_untraced_child, ..ErrorOutputs::default() }.complete(Pid::this(), &mut exit);
+            exit.may_be_crash()
+        };
+        let cases = [(true, "panic: closed channel\n"), (false, "panic: closed channel\n"), (true, "bye\n")];
+        assert_eq!(cases.map(may_be_crash), [true, false, false]);
+    }
 }

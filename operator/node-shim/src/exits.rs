@@ -70,7 +70,8 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// It may have written a panic message that was not found, because that was changed or lost on its way.
+    /// It has failed, and a panic message may have been changed or lost on its way. Or it has a panic message, and the
+    /// status of the child that may have written it is lost.
     pub may_hide_panic: bool,
 }
 
@@ -88,9 +89,9 @@ impl Exit {
         is_crash(self.status.code(), self.status.signal()) || (self.has_failed() && self.panic.is_some())
     }
 
-    /// Whether a panic message would make it a crash, and its output may hide one.
+    /// Whether it is unknown if the process, or a child of it, has crashed.
     pub fn may_be_crash(&self) -> bool {
-        self.may_hide_panic && self.has_failed() && !self.is_crash()
+        self.may_hide_panic && !self.is_crash()
     }
 
     pub(crate) fn has_panic_code(&self) -> bool {
@@ -103,7 +104,8 @@ impl Exit {
         self.has_failed() && !self.status.code().is_some_and(|code| STOP_CODES.contains(&code))
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
+    /// Whether a panic message would make it a crash.
+    pub fn has_failed(&self) -> bool {
         self.status.code().is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired
     }
 }

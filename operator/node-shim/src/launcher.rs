@@ -271,7 +271,9 @@ impl Launcher<'_> {
             let is_known = self.members.iter().any(|known| known.pid == Some(pid))
                 || self.children.iter().any(|known| known.pid == pid);
             if !is_known && let Some(name) = kernel::name_of_running(pid) {
-                reaper::trace(pid);
+                if reaper::trace(pid).is_err() && kernel::name_of_running(pid).is_some() {
+                    self.members[member].error_outputs.note_untraced_child();
+                }
                 self.children.push(Child { pid, name, member });
             }
         }

@@ -25,10 +25,10 @@ enum Request {
     StayStopped,
 }
 
-/// Asks for the exit status of a descendant. If the system refuses that, or a debugger is attached, the status is
-/// still seen when the process outlives its parent.
-pub(crate) fn trace(pid: Pid) {
-    ptrace(Request::Attach, pid).ok();
+/// Asks for the exit status of a descendant. It fails if the system refuses that, or if a debugger is attached. The status
+/// is then seen only if the process outlives its parent.
+pub(crate) fn trace(pid: Pid) -> Result<(), Errno> {
+    ptrace(Request::Attach, pid)
 }
 
 /// Reaps every process that has exited, and resumes traced ones that wait for the launcher. Never blocks.

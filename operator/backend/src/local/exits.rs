@@ -23,7 +23,7 @@ pub(super) fn record(
 ) -> io::Result<()> {
     let end = LogEnd::read(&File::open(log)?, offsets)?;
     let mut exit = Exit::new(MAIN_PROCESS, status, cause, &end.tail());
-    exit.may_hide_panic |= end.is_cut;
+    exit.may_hide_panic |= end.is_cut && exit.has_failed();
     Journal::new(Some(folder)).add(exit)
 }
 

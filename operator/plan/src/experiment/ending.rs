@@ -146,8 +146,9 @@ impl State {
         let event = self.process_exits().iter().filter(|event| event.exit.may_have_crashed).find(counts)?;
         let text = format!(
             "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
-             Lines may have been changed, lost or repeated, or there were too many to search: let the node write its \
-             standard error directly, or raise the Chain's `gracePeriod` if it or a relay is slow",
+             Lines may have been changed, lost or repeated, there were too many to search, or `ptrace` was refused: let \
+             the node write its standard error directly and start it with `exec`, or raise the Chain's `gracePeriod` if it \
+             or a relay is slow",
             event.node,
             event.exit.name(),
             event.exit.status
