@@ -5,6 +5,7 @@
 use std::{
     os::fd::{AsRawFd as _, BorrowedFd},
     path::{Path, PathBuf},
+    process::ExitStatus,
 };
 
 use nix::unistd::Pid;
@@ -24,20 +25,26 @@ const COPIED_LINES: usize = 40;
 /// The relays that are known to pass every line on unchanged.
 const FAITHFUL_RELAYS: [&str; 2] = ["cat", "tee"];
 
-struct Redirection {
+/// Where the output of one process leads.
+struct Route {
     pid: Pid,
+    /// Its standard error or its standard output does not lead straight to the launcher.
+    is_redirected: bool,
+    /// Its standard error leads to a relay.
     is_relayed: bool,
-    /// Nothing is known to change or discard what the process writes.
+    /// Its standard error is known to arrive unchanged, in a file or at the launcher.
     is_faithful: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct ErrorOutputs {
-    redirections: Vec<Redirection>,
-    /// The files to which they lead, directly or through relays, and those that take a standard output.
+    routes: Vec<Route>,
+    /// The files to which they lead, directly or through relays.
     logs: Vec<WatchedLog>,
     has_unfinished_relay: bool,
-    has_untraced_child: bool,
+    has_lost_status: bool,
+    /// The codes with which the member's children have exited.
+    child_codes: Vec<i32>,
 }
 
 impl ErrorOutputs {
@@ -45,52 +52,52 @@ impl ErrorOutputs {
     pub fn follow(&mut self, pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) {
         let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
         for &pid in pids {
-            if self.redirection(pid).is_none() {
-                self.follow_errors(pid, captured, readers);
+            if self.route(pid).is_none()
+                && let Some(route) = self.follow_process(pid, captured, readers)
+            {
+                self.routes.push(route);
             }
-            // A panic hook may log the message, and loggers often write to standard output.
-            self.watch(WatchedLog::open(Path::new(&format!("/proc/{pid}/fd/1"))));
         }
     }
 
-    fn follow_errors(&mut self, pid: Pid, captured: Option<Channel>, readers: &Readers) {
-        let own = PathBuf::from(format!("/proc/{pid}/fd/2"));
-        let channel = Channel::of(&own);
-        match own.try_exists() {
-            Ok(true) if channel != captured => {}
-            // A process that has just exited has no descriptors.
-            Ok(_) => return,
-            // The kernel hides them, for example because the process has changed its user. It may write into any file.
-            Err(_) => {
-                self.redirections.push(Redirection { pid, is_relayed: false, is_faithful: true });
-                return;
-            }
+    /// `None` if the process has exited.
+    fn follow_process(&mut self, pid: Pid, captured: Option<Channel>, readers: &Readers) -> Option<Route> {
+        let [output, errors] = [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")));
+        let is_captured = |descriptor: &Path| Channel::of(descriptor) == captured;
+        let is_direct = is_captured(&errors);
+        // A panic hook may log the message, and loggers often write to standard output.
+        let is_redirected = !is_direct || !is_captured(&output);
+        // The kernel may also hide the descriptors, for example after a change of user. They then seem to lead nowhere.
+        if errors.try_exists().is_ok_and(|exists| !exists) || kernel::name_of_running(pid).is_none() {
+            return None;
         }
-        let pipe = channel.filter(|channel| !channel.is_file);
-        let relays = pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default();
-        let ends = relays.iter().flat_map(|relay| relays::writable(*relay)).chain([own]);
-        let logs: Vec<WatchedLog> = ends.filter_map(|descriptor| WatchedLog::open(&descriptor)).collect();
-        let is_captured = |relay: &Pid| Channel::of(format!("/proc/{relay}/fd/1")) == captured;
-        let arrives = !logs.is_empty() || relays.iter().any(is_captured);
+        self.watch_files(&output, &relays_behind(&output, readers));
+        let relays = relays_behind(&errors, readers);
+        let reaches_launcher = |relay: &Pid| is_captured(Path::new(&format!("/proc/{relay}/fd/1")));
+        let arrives = self.watch_files(&errors, &relays) || is_direct || relays.iter().any(reaches_launcher);
         let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
-        self.redirections.push(Redirection { pid, is_relayed: !relays.is_empty(), is_faithful });
-        self.watch(logs);
+        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful })
     }
 
-    fn watch(&mut self, logs: impl IntoIterator<Item = WatchedLog>) {
+    /// Watches the files to which the descriptor and its relays write. Returns whether there is one.
+    fn watch_files(&mut self, descriptor: &Path, relays: &[Pid]) -> bool {
+        let ends = relays.iter().flat_map(|relay| relays::writable(*relay)).chain([descriptor.to_owned()]);
+        let logs: Vec<WatchedLog> = ends.filter_map(|end| WatchedLog::open(&end)).collect();
+        let has_file = !logs.is_empty();
         for log in logs {
             if self.logs.iter().all(|known| known.channel != log.channel) {
                 self.logs.push(log);
             }
         }
+        has_file
     }
 
-    fn redirection(&self, pid: Pid) -> Option<&Redirection> {
-        self.redirections.iter().find(|known| known.pid == pid)
+    fn route(&self, pid: Pid) -> Option<&Route> {
+        self.routes.iter().find(|known| known.pid == pid)
     }
 
     pub fn is_relayed(&self, pid: Pid) -> bool {
-        self.redirection(pid).is_some_and(|redirection| redirection.is_relayed)
+        self.route(pid).is_some_and(|route| route.is_relayed)
     }
 
     /// The launcher is about to kill relays that have more to pass on.
@@ -98,16 +105,19 @@ impl ErrorOutputs {
         self.has_unfinished_relay = true;
     }
 
-    /// The launcher may never learn the exit status of one of the member's children.
-    pub fn note_untraced_child(&mut self) {
-        self.has_untraced_child = true;
+    /// A child that the launcher could not trace has exited, and only its parent knows how.
+    pub fn note_lost_status(&mut self) {
+        self.has_lost_status = true;
+    }
+
+    pub fn note_exit_of_child(&mut self, status: ExitStatus) {
+        self.child_codes.extend(status.code());
     }
 
     /// Corrects the exit of a process by what the launcher's own view of its output lacks.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
+        exit.may_hide_panic |= self.has_lost_status && exit.child_of.is_none();
         if !exit.has_failed() {
-            // A script may have discarded the status of the child that panicked.
-            exit.may_hide_panic |= self.has_untraced_child && exit.child_of.is_none() && exit.panic.is_some();
             return;
         }
         let ends = self.read_logs();
@@ -126,13 +136,19 @@ impl ErrorOutputs {
     }
 
     fn may_lose_panic(&self, pid: Pid, exit: &Exit) -> bool {
-        match self.redirection(pid) {
-            Some(Redirection { is_relayed: true, .. }) if self.has_unfinished_relay => true,
-            Some(Redirection { is_faithful: false, .. }) => exit.may_follow_panic(),
-            Some(_) => exit.has_panic_code(),
-            // A script that redirects may also start a step in the shutdown, redirect that, and pass its code on.
-            None => !self.redirections.is_empty() && exit.child_of.is_none() && exit.has_panic_code(),
+        match self.route(pid) {
+            Some(Route { is_relayed: true, .. }) if self.has_unfinished_relay => true,
+            Some(Route { is_faithful: false, .. }) => exit.may_follow_panic(),
+            Some(Route { is_redirected: true, .. }) => exit.has_panic_code(),
+            _ => exit.has_panic_code() && self.is_code_of_later_step(exit),
         }
+    }
+
+    /// A script may begin a step in the shutdown, redirect its output, and pass its code on. The launcher does not know that
+    /// step, but it sees a code that none of the script's earlier children had.
+    fn is_code_of_later_step(&self, exit: &Exit) -> bool {
+        let is_script = exit.child_of.is_none() && self.routes.len() > 1;
+        is_script && exit.status.code().is_some_and(|code| !self.child_codes.contains(&code))
     }
 
     /// `None` if one of them cannot be read.
@@ -143,6 +159,11 @@ impl ErrorOutputs {
         let ends: Option<Vec<Vec<LogEnd>>> = self.logs.iter().map(read).collect();
         Some(ends?.into_iter().flatten().collect())
     }
+}
+
+fn relays_behind(descriptor: &Path, readers: &Readers) -> Vec<Pid> {
+    let pipe = Channel::of(descriptor).filter(|channel| !channel.is_file);
+    pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default()
 }
 
 fn is_faithful_relay(pid: Pid) -> bool {
@@ -168,26 +189,4 @@ fn copy_panic(end: &LogEnd) -> Option<String> {
 fn lines_from<'a>(log: &'a [u8], message: &'a str) -> impl Iterator<Item = &'a [u8]> {
     let start = message.trim_end_matches('.');
     log.split(|byte| *byte == b'\n').skip_while(move |line| !printable(line).contains(start))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::process::ExitStatus;
-
-    use super::*;
-    use crate::{exits::Cause, output::Tail};
-
-    #[test]
-    fn a_script_that_succeeds_may_hide_the_panic_of_a_child_that_is_not_traced() {
-        let may_be_crash = |(has_untraced_child, output): (bool, &str)| {
-            let mut tail = Tail::default();
-            tail.begin_shutdown();
-            tail.push(output.as_bytes());
-            let mut exit = Exit::new("node", ExitStatus::default(), Cause::Shutdown, &tail);
-            ErrorOutputs { has_untraced_child, ..ErrorOutputs::default() }.complete(Pid::this(), &mut exit);
-            exit.may_be_crash()
-        };
-        let cases = [(true, "panic: closed channel\n"), (false, "panic: closed channel\n"), (true, "bye\n")];
-        assert_eq!(cases.map(may_be_crash), [true, false, false]);
-    }
 }

@@ -70,8 +70,8 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// It has failed, and a panic message may have been changed or lost on its way. Or it has a panic message, and the
-    /// status of the child that may have written it is lost.
+    /// It has failed, and a panic message may have been changed or lost on its way. Or the status of one of its
+    /// children is lost.
     pub may_hide_panic: bool,
 }
 

@@ -58,6 +58,8 @@ struct Child {
     name: String,
     /// The index of that member.
     member: usize,
+    /// If not, its status is seen only if it outlives its parent.
+    is_traced: bool,
 }
 
 /// A process that was reaped.
@@ -83,7 +85,7 @@ struct Launcher<'a> {
     is_alone: bool,
     /// Of the member that is being stopped.
     readers: Readers,
-    /// Exits whose last lines may still be in a relay.
+    /// Exits whose last lines may still be in a relay, or that wait for the status of an untraced child.
     postponed: Vec<Ended>,
     /// The states that were last written.
     reported: Vec<Process>,
@@ -220,7 +222,15 @@ impl Launcher<'_> {
             }
         }
         self.readers = Readers::default();
+        if self.has_untraced_child(index) {
+            self.members[index].error_outputs.note_lost_status();
+        }
         self.record_postponed(index)
+    }
+
+    /// Whether the status of such a child is still missing.
+    fn has_untraced_child(&self, member: usize) -> bool {
+        self.children.iter().any(|child| child.member == member && !child.is_traced)
     }
 
     /// While relays have more to pass on, only `writers` are killed: the processes that were running, and are no relays.
@@ -271,10 +281,11 @@ impl Launcher<'_> {
             let is_known = self.members.iter().any(|known| known.pid == Some(pid))
                 || self.children.iter().any(|known| known.pid == pid);
             if !is_known && let Some(name) = kernel::name_of_running(pid) {
-                if reaper::trace(pid).is_err() && kernel::name_of_running(pid).is_some() {
-                    self.members[member].error_outputs.note_untraced_child();
+                let is_traced = reaper::trace(pid).is_ok();
+                // A process that has just exited cannot be traced either.
+                if is_traced || kernel::name_of_running(pid).is_some() {
+                    self.children.push(Child { pid, name, member, is_traced });
                 }
-                self.children.push(Child { pid, name, member });
             }
         }
     }
@@ -302,8 +313,9 @@ impl Launcher<'_> {
         for &(pid, status) in &reaped.exits {
             let Some(ended) = self.exit_of(pid, status) else { continue };
             ends_node |= ended.exit.cause == Cause::ByItself;
-            let is_relayed = self.members[ended.member].error_outputs.is_relayed(pid);
-            if self.readers.is_empty() && self.postponed.is_empty() && !is_relayed {
+            let is_incomplete = self.members[ended.member].error_outputs.is_relayed(pid)
+                || self.has_untraced_child(ended.member);
+            if self.readers.is_empty() && self.postponed.is_empty() && !is_incomplete {
                 self.record(ended);
             } else {
                 self.postponed.push(ended);
@@ -346,6 +358,7 @@ impl Launcher<'_> {
         }
         let position = self.children.iter().position(|child| child.pid == pid)?;
         let child = self.children.swap_remove(position);
+        self.members[child.member].error_outputs.note_exit_of_child(status);
         let parent = &self.members[child.member];
         let exit = Exit::new(&child.name, status, self.cause(child.member, status), &parent.tail);
         Some(Ended { pid, member: child.member, exit: Exit { child_of: Some(parent.name.clone()), ..exit } })

@@ -26,7 +26,7 @@ pub struct LogEnd {
     /// From before the shutdown, or the end of the log if there was none.
     pub(crate) earlier: Vec<u8>,
     pub(crate) in_shutdown: Vec<u8>,
-    /// The shutdown wrote more than is read, so its beginning is missing.
+    /// The beginning of what the shutdown wrote is missing, for example because it wrote more than is read.
     pub is_cut: bool,
 }
 

@@ -39,6 +39,8 @@ impl WatchedLog {
         let is_intact = bytes_before(&self.file, self.earlier_size).is_ok_and(|end| end == self.earlier_end);
         let since = |size: u64| LogOffsets { start: 0, shutdown: Some(size) };
         let mut ends = vec![LogEnd::read(&self.file, since(if is_intact { self.earlier_size } else { 0 }))?];
+        // What was written between the start of the shutdown and the emptying is lost.
+        ends[0].is_cut |= !is_intact;
         if Channel::of(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
             ends.push(LogEnd::read(&File::open(&self.path)?, since(0))?);
         }

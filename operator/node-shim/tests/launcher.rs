@@ -345,5 +345,31 @@ fn a_panic_is_found_in_a_file_that_takes_only_the_standard_output() {
         let (_, exits) = Node::start(&launch(&format!("exec >out; {program}"), &[]), &["node"]).stop();
         (exits[0].is_crash(), exits[0].may_be_crash())
     };
-    assert_eq!(["panicked at src/db.rs:7", "bye"].map(stop), [(true, false), (false, false)]);
+    assert_eq!(["panicked at src/db.rs:7", "bye"].map(stop), [(true, false), (false, true)]);
+}
+
+#[test]
+fn the_code_of_a_panic_is_harmless_if_a_script_has_it_from_a_child_that_did_not_panic() {
+    let may_be_crash = |code: i32| {
+        let script = format!("trap : TERM; ({}); exit 2", waiting("app", &format!("exit {code}")));
+        Node::start(&launch(&script, &[]), &["app"]).stop().1.iter().any(Exit::may_be_crash)
+    };
+    assert_eq!([2, 0].map(may_be_crash), [false, true]);
+}
+
+#[test]
+fn a_failing_exit_may_be_a_crash_if_the_shutdown_has_emptied_its_log() {
+    let program = waiting("node", "echo panic: closed channel >&2; : >errors; exit 1");
+    let script = format!("echo earlier >errors; exec 2>>errors; {program}");
+    let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
+    assert!(exits[0].may_be_crash(), "{exits:?}");
+}
+
+#[test]
+fn a_script_may_hide_a_crash_if_its_child_cannot_be_traced() {
+    // A process has at most one tracer, and this one takes its parent.
+    let child = "python3 -c 'import ctypes, signal; ctypes.CDLL(None).ptrace(0, 0, 0, 0); \
+                 signal.pthread_sigmask(signal.SIG_BLOCK, [15, 18]); print(\"app runs\", flush=True); signal.sigwait([15])'";
+    let (_, exits) = Node::start(&launch(&format!("trap : TERM; {child}; exit 0"), &[]), &["app"]).stop();
+    assert!(exits.iter().any(|exit| exit.child_of.is_none() && exit.may_be_crash()), "{exits:?}");
 }
