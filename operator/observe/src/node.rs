@@ -103,13 +103,14 @@ pub(crate) struct Final {
     pub id: Id,
     pub at_ms: u64,
     pub is_timed_on_arrival: bool,
+    pub is_polled: bool,
     pub state_root: Option<Arc<str>>,
 }
 
 impl Final {
     fn of(block: &BlockSeen, at_ms: u64, is_timed_on_arrival: bool) -> Self {
         let state_root = block.state_root.clone();
-        Self { height: block.height, id: block.id, at_ms, is_timed_on_arrival, state_root }
+        Self { height: block.height, id: block.id, at_ms, is_timed_on_arrival, is_polled: false, state_root }
     }
 }
 
@@ -383,7 +384,9 @@ impl Node {
         let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
-        inner.blocks.push(Final::of(block, at_ms, claimed_ms.is_none()));
+        // If the node reports no time of its own, that of the block is from its adapter's poll.
+        let is_polled = inner.view.clock.is_none();
+        inner.blocks.push(Final { is_polled, ..Final::of(block, at_ms, claimed_ms.is_none()) });
         inner.unread.retain(|told| told.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
         inner.holds = Holds::Followed;

@@ -272,6 +272,9 @@ pub struct FinalBlock {
     /// `at_ms` is when its report arrived, which after a break of the stream may be much later.
     #[serde(default)]
     pub is_timed_on_arrival: bool,
+    /// The node reports no times, so `at_ms` is at best when a poll showed the block.
+    #[serde(default)]
+    pub is_polled: bool,
     /// The chain's own text for the state after it, as this node computed it; `None` if the node does not
     /// report it.
     #[serde(default)]

@@ -1,6 +1,6 @@
 //! How late netsplit may have read a block because the host held it up.
 //!
-//! A block that is timed on arrival is then dated too late. That can turn a miss into a pass: a pause looks shorter, and a
+//! A block that netsplit times itself is then dated too late. That can turn a miss into a pass: a pause looks shorter, and a
 //! block from within a fault seems to come after its heal. So an expectation does not pass by less than this lag.
 
 use std::cmp::Reverse;
@@ -38,7 +38,8 @@ impl ReadLags {
 
     /// A block whose node tells its time has no lag.
     pub fn of(&self, block: &FinalBlock) -> u64 {
-        let lags = self.0.iter().filter(|lag| block.is_timed_on_arrival && lag.affects(block.at_ms));
+        let is_timed_here = block.is_timed_on_arrival || block.is_polled;
+        let lags = self.0.iter().filter(|lag| is_timed_here && lag.affects(block.at_ms));
         lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
     }
 

@@ -199,6 +199,7 @@ fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
                     id: format!("a{:04}", node.final_height),
                     at_ms: EPOCH + at_ms,
                     is_timed_on_arrival: false,
+                    is_polled: false,
                     state_root: None,
                 });
             }

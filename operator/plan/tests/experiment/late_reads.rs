@@ -49,6 +49,13 @@ fn a_stall_is_not_proven_by_blocks_that_a_delayed_observer_has_read_after_the_he
     assert_eq!(stall(lagging(15_000, untimed())), PASSED, "the lag is long over");
     let timed = World { recovers_after: Some(200), ..World::default() };
     assert_eq!(stall(lagging(20_400, timed)), PASSED);
+    let poll = |now: u64, observed: &mut Observed| {
+        for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
+            block.at_ms = EPOCH + now;
+            block.is_polled = true;
+        }
+    };
+    assert_eq!(stall(lagging(20_400, World { edit: Box::new(poll), ..untimed() })), overloaded());
 }
 
 #[test]

@@ -372,7 +372,7 @@ impl World {
                 let id = format!("{}{height:04}", if forked { "b" } else { "a" });
                 let state_root = (self.state_root)(index, height);
                 let at_ms = EPOCH + now + index as u64;
-                node.pending.push(FinalBlock { height, id, at_ms, is_timed_on_arrival: false, state_root });
+                node.pending.push(FinalBlock { height, id, at_ms, state_root, ..FinalBlock::default() });
             }
             node.height = self.now.height;
         }
