@@ -85,13 +85,26 @@ fn type_in(folder: &Folder, line: &str) -> bool {
     true
 }
 
+/// Writes the files that the reader is told to save: the YAML blocks that begin with `# NAME.yaml`.
+fn save_files(folder: &Folder, page: &str) {
+    for block in page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+        let comment = block.lines().next().and_then(|line| line.strip_prefix("# "));
+        if let Some(name) = comment.filter(|name| name.strip_suffix(".yaml").is_some() && !name.contains(' '))
+        {
+            fs::write(folder.path().join(name), block).unwrap();
+        }
+    }
+}
+
 #[test]
 fn the_commands_of_each_page_work_in_an_empty_folder() {
     let mut typed = 0;
-    for page in files("docs", &["md"]).into_iter().chain([repository().join("README.md")]) {
+    let pages = ["docs", "docs/getting-started", "docs/guides"].map(|folder| files(folder, &["md"]));
+    for page in pages.into_iter().flatten().chain([repository().join("README.md")]) {
         println!("{}", page.display());
         let folder = Folder::new();
         let text = fs::read_to_string(&page).unwrap();
+        save_files(&folder, &text);
         typed += text
             .lines()
             .filter_map(|line| line.strip_prefix("    "))
