@@ -324,7 +324,7 @@ pub struct LoadObserved {
     pub most_frequent_error: Option<String>,
 }
 
-/// The transfers that one node answered, but did not accept.
+/// The transfers that one node did not accept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendErrors {
     /// Without the refusals that the load has caused, such as duplicates.

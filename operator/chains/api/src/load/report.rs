@@ -278,9 +278,8 @@ impl Counters {
         }
     }
 
-    /// Counts a call that gave no transaction id, although the node did not report an error.
-    pub fn count_unusable(&mut self, node: &str) {
-        self.refuse(RefusalKind::Other);
+    /// Counts a call for which the node gave neither a transaction id nor an error. It may have closed the connection.
+    pub fn count_call_without_id(&mut self, node: &str) {
         self.send_errors.entry(node.to_owned()).or_default().unusable += 1;
     }
 

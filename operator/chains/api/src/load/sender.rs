@@ -108,18 +108,21 @@ fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
             counters.turn_away(node, kind, &text);
             counters.failed_calls += u64::from(kind.is_caused_by_load());
         }
-        ClientError::Unreachable { .. } => {
+        ClientError::Unreachable { node, .. } => {
             counters.unanswered += 1;
             counters.failed_calls += 1;
             counters.errors.add(&text);
             if waited >= FAILS_WITHIN {
                 counters.fall_due_in_hang(waited, 1);
+            } else {
+                counters.count_call_without_id(node);
             }
         }
         ClientError::Unusable { node, .. }
         | ClientError::Malformed { node, .. }
         | ClientError::Pruned { node, .. } => {
-            counters.count_unusable(node);
+            counters.refuse(RefusalKind::Other);
+            counters.count_call_without_id(node);
             counters.failed_calls += 1;
             counters.errors.add(&text);
         }
@@ -152,7 +155,7 @@ mod tests {
             give_up(&mut counters, &error, Duration::ZERO);
         }
         let report = counters.report(6, Duration::ZERO, false);
-        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 1, blamed_on_load: 2 });
+        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 2, blamed_on_load: 2 });
         assert_eq!(report.not_sent(), 4);
         assert!(report.most_frequent_error.is_some_and(|error| error.ends_with("mempool is full")));
         let counts = counters.transactions(6, 0);
