@@ -70,8 +70,7 @@ pub struct Exit {
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// It has failed, and a panic message may have been changed or lost on its way. Or the status of one of its
-    /// children is lost.
+    /// The evidence of a crash may be missing: a panic message was changed or lost on its way, or an exit status was.
     pub may_hide_panic: bool,
 }
 
@@ -79,7 +78,9 @@ impl Exit {
     /// Describes an exit that has just happened.
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
         let Summary { lines, panic, has_suspect } = output.summary();
-        let may_hide_panic = has_suspect && is_panic_code(status);
+        // A fault that kills a process in its shutdown hides whether it would have survived its panic.
+        let is_cut_short = cause == Cause::Killed && panic.is_some();
+        let may_hide_panic = is_cut_short || (has_suspect && is_panic_code(status));
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
     }
@@ -247,6 +248,17 @@ mod tests {
         assert_eq!(unclear.map(may_be_crash), [true; 2]);
         let clear = [(1, "[a] panic: closed\n"), (2, "recovered from panic: x\n"), (2, "panic: closed\n")];
         assert_eq!(clear.map(may_be_crash), [false; 3]);
+    }
+
+    #[test]
+    fn a_process_that_is_killed_after_a_panic_in_its_shutdown_may_have_crashed() {
+        let may_be_crash = |output: &str| {
+            let mut tail = Tail::default();
+            tail.begin_shutdown();
+            tail.push(output.as_bytes());
+            Exit::new("node", ExitStatus::from_raw(SIGKILL), Cause::Killed, &tail).may_be_crash()
+        };
+        assert_eq!(["panic: closed channel\n", "bye\n"].map(may_be_crash), [true, false]);
     }
 
     #[test]

@@ -144,11 +144,18 @@ impl State {
                 && self.nodes_that_must_not_exit().any(|node| node.name == event.node)
         };
         let event = self.process_exits().iter().filter(|event| event.exit.may_have_crashed).find(counts)?;
+        let doubt = match &event.exit.panic {
+            Some(message) => format!(
+                "it is not known how the process that logged this would have ended: {message}. Let no fault kill the \
+                 node during its shutdown, and start it with `exec` if `ptrace` is forbidden"
+            ),
+            None => "its output does not show whether it has panicked. Lines may have been changed, lost or repeated, \
+                     there were too many to search, or `ptrace` was refused: let the node write its output directly \
+                     and start it with `exec`, or raise the Chain's `gracePeriod` if it or a relay is slow"
+                .to_owned(),
+        };
         let text = format!(
-            "{} may have crashed in its shutdown: {} {}, and its output does not show whether it has panicked. \
-             Lines may have been changed, lost or repeated, there were too many to search, or `ptrace` was refused: let \
-             the node write its standard error directly and start it with `exec`, or raise the Chain's `gracePeriod` if it \
-             or a relay is slow",
+            "{} may have crashed in its shutdown: {} {}, and {doubt}",
             event.node,
             event.exit.name(),
             event.exit.status
