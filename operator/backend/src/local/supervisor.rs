@@ -36,7 +36,7 @@ use super::{
     rpc::Channel,
     settings::AllSettings,
     software::Software,
-    uplink,
+    uplink::{self, Uplink},
     wire::{Hello, NodeSpec, Opening, Request, Response, Startup},
 };
 use crate::{
@@ -66,7 +66,7 @@ pub struct LocalBackend {
     rootless: bool,
     network: Network,
     /// Whether this machine reaches the nodes' addresses, or why not.
-    uplink: Result<(), String>,
+    uplink: Result<Uplink, String>,
     pub(super) places: Mutex<Names>,
     /// Every node that was ever placed, by the number of its address: a node keeps it while others come and go.
     placed: Mutex<Vec<String>>,
@@ -126,8 +126,8 @@ impl LocalBackend {
             reader,
             sandbox_pid,
             rootless,
-            network: uplink.as_ref().copied().unwrap_or(Network::private(family)),
-            uplink: uplink.map(drop),
+            network: uplink.as_ref().map_or(Network::private(family), |uplink| uplink.network),
+            uplink,
             places: Mutex::default(),
             placed: Mutex::default(),
             applied_base: tokio::sync::Mutex::default(),
@@ -141,7 +141,7 @@ impl LocalBackend {
 
     /// Whether this machine reaches the nodes' addresses directly; the error is the reason why not.
     pub fn answers_host(&self) -> Result<(), &str> {
-        self.uplink.as_ref().copied().map_err(String::as_str)
+        self.uplink.as_ref().map(|_| ()).map_err(String::as_str)
     }
 
     /// The number of the nodes' block of addresses; `None` if this machine does not reach them.
@@ -248,7 +248,7 @@ impl LocalBackend {
 }
 
 /// Optional: without it the nodes are reached only through the supervisor.
-async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Result<Network, String> {
+async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Result<Uplink, String> {
     if rootless {
         return Err("only root can join a testnet's network to the host's".to_owned());
     }
@@ -456,8 +456,8 @@ impl Backend for LocalBackend {
     }
 
     async fn stop(&self) -> Result<(), BackendError> {
-        if self.uplink.is_ok()
-            && let Err(error) = uplink::close(self.network).await
+        if let Ok(own) = self.uplink
+            && let Err(error) = uplink::close(own).await
         {
             tracing::warn!("the next testnet may get other addresses: {}", chain(&error));
         }

@@ -35,44 +35,51 @@ pub(super) enum UplinkError {
     NoBlock(Family),
 }
 
-/// Connects the network of this process to the hub, which is the namespace of process `sandbox`. Returns the
-/// claimed block of addresses: number `first` if it is free.
-pub(super) async fn open(sandbox: u32, family: Family, first: u8) -> Result<Network, UplinkError> {
+/// The host's end of the veth.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Uplink {
+    /// The block of addresses that it has claimed.
+    pub network: Network,
+    /// If the hub dies, another testnet may claim the name. The kernel does not hand the index out again.
+    index: u32,
+}
+
+/// Connects the network of this process to the hub, which is the namespace of process `sandbox`. It claims the block
+/// of addresses with number `first` if that is free.
+pub(super) async fn open(sandbox: u32, family: Family, first: u8) -> Result<Uplink, UplinkError> {
     let (connection, handle, _) = rtnetlink::new_connection().map_err(UplinkError::Socket)?;
     let driver = tokio::spawn(connection);
-    let network = claim(&handle, sandbox, family, first).await;
+    let uplink = claim(&handle, sandbox, family, first).await;
     driver.abort();
-    network
+    uplink
 }
 
 /// Removes the veth before the hub ends. The kernel would remove it with the hub's namespace, but later, and
 /// the next testnet would find the block of addresses taken.
-pub(super) async fn close(network: Network) -> Result<(), UplinkError> {
+pub(super) async fn close(uplink: Uplink) -> Result<(), UplinkError> {
     let (connection, handle, _) = rtnetlink::new_connection().map_err(UplinkError::Socket)?;
     let driver = tokio::spawn(connection);
-    let fail = |source| UplinkError::Route { what: "remove the veth to the hub", source };
-    let removed = match link_index(&handle, name(network)).await {
-        Ok(link) => handle.link().del(link).execute().await,
-        Err(error) => Err(error),
-    };
+    let removed = handle.link().del(uplink.index).execute().await;
     driver.abort();
-    removed.map_err(fail)
+    removed.map_err(|source| UplinkError::Route { what: "remove the veth to the hub", source })
 }
 
-async fn claim(handle: &Handle, sandbox: u32, family: Family, first: u8) -> Result<Network, UplinkError> {
+async fn claim(handle: &Handle, sandbox: u32, family: Family, first: u8) -> Result<Uplink, UplinkError> {
     let routes = routes(handle, family).await?;
     let is_free = |network: &Network| !routes.iter().any(|(base, prefix)| network.overlaps(*base, *prefix));
     for network in Network::all_from(family, first).filter(is_free) {
         match handle.link().add(veth(network, sandbox)).execute().await {
             Ok(()) => {
-                let linked = route_to_hub(handle, network).await;
+                let index = link_index(handle, name(network))
+                    .await
+                    .map_err(|source| UplinkError::Route { what: "find the veth to the hub", source })?;
+                let linked = route_to_hub(handle, network, index).await;
                 if linked.is_err()
-                    && let Ok(link) = link_index(handle, name(network)).await
-                    && let Err(error) = handle.link().del(link).execute().await
+                    && let Err(error) = handle.link().del(index).execute().await
                 {
                     tracing::warn!("cannot remove {}: {}", name(network), chain(&error));
                 }
-                return linked.map(|()| network);
+                return linked.map(|()| Uplink { network, index });
             }
             // Another testnet has just claimed it.
             Err(error) if is_errno(&error, libc::EEXIST) => {}
@@ -82,9 +89,8 @@ async fn claim(handle: &Handle, sandbox: u32, family: Family, first: u8) -> Resu
     Err(UplinkError::NoBlock(family))
 }
 
-async fn route_to_hub(handle: &Handle, network: Network) -> Result<(), UplinkError> {
+async fn route_to_hub(handle: &Handle, network: Network, link: u32) -> Result<(), UplinkError> {
     let fail = |what| move |source| UplinkError::Route { what, source };
-    let link = link_index(handle, name(network)).await.map_err(fail("find the veth to the hub"))?;
     let gateway = gateway(network.family());
     add_address(handle, link, network.host()).await.map_err(fail("set this machine's address"))?;
     neighbour(handle, link, gateway, uplink_mac(0)).await.map_err(fail("set the hub as neighbour"))?;
