@@ -60,7 +60,11 @@ impl Lab {
     }
 
     pub(crate) async fn at(directory: PathBuf, nodes: usize, command: &[&str]) -> Self {
-        let backend = LocalBackend::launch(config(directory)).await.expect("this machine runs no testnet");
+        Self::launch(config(directory), nodes, command).await
+    }
+
+    pub(crate) async fn launch(config: LocalConfig, nodes: usize, command: &[&str]) -> Self {
+        let backend = LocalBackend::launch(config).await.expect("this machine runs no testnet");
         let names: Vec<String> = (0..nodes).map(|index| format!("n{index}")).collect();
         let places = backend.places(&names).unwrap();
         let artifacts = names.iter().map(|name| artifacts(name, command)).collect();

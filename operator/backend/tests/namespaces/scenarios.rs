@@ -13,7 +13,7 @@ use std::{
 
 use netsplit_backend::{
     Backend, BackendError, CutState, ExecStdio, Parts as _, Proof,
-    local::{CheckStatus, LocalBackend, doctor},
+    local::{CheckStatus, LocalBackend, LocalConfig, doctor},
 };
 use netsplit_links::Family;
 use nix::{sys::signal::Signal, unistd::geteuid};
@@ -72,6 +72,7 @@ scenarios![
     a_log_is_rotated_when_it_is_too_large,
     commands_run_in_a_nodes_network,
     as_root_nodes_answer_this_machine_and_cannot_connect_to_it,
+    a_dead_testnet_does_not_remove_the_route_of_the_next,
     impossible_requests_are_refused,
     the_doctor_finds_no_problem,
     an_agent_refuses_older_tables,
@@ -403,6 +404,33 @@ async fn as_root_nodes_answer_this_machine_and_cannot_connect_to_it() {
     until("the route into the ended testnet is removed", gone).await;
     assert!(std::net::TcpListener::bind((second, 0)).is_ok(), "the other testnet also lost its route");
     other.backend.stop().await.unwrap();
+}
+
+/// The veth ends with the sandbox, so the next testnet can claim its name before the first one is stopped.
+async fn a_dead_testnet_does_not_remove_the_route_of_the_next() {
+    // Tests that run at the same time take the lowest free blocks, and do not get this far.
+    const BLOCK: u8 = 60;
+    if !geteuid().is_root() {
+        netsplit_testkit::skipped("without root, this machine's network is out of the testnet's reach");
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let launch = async |name: &str| {
+        let config = LocalConfig { block: BLOCK, ..config(directory.path().join(name)) };
+        Lab::launch(config, 1, &["node"]).await
+    };
+    let dead = launch("dead").await;
+    let host = std::net::TcpStream::connect((dead.address(0), 26600)).unwrap().local_addr().unwrap().ip();
+    let is_routed = || std::net::TcpListener::bind((host, 0)).is_ok();
+    send(dead.backend.sandbox_pid(), Signal::SIGKILL);
+    until("the kernel removes the veth", async || !is_routed()).await;
+
+    let next = launch("next").await;
+    assert_eq!(next.backend.block(), dead.backend.block());
+    assert!(matches!(dead.backend.stop().await, Err(BackendError::Gone(_))));
+    assert!(is_routed(), "stopping the dead testnet removed the veth of the next one");
+    next.backend.stop().await.unwrap();
+    assert!(!is_routed(), "a testnet that is stopped removes its own veth");
 }
 
 async fn impossible_requests_are_refused() {
