@@ -185,7 +185,7 @@ impl Launcher<'_> {
             for index in 0..self.members.len() {
                 let family = table.families(self.members[index].pid);
                 self.follow_children(index, &family);
-                self.members[index].follow_error_outputs(&family, &Readers::among(&family));
+                self.members[index].follow_outputs(&family, &Readers::among(&family));
             }
         }
         (0..self.members.len()).rev().try_for_each(|index| self.stop_member(index, grace))
@@ -197,7 +197,7 @@ impl Launcher<'_> {
         let mut others = left.clone();
         if self.phase != Phase::Killing {
             self.readers = Readers::among(&left);
-            self.members[index].follow_error_outputs(&left, &self.readers);
+            self.members[index].follow_outputs(&left, &self.readers);
             others.retain(|pid| !self.readers.contains(*pid));
             send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
@@ -223,7 +223,7 @@ impl Launcher<'_> {
         }
         self.readers = Readers::default();
         if self.has_untraced_child(index) {
-            self.members[index].error_outputs.note_lost_status();
+            self.members[index].evidence.note_lost_status();
         }
         self.record_postponed(index)
     }
@@ -245,7 +245,7 @@ impl Launcher<'_> {
     /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
     fn give_up_relays(&mut self, index: usize) {
         if !std::mem::take(&mut self.readers).is_empty() {
-            self.members[index].error_outputs.note_unfinished_relay();
+            self.members[index].evidence.note_unfinished_relay();
         }
     }
 
@@ -313,8 +313,8 @@ impl Launcher<'_> {
         for &(pid, status) in &reaped.exits {
             let Some(ended) = self.exit_of(pid, status) else { continue };
             ends_node |= ended.exit.cause == Cause::ByItself;
-            let is_incomplete = self.members[ended.member].error_outputs.is_relayed(pid)
-                || self.has_untraced_child(ended.member);
+            let is_incomplete =
+                self.members[ended.member].evidence.is_relayed(pid) || self.has_untraced_child(ended.member);
             if self.readers.is_empty() && self.postponed.is_empty() && !is_incomplete {
                 self.record(ended);
             } else {
@@ -358,7 +358,7 @@ impl Launcher<'_> {
         }
         let position = self.children.iter().position(|child| child.pid == pid)?;
         let child = self.children.swap_remove(position);
-        self.members[child.member].error_outputs.note_exit_of_child(status);
+        self.members[child.member].evidence.note_exit_of_child(status);
         let parent = &self.members[child.member];
         let exit = Exit::new(&child.name, status, self.cause(child.member, status), &parent.tail);
         Some(Ended { pid, member: child.member, exit: Exit { child_of: Some(parent.name.clone()), ..exit } })
@@ -380,7 +380,7 @@ impl Launcher<'_> {
     }
 
     fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
-        self.members[member].error_outputs.complete(pid, &mut exit);
+        self.members[member].evidence.complete(pid, &mut exit);
         let Exit { process, status, .. } = &exit;
         // The log of a node without sidecars ends with the node's own last words.
         match exit.cause {

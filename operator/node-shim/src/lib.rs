@@ -11,7 +11,6 @@
 
 pub mod control;
 pub mod cpu_wait;
-mod error_outputs;
 pub mod exits;
 pub mod kernel;
 pub mod launch;
@@ -23,6 +22,7 @@ pub mod processes;
 mod reaper;
 mod records;
 mod relays;
+mod shutdown_evidence;
 pub mod upgrade;
 mod watched_log;
 

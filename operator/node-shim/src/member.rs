@@ -21,13 +21,12 @@ use nix::{
 };
 
 use crate::{
-    Hold,
-    error_outputs::ErrorOutputs,
-    kernel,
+    Hold, kernel,
     launch::not_started,
     output::Tail,
     processes::{Held, Process},
     relays::Readers,
+    shutdown_evidence::ShutdownEvidence,
 };
 
 /// From the start of a sidecar until it listens.
@@ -44,7 +43,7 @@ pub(crate) struct Member {
     output: PipeReader,
     pub tail: Tail,
     /// Empty until the shutdown.
-    pub error_outputs: ErrorOutputs,
+    pub evidence: ShutdownEvidence,
     /// When output was last received.
     pub wrote_at: Instant,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
@@ -80,7 +79,7 @@ impl Member {
             port,
             output,
             tail: Tail::default(),
-            error_outputs: ErrorOutputs::default(),
+            evidence: ShutdownEvidence::default(),
             wrote_at: Instant::now(),
             pid: None,
             last_pid: None,
@@ -98,8 +97,8 @@ impl Member {
     }
 
     /// `pids` are its processes, and `readers` the relays among them.
-    pub fn follow_error_outputs(&mut self, pids: &[Pid], readers: &Readers) {
-        self.error_outputs.follow(pids, self.output.as_fd(), readers);
+    pub fn follow_outputs(&mut self, pids: &[Pid], readers: &Readers) {
+        self.evidence.follow(pids, self.output.as_fd(), readers);
     }
 
     /// Copies what the process has written to the node's log.

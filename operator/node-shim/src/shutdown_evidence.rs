@@ -1,6 +1,8 @@
-//! Where the standard error of a member's processes leads if a start script has redirected it. Rust and Go write a panic
-//! message there, and it may be filtered, overwritten or discarded before the launcher sees it. The absence of that message
-//! then proves nothing.
+//! What the launcher learns about a member's processes during a shutdown, besides the output that it receives: where a start
+//! script has redirected their output, and how the script's children have exited.
+//!
+//! A redirected panic message may be filtered, overwritten or discarded before the launcher sees it. The absence of that
+//! message then proves nothing.
 
 use std::{
     os::fd::{AsRawFd as _, BorrowedFd},
@@ -37,7 +39,7 @@ struct Route {
 }
 
 #[derive(Default)]
-pub(crate) struct ErrorOutputs {
+pub(crate) struct ShutdownEvidence {
     routes: Vec<Route>,
     /// The files to which they lead, directly or through relays.
     logs: Vec<WatchedLog>,
@@ -47,7 +49,7 @@ pub(crate) struct ErrorOutputs {
     child_codes: Vec<i32>,
 }
 
-impl ErrorOutputs {
+impl ShutdownEvidence {
     /// To be called before the processes can exit. `captured` is the pipe from which the launcher reads their output.
     pub fn follow(&mut self, pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) {
         let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
