@@ -11,8 +11,11 @@ use std::{
     time::SystemTime,
 };
 
+use nix::libc::SIGKILL;
+
 use crate::{
     is_crash,
+    log_file::LogEnd,
     output::{LAST_LINES, Summary, Tail},
     processes, records,
 };
@@ -78,11 +81,16 @@ impl Exit {
     /// Describes an exit that has just happened.
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
         let Summary { lines, panic, has_suspect } = output.summary();
-        // A fault that kills a process in its shutdown hides whether it would have survived its panic.
-        let is_cut_short = cause == Cause::Killed && panic.is_some();
-        let may_hide_panic = is_cut_short || (has_suspect && is_panic_code(status));
+        let may_hide_panic = has_suspect && is_panic_code(status);
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
+    }
+
+    /// Describes the exit of a process that writes directly into a log.
+    pub fn from_log(process: &str, status: ExitStatus, cause: Cause, log: &LogEnd) -> Self {
+        let mut exit = Self::new(process, status, cause, &log.tail());
+        exit.may_hide_panic |= log.is_cut && exit.is_unclean();
+        exit
     }
 
     /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
@@ -92,21 +100,28 @@ impl Exit {
 
     /// Whether it is unknown if the process, or a child of it, has crashed.
     pub fn may_be_crash(&self) -> bool {
-        self.may_hide_panic && !self.is_crash()
+        // An early SIGKILL hides whether the process would have survived its panic.
+        let is_cut_short = self.panic.is_some() && self.is_unclean();
+        (self.may_hide_panic || is_cut_short) && !self.is_crash()
     }
 
     pub(crate) fn has_panic_code(&self) -> bool {
         is_panic_code(self.status)
     }
 
-    /// Whether a panic could end this way. A panic hook can choose any code, and a process may hang after a thread of
+    /// Any other failure may follow a panic. A panic hook can choose any code, and a process may hang after a thread of
     /// it has panicked.
-    pub(crate) fn may_follow_panic(&self) -> bool {
-        self.has_failed() && !self.status.code().is_some_and(|code| STOP_CODES.contains(&code))
+    pub(crate) fn has_stop_code(&self) -> bool {
+        self.status.code().is_some_and(|code| STOP_CODES.contains(&code))
+    }
+
+    /// Whether a panic message would matter: the process has failed, or a fault or its script has killed it.
+    pub(crate) fn is_unclean(&self) -> bool {
+        self.has_failed() || self.status.signal() == Some(SIGKILL)
     }
 
     /// Whether a panic message would make it a crash.
-    pub fn has_failed(&self) -> bool {
+    fn has_failed(&self) -> bool {
         self.status.code().is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired
     }
 }
@@ -212,7 +227,7 @@ fn decode_head(text: &str) -> Option<Exit> {
 
 #[cfg(test)]
 mod tests {
-    use nix::libc::{SIGKILL, SIGSEGV, SIGTERM};
+    use nix::libc::{SIGSEGV, SIGTERM};
 
     use super::*;
 

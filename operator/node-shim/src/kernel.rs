@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use nix::unistd::Pid;
+use nix::{sys::signal::Signal, unistd::Pid};
 
 use crate::output::printable;
 
@@ -18,6 +18,14 @@ fn stat(pid: Pid) -> Option<String> {
 /// Whether the kernel has stopped a process.
 pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|fields| fields.starts_with('T'))
+}
+
+/// Whether a process has a handler for this signal.
+pub(crate) fn catches(pid: Pid, signal: Signal) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigCgt:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (signal as u32 - 1)) != 0)
 }
 
 /// Returns the name of a process, or `None` if it has exited.

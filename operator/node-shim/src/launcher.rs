@@ -39,7 +39,7 @@ use crate::{
     relays::{self, Readers},
 };
 
-/// How often the holds of single processes are read, and how often SIGKILL is repeated.
+/// How often the holds of single processes are read, SIGKILL is repeated, and the outputs of a shutdown are inspected.
 const TICK: Duration = Duration::from_millis(50);
 /// The default capacity of a pipe. With a smaller buffer, the lines of two processes could be mixed.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -185,7 +185,10 @@ impl Launcher<'_> {
             for index in 0..self.members.len() {
                 let family = table.families(self.members[index].pid);
                 self.follow_children(index, &family);
-                self.members[index].follow_outputs(&family, &Readers::among(&family));
+                // A kill without a shutdown gives no process the time to panic.
+                if self.phase != Phase::Killing {
+                    self.members[index].follow_outputs(&family, &Readers::among(&family));
+                }
             }
         }
         (0..self.members.len()).rev().try_for_each(|index| self.stop_member(index, grace))
@@ -204,17 +207,22 @@ impl Launcher<'_> {
             send(&left, Signal::SIGCONT);
         }
         let deadline = Instant::now() + grace;
+        let mut next_tick = Instant::now() + TICK;
         while !left.is_empty() {
+            if Instant::now() >= next_tick {
+                self.members.iter_mut().for_each(|member| member.evidence.refresh());
+                next_tick = Instant::now() + TICK;
+            }
             self.is_overdue = Instant::now() >= deadline;
-            if Instant::now() >= deadline + relays::OVERTIME {
+            let is_killed_with_input = self.phase == Phase::Killing && self.readers.are_behind();
+            if is_killed_with_input || Instant::now() >= deadline + relays::OVERTIME {
                 self.give_up_relays(index);
             }
             let must_kill = self.is_overdue || self.phase == Phase::Killing;
             if must_kill {
                 self.kill_member(index, &others);
             }
-            let must_poll = must_kill || !self.readers.is_empty();
-            let has_exits = self.wait(Some(if must_poll { Instant::now() + TICK } else { deadline }))?;
+            let has_exits = self.wait(Some(next_tick))?;
             send(&self.readers.take_due(Instant::now(), self.members[index].wrote_at), Signal::SIGTERM);
             // Once the member has exited, what is left descends from orphans, whose exits wake the launcher.
             if must_kill || (has_exits && self.members[index].pid.is_none()) {

@@ -27,7 +27,7 @@ pub struct LogEnd {
     pub(crate) earlier: Vec<u8>,
     pub(crate) in_shutdown: Vec<u8>,
     /// The beginning of what the shutdown wrote is missing, for example because it wrote more than is read.
-    pub is_cut: bool,
+    pub(crate) is_cut: bool,
 }
 
 impl LogEnd {

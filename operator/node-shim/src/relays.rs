@@ -65,9 +65,16 @@ pub(crate) struct Channel {
 impl Channel {
     /// `descriptor` is a path below `/proc`. `None` for any other kind of file, or if the process has exited.
     pub fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
-        let file =
-            fs::metadata(descriptor).ok().filter(|file| file.is_file() || file.file_type().is_fifo())?;
-        Some(Self { device: file.dev(), inode: file.ino(), is_file: file.is_file() })
+        Self::from_metadata(&fs::metadata(descriptor).ok()?)
+    }
+
+    pub fn from_metadata(file: &fs::Metadata) -> Option<Self> {
+        let is_file = file.is_file();
+        (is_file || file.file_type().is_fifo()).then(|| Self {
+            device: file.dev(),
+            inode: file.ino(),
+            is_file,
+        })
     }
 }
 
@@ -112,6 +119,11 @@ impl Readers {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Whether one of them has input that it has not read yet.
+    pub fn are_behind(&self) -> bool {
+        self.0.iter().any(Reader::is_behind)
     }
 
     pub fn contains(&self, pid: Pid) -> bool {

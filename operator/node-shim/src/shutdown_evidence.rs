@@ -5,12 +5,16 @@
 //! message then proves nothing.
 
 use std::{
-    os::fd::{AsRawFd as _, BorrowedFd},
+    fs,
+    os::{
+        fd::{AsRawFd as _, BorrowedFd},
+        unix::process::ExitStatusExt as _,
+    },
     path::{Path, PathBuf},
     process::ExitStatus,
 };
 
-use nix::unistd::Pid;
+use nix::{sys::signal::Signal, unistd::Pid};
 
 use crate::{
     exits::Exit,
@@ -36,6 +40,8 @@ struct Route {
     is_relayed: bool,
     /// Its standard error is known to arrive unchanged, in a file or at the launcher.
     is_faithful: bool,
+    /// What its standard output and error were when last seen.
+    channels: [Option<Channel>; 2],
 }
 
 #[derive(Default)]
@@ -47,6 +53,8 @@ pub(crate) struct ShutdownEvidence {
     has_lost_status: bool,
     /// The codes with which the member's children have exited.
     child_codes: Vec<i32>,
+    /// The processes that had a handler for SIGTERM. The others end at once, and cannot panic in the shutdown.
+    with_handler: Vec<Pid>,
 }
 
 impl ShutdownEvidence {
@@ -58,13 +66,15 @@ impl ShutdownEvidence {
                 && let Some(route) = self.follow_process(pid, captured, readers)
             {
                 self.routes.push(route);
+                self.with_handler.extend(kernel::catches(pid, Signal::SIGTERM).then_some(pid));
             }
         }
     }
 
     /// `None` if the process has exited.
     fn follow_process(&mut self, pid: Pid, captured: Option<Channel>, readers: &Readers) -> Option<Route> {
-        let [output, errors] = [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")));
+        let [output, errors] = output_descriptors(pid);
+        let channels = [&output, &errors].map(Channel::of);
         let is_captured = |descriptor: &Path| Channel::of(descriptor) == captured;
         let is_direct = is_captured(&errors);
         // A panic hook may log the message, and loggers often write to standard output.
@@ -78,7 +88,33 @@ impl ShutdownEvidence {
         let reaches_launcher = |relay: &Pid| is_captured(Path::new(&format!("/proc/{relay}/fd/1")));
         let arrives = self.watch_files(&errors, &relays) || is_direct || relays.iter().any(reaches_launcher);
         let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
-        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful })
+        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful, channels })
+    }
+
+    /// To be called at short intervals. A process may redirect its output during the shutdown, and a log may be emptied
+    /// again and again.
+    pub fn refresh(&mut self) {
+        self.logs.iter_mut().for_each(WatchedLog::check);
+        let mut redirected = Vec::new();
+        for route in &mut self.routes {
+            for (descriptor, known) in output_descriptors(route.pid).into_iter().zip(&mut route.channels) {
+                // A process that is exiting has closed its descriptors.
+                let Ok(target) = fs::metadata(&descriptor) else { continue };
+                let channel = Channel::from_metadata(&target);
+                if channel == *known {
+                    continue;
+                }
+                if known.is_some_and(|old| !is_temporary(route.pid, &descriptor, old)) {
+                    // What it has written there until now is not told apart from older text.
+                    route.is_faithful = false;
+                    *known = channel;
+                }
+                redirected.push(descriptor);
+            }
+        }
+        for descriptor in redirected {
+            self.watch_files(&descriptor, &[]);
+        }
     }
 
     /// Watches the files to which the descriptor and its relays write. Returns whether there is one.
@@ -119,7 +155,9 @@ impl ShutdownEvidence {
     /// Corrects the exit of a process by what the launcher's own view of its output lacks.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
         exit.may_hide_panic |= self.has_lost_status && exit.child_of.is_none();
-        if !exit.has_failed() {
+        // If a process with a handler still dies of a signal, its script may have sent a second one.
+        let may_be_cut_short = exit.status.signal().is_some() && self.with_handler.contains(&pid);
+        if !exit.is_unclean() && !may_be_cut_short {
             return;
         }
         let ends = self.read_logs();
@@ -129,6 +167,7 @@ impl ShutdownEvidence {
         if exit.is_crash() {
             return;
         }
+        exit.may_hide_panic |= exit.panic.is_some();
         let panic = ends.iter().find_map(copy_panic);
         exit.may_hide_panic |= is_replayed || panic.is_some() || !is_whole || self.may_lose_panic(pid, exit);
         // Other processes may write into the same files, so only the exit code shows whose panic it is.
@@ -140,7 +179,7 @@ impl ShutdownEvidence {
     fn may_lose_panic(&self, pid: Pid, exit: &Exit) -> bool {
         match self.route(pid) {
             Some(Route { is_relayed: true, .. }) if self.has_unfinished_relay => true,
-            Some(Route { is_faithful: false, .. }) => exit.may_follow_panic(),
+            Some(Route { is_faithful: false, .. }) => !exit.has_stop_code(),
             Some(Route { is_redirected: true, .. }) => exit.has_panic_code(),
             _ => exit.has_panic_code() && self.is_code_of_later_step(exit),
         }
@@ -161,6 +200,21 @@ impl ShutdownEvidence {
         let ends: Option<Vec<Vec<LogEnd>>> = self.logs.iter().map(read).collect();
         Some(ends?.into_iter().flatten().collect())
     }
+}
+
+/// Its standard output and error.
+fn output_descriptors(pid: Pid) -> [PathBuf; 2] {
+    [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")))
+}
+
+/// A shell that redirects one command, as in `wait 2>/dev/null`, keeps the old output open and restores it afterwards.
+fn is_temporary(pid: Pid, descriptor: &Path, old: Channel) -> bool {
+    let is_copy = |path: &PathBuf| !path.ends_with("1") && !path.ends_with("2");
+    let mut copies = relays::writable(pid).filter(is_copy);
+    // It may have been restored meanwhile, or the process has exited.
+    copies.any(|copy| Channel::of(copy) == Some(old))
+        || Channel::of(descriptor) == Some(old)
+        || !descriptor.exists()
 }
 
 fn relays_behind(descriptor: &Path, readers: &Readers) -> Vec<Pid> {

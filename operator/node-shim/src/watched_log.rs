@@ -1,10 +1,11 @@
 //! A log file that is watched from the start of a shutdown. The process may empty it or replace it meanwhile.
 
 use std::{
-    fs::{self, File},
+    fs::{self, File, Metadata},
     io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 
 use crate::{
@@ -19,26 +20,63 @@ pub(crate) struct WatchedLog {
     pub channel: Channel,
     file: File,
     path: PathBuf,
-    /// Its size and its last bytes when the shutdown began.
-    earlier_size: u64,
-    earlier_end: Vec<u8>,
+    /// Where the text of the shutdown begins.
+    shutdown_offset: u64,
+    last_seen: End,
+    was_emptied: bool,
+}
+
+/// The end of the file at one moment.
+struct End {
+    size: u64,
+    last_bytes: Vec<u8>,
+    modified: SystemTime,
+}
+
+impl End {
+    fn of(file: &File, metadata: &Metadata) -> io::Result<Self> {
+        let size = metadata.len();
+        Ok(Self { size, last_bytes: bytes_before(file, size)?, modified: metadata.modified()? })
+    }
+
+    /// Whether the file has at most grown since.
+    fn is_kept_in(&self, file: &File) -> bool {
+        bytes_before(file, self.size).is_ok_and(|bytes| bytes == self.last_bytes)
+    }
 }
 
 impl WatchedLog {
     /// `descriptor` is a path below `/proc`. `None` unless it is a regular file that can be read.
     pub fn open(descriptor: &Path) -> Option<Self> {
-        let channel = Channel::of(descriptor).filter(|channel| channel.is_file)?;
+        let metadata = fs::metadata(descriptor).ok()?;
+        let channel = Channel::from_metadata(&metadata).filter(|channel| channel.is_file)?;
         let file = File::open(descriptor).ok()?;
-        let earlier_size = file.metadata().ok()?.len();
-        let earlier_end = bytes_before(&file, earlier_size).ok()?;
-        Some(Self { channel, file, path: fs::read_link(descriptor).ok()?, earlier_size, earlier_end })
+        let path = fs::read_link(descriptor).ok()?;
+        let last_seen = End::of(&file, &metadata).ok()?;
+        Some(Self { channel, file, path, shutdown_offset: last_seen.size, last_seen, was_emptied: false })
+    }
+
+    /// Notes whether the file was emptied since the last call.
+    pub fn check(&mut self) {
+        // Read first, so that an emptying in between is noticed by this call or by the next.
+        let now = self.file.metadata().and_then(|metadata| End::of(&self.file, &metadata));
+        self.was_emptied |= !self.last_seen.is_kept_in(&self.file);
+        match now {
+            // It keeps the earlier time, by which `read` notices a write that is gone.
+            Ok(End { size: 0, .. }) => {}
+            Ok(now) => self.last_seen = now,
+            Err(_) => self.was_emptied = true,
+        }
     }
 
     /// Reads the file, and the one that has taken its name if it was rotated.
     pub fn read(&self) -> io::Result<Vec<LogEnd>> {
-        let is_intact = bytes_before(&self.file, self.earlier_size).is_ok_and(|end| end == self.earlier_end);
+        let now = self.file.metadata()?;
+        let is_empty_again = now.len() == 0 && now.modified()? != self.last_seen.modified;
+        let is_intact = !self.was_emptied && !is_empty_again && self.last_seen.is_kept_in(&self.file);
         let since = |size: u64| LogOffsets { start: 0, shutdown: Some(size) };
-        let mut ends = vec![LogEnd::read(&self.file, since(if is_intact { self.earlier_size } else { 0 }))?];
+        let mut ends =
+            vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];
         // What was written between the start of the shutdown and the emptying is lost.
         ends[0].is_cut |= !is_intact;
         if Channel::of(&self.path).is_some_and(|now| now.is_file && now != self.channel) {

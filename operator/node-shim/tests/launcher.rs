@@ -245,8 +245,9 @@ fn a_panic_is_found_in_a_file_and_suspected_where_the_standard_error_is_lost() {
             Node::start(&launch(&format!("exec {redirection}; {program}"), &[]), &["node"]).stop();
         (exits[0].is_crash(), exits[0].may_be_crash())
     };
-    let outcomes = [("2>errors", 2), ("2>errors", 143), ("2>/dev/null", 1), ("2>/dev/null", 143)].map(stop);
-    assert_eq!(outcomes, [(true, false), (false, true), (false, true), (false, false)]);
+    assert_eq!([("2>errors", 2), ("2>errors", 143)].map(stop), [(true, false), (false, true)]);
+    let discarded = [("2>/dev/null", 2), ("2>/dev/null", 1), ("2>/dev/null", 143)].map(stop);
+    assert_eq!(discarded, [(false, true), (false, true), (false, false)]);
 }
 
 #[test]
@@ -360,9 +361,68 @@ fn the_code_of_a_panic_is_harmless_if_a_script_has_it_from_a_child_that_did_not_
 #[test]
 fn a_failing_exit_may_be_a_crash_if_the_shutdown_has_emptied_its_log() {
     let program = waiting("node", "echo panic: closed channel >&2; : >errors; exit 1");
-    let script = format!("echo earlier >errors; exec 2>>errors; {program}");
-    let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
-    assert!(exits[0].may_be_crash(), "{exits:?}");
+    for before in ["echo earlier >errors", "touch -d yesterday errors"] {
+        let script = format!("{before}; exec 2>>errors; {program}");
+        let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
+        assert!(exits[0].may_be_crash(), "{before}: {exits:?}");
+    }
+}
+
+#[test]
+fn a_process_that_redirects_its_output_during_the_shutdown_cannot_hide_its_panic() {
+    // It waits until the launcher, its parent, has opened the new file.
+    let program = waiting(
+        "node",
+        "exec 2>new; until ls -l /proc/$PPID/fd | grep -q /new$; do sleep 0.01; done; echo panic: closed >&2; exit 2",
+    );
+    let (_, exits) = Node::start(&launch(&program, &[]), &["node"]).stop();
+    assert!(exits[0].is_crash(), "{exits:?}");
+}
+
+#[test]
+fn only_a_lasting_redirection_during_the_shutdown_raises_a_doubt() {
+    let may_be_crash = |on_term: &str| {
+        let wait = "until ls -l /proc/$PPID/fd | grep -q /new$; do sleep 0.01; done";
+        let program = waiting("node", &format!("{}; exit 1", on_term.replace("WAIT", wait)));
+        Node::start(&launch(&program, &[]), &["node"]).stop().1[0].may_be_crash()
+    };
+    assert_eq!(["exec 2>new; WAIT", "WAIT 2>new"].map(may_be_crash), [true, false]);
+}
+
+#[test]
+fn a_kill_during_a_shutdown_does_not_hide_a_redirected_panic() {
+    let may_be_crash = |(file, line): (&str, &str)| {
+        let program = waiting("node", &format!("echo {line} >&2; echo node hangs"));
+        let launch = Launch { grace: Some(LIMIT), ..launch(&format!("exec 2>{file}; {program}"), &[]) };
+        let mut node = Node::start(&launch, &["node"]);
+        control::stop(node.pid()).unwrap();
+        node.until_logged("node hangs");
+        control::kill(node.pid(), node.folder.path()).unwrap();
+        let (_, exits) = node.ended();
+        assert_eq!(exits[0].cause, Cause::Killed);
+        exits[0].may_be_crash()
+    };
+    let cases = [("errors", "panic: closed"), ("errors", "bye"), ("/dev/null", "bye")];
+    assert_eq!(cases.map(may_be_crash), [true, false, true]);
+}
+
+#[test]
+fn a_kill_without_a_shutdown_raises_no_doubt_wherever_the_output_leads() {
+    let silent = |name: &str| format!("exec 2>/dev/null; {}", waiting(name, ":"));
+    let mut node = Node::start(&launch(&silent("node"), &[("app", &silent("app"))]), &["app", "node"]);
+    control::kill(node.pid(), node.folder.path()).unwrap();
+    let (_, exits) = node.ended();
+    assert_eq!(exits.iter().map(Exit::may_be_crash).collect::<Vec<_>>(), [false, false]);
+}
+
+#[test]
+fn a_script_that_kills_its_child_after_a_panic_does_not_hide_it() {
+    let program = waiting("app", "echo panic: closed >&2; : >hangs");
+    let script = format!(
+        "trap : TERM; ({program}) 2>errors & until [ -e hangs ]; do sleep 0.01; done; kill -9 $!; wait; exit 0"
+    );
+    let (_, exits) = Node::start(&launch(&script, &[]), &["app"]).stop();
+    assert!(exits.iter().any(Exit::may_be_crash), "{exits:?}");
 }
 
 #[test]
@@ -372,4 +432,22 @@ fn a_script_may_hide_a_crash_if_its_child_cannot_be_traced() {
                  signal.pthread_sigmask(signal.SIG_BLOCK, [15, 18]); print(\"app runs\", flush=True); signal.sigwait([15])'";
     let (_, exits) = Node::start(&launch(&format!("trap : TERM; {child}; exit 0"), &[]), &["app"]).stop();
     assert!(exits.iter().any(|exit| exit.child_of.is_none() && exit.may_be_crash()), "{exits:?}");
+}
+
+#[test]
+fn a_second_sigterm_does_not_hide_a_panic() {
+    let may_be_crash = |(redirection, line): (&str, &str)| {
+        let program = waiting("node", &format!("echo {line} >&2; trap - TERM; kill $$"));
+        let (_, exits) =
+            Node::start(&launch(&format!("exec {redirection}; {program}"), &[]), &["node"]).stop();
+        assert_eq!(exits[0].status.signal(), Some(SIGTERM));
+        exits[0].may_be_crash()
+    };
+    let cases = [
+        ("2>&1", "panic: closed"),
+        ("2>errors", "panic: closed"),
+        ("2>/dev/null", "bye"),
+        ("2>errors", "bye"),
+    ];
+    assert_eq!(cases.map(may_be_crash), [true, true, true, false]);
 }

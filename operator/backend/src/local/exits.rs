@@ -22,9 +22,7 @@ pub(super) fn record(
     cause: Cause,
 ) -> io::Result<()> {
     let end = LogEnd::read(&File::open(log)?, offsets)?;
-    let mut exit = Exit::new(MAIN_PROCESS, status, cause, &end.tail());
-    exit.may_hide_panic |= end.is_cut && exit.has_failed();
-    Journal::new(Some(folder)).add(exit)
+    Journal::new(Some(folder)).add(Exit::from_log(MAIN_PROCESS, status, cause, &end))
 }
 
 #[cfg(test)]

@@ -146,11 +146,12 @@ impl State {
         let event = self.process_exits().iter().filter(|event| event.exit.may_have_crashed).find(counts)?;
         let doubt = match &event.exit.panic {
             Some(message) => format!(
-                "it is not known how the process that logged this would have ended: {message}. Let no fault kill the \
+                "it is not known how the process that logged this would have ended: {message}. Let no fault or script kill the \
                  node during its shutdown, and start it with `exec` if `ptrace` is forbidden"
             ),
             None => "its output does not show whether it has panicked. Lines may have been changed, lost or repeated, \
-                     there were too many to search, or `ptrace` was refused: let the node write its output directly \
+                     there were too many to search, a fault or a script killed it, or `ptrace` was refused: let the \
+                     node write its output directly \
                      and start it with `exec`, or raise the Chain's `gracePeriod` if it or a relay is slow"
                 .to_owned(),
         };
