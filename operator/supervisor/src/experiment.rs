@@ -76,7 +76,7 @@ pub async fn run(
         problem: None,
         memory: OutOfMemory::from_now(),
     };
-    experiment::run(testnet.session(), valid, None, journal, events).await
+    Box::pin(experiment::run(testnet.session(), valid, None, journal, events)).await
 }
 
 /// With fewer free bytes a disk counts as full: a node reserves some MiB at once when it begins a new file, and

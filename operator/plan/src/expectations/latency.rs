@@ -59,6 +59,11 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
             window.with_unmeasured("netsplit could send no transfer".to_owned()),
         ));
     }
+    let unknown = window.unusable + window.undated_slower_than(0);
+    if window.measured() + window.never_final() == 0 && unknown > 0 {
+        let why = format!("no transfer could be measured, because `send` gave no id in time for {unknown}");
+        return Some(Ruling::invalid(Reason::LoadNotSent, window.with_unmeasured(why)));
+    }
     if window.measured() == window.waiting {
         return missed(
             Reason::NoTransferFinalized,
@@ -112,6 +117,13 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         }
         if is_missed_with(avoided + hung + window.unusable) {
             let why = format!("{detail}; but `send` gave no id for {} more", window.unusable);
+            return Some(Ruling::invalid(Reason::LoadNotSent, why));
+        }
+        let undated = window.undated_slower_than(limit.as_millis() as u64);
+        if is_missed_with(avoided + hung + window.unusable + undated) {
+            let why = format!(
+                "{detail}; but {undated} more were too slow, whose ids `send` gave only in the closing"
+            );
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }
     }

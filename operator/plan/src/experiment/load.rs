@@ -149,6 +149,19 @@ struct Stragglers {
     /// When one of them last became final.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     finalized_at_ms: Option<u64>,
+    /// How many more have a call that is still open, and how many had one that has failed.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    open_calls: u64,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    failed_calls: u64,
+    /// Latencies that an answer has revealed only afterwards, so they do not tell whether their transfer is one of these.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    undated: Spread,
+    /// [`LoadObserved::slow_failures`] and [`LoadObserved::final_before_answer`] at the last step.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    seen_failures: Spread,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    seen_answers: Spread,
 }
 
 /// A load over a time.
@@ -168,7 +181,7 @@ pub(crate) struct Window {
     refused: u64,
     /// Transfers that the other nodes refused.
     pub refused_under_faults: u64,
-    /// Calls that gave neither an id nor an error, at nodes that no fault affected.
+    /// Calls that gave neither an id nor an error, at nodes that no fault affected, and those that failed in the closing.
     pub unusable: u64,
     /// Transfers that such nodes refused with an error that blames the load, such as a wrong nonce.
     pub blamed_on_load: u64,
@@ -179,6 +192,8 @@ pub(crate) struct Window {
     unsent: Spread,
     /// See [`LoadObserved::due_in_hangs`].
     due_in_hangs: Spread,
+    /// See [`Stragglers::undated`].
+    undated: Spread,
     spread: Spread,
     /// The part of `spread` that was not final when the closing began.
     stragglers: Spread,
@@ -229,9 +244,13 @@ impl LoadSeen {
             self.last = Some((now_ms, seen.clone()));
             return;
         };
-        let stragglers = self
-            .stragglers
-            .get_or_insert_with(|| Stragglers { seen: before.latencies.clone(), ..Stragglers::default() });
+        let stragglers = self.stragglers.get_or_insert_with(|| Stragglers {
+            seen: before.latencies.clone(),
+            seen_failures: before.slow_failures.clone(),
+            seen_answers: before.final_before_answer.clone(),
+            open_calls: before.open_calls.total(),
+            ..Stragglers::default()
+        });
         stragglers.age_ms = least_ms;
         match seen.latencies.since(&stragglers.seen) {
             Some(new) => {
@@ -244,7 +263,17 @@ impl LoadSeen {
             None => self.is_broken = true,
         }
         stragglers.seen.clone_from(&seen.latencies);
-        stragglers.waiting = seen.waiting.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms);
+        let before_closing = |ages: &Spread| ages.at_least_ms(least_ms).at_most_ms(longest_ms);
+        stragglers.waiting = before_closing(&seen.waiting);
+        if stragglers.open_calls > 0 {
+            let revealed = seen.final_before_answer.since(&stragglers.seen_answers).unwrap_or_default();
+            stragglers.undated.add(&revealed.within(..bucket(least_ms * 1_000)));
+        }
+        stragglers.seen_answers.clone_from(&seen.final_before_answer);
+        stragglers.open_calls = before_closing(&seen.open_calls).total();
+        let failures = seen.slow_failures.since(&stragglers.seen_failures).unwrap_or_default();
+        stragglers.failed_calls += before_closing(&failures).total();
+        stragglers.seen_failures.clone_from(&seen.slow_failures);
     }
 
     /// The greatest age that a transfer can have which was sent after the first observation.
@@ -257,9 +286,10 @@ impl LoadSeen {
         self.stragglers.as_ref().is_some_and(|left| left.finalized_at_ms > Some(since_ms))
     }
 
-    /// Whether each measured transfer is final, or older than this.
+    /// Whether each measured transfer is final, or older than this. An open call tells nothing yet, and times out soon.
     pub fn is_settled(&self, limit_ms: u64) -> bool {
-        let is_settled = |left: &Stragglers| left.waiting.total() == 0 || left.age_ms > limit_ms;
+        let is_settled =
+            |left: &Stragglers| left.open_calls == 0 && (left.waiting.total() == 0 || left.age_ms > limit_ms);
         self.is_broken || self.last.is_none() || self.stragglers.as_ref().is_some_and(is_settled)
     }
 
@@ -276,8 +306,10 @@ impl LoadSeen {
             None => last.waiting.at_most_ms(self.longest_ms(*to_ms)),
         };
         let mut stragglers = waiting.clone();
-        if let Some(Stragglers { finalized, .. }) = &self.stragglers {
+        let mut unusable = self.send_errors.unexplained.unusable;
+        if let Some(Stragglers { finalized, open_calls, failed_calls, .. }) = &self.stragglers {
             stragglers.add(finalized);
+            unusable += open_calls + failed_calls;
         }
         spread.add(&stragglers);
         let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
@@ -290,12 +322,13 @@ impl LoadSeen {
             lost: self.lost.count,
             refused: self.send_errors.unexplained.refused,
             refused_under_faults: self.send_errors.explained_refusals,
-            unusable: self.send_errors.unexplained.unusable,
+            unusable,
             blamed_on_load: self.send_errors.unexplained.blamed_on_load,
             most_frequent_error: last.most_frequent_error.clone(),
             held_back: last.held_back.saturating_sub(first.held_back),
             unsent: self.unsent.by_pause(),
             due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
+            undated: self.stragglers.as_ref().map(|left| left.undated.clone()).unwrap_or_default(),
             spread,
             stragglers,
         })
@@ -365,6 +398,11 @@ impl Window {
     /// Transfers that fell due at a node that had hung for so long. Some of them may be [`Self::avoided`], too.
     pub fn due_in_hangs(&self, slow_ms: u64) -> u64 {
         self.due_in_hangs.at_least_ms(slow_ms).total()
+    }
+
+    /// Transfers that took longer than this, and may have been sent before or after the closing began.
+    pub fn undated_slower_than(&self, limit_ms: u64) -> u64 {
+        self.undated.above_ms(limit_ms).total()
     }
 
     /// The quantile if so many more transfers had been slower than all others; `None` if it is one of those.

@@ -311,6 +311,15 @@ pub struct LoadObserved {
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: Spread,
+    /// The ages of the calls that ask a node to make a transfer, and have no answer yet. The transfer may be final already.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open_calls: Spread,
+    /// Such calls that have failed, but not at once, by how long they took.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub slow_failures: Spread,
+    /// The part of `latencies` that was final before such a call was answered, and is known only since then.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub final_before_answer: Spread,
     /// The transfers that fell due while their node hung, by how long it had hung. They were sent late or never.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due_in_hangs: Spread,

@@ -423,6 +423,39 @@ fn latency_does_not_pass_by_what_a_node_that_hung_kept_from_being_sent() {
 }
 
 #[test]
+fn latency_waits_for_the_calls_that_are_open_when_the_closing_begins() {
+    // Fifty calls are open from 10 s until 17 s. The closing begins at about 12.2 s.
+    let ending = |end: fn(&mut LoadObserved, u64)| {
+        let world = loaded(move |now, _, load| match now {
+            ..=10_000 => {}
+            10_001..17_000 => load.open_calls.record((now - 10_000) * 1_000, 50),
+            _ => end(load, (now - 10_000) * 1_000),
+        });
+        said(world, LATENCY)
+    };
+    let failed = ending(|load, _| load.slow_failures.record(7_000_000, 50));
+    assert!(failed.starts_with("Invalid LoadNotSent") && failed.ends_with("no id for 50 more"), "{failed}");
+    assert!(ending(|load, age_us| load.waiting.record(age_us, 50)).starts_with("Failed LatencyTooHigh"));
+    assert!(ending(|load, _| load.final_before_answer.record(100_000, 50)).starts_with("Passed"));
+    let slow = ending(|load, _| load.final_before_answer.record(3_000_000, 50));
+    assert!(slow.starts_with("Invalid LoadNotSent") && slow.contains("50 more were too slow"), "{slow}");
+}
+
+#[test]
+fn latency_does_not_blame_a_chain_whose_transfers_are_all_unknown() {
+    let world = loaded(|now, _, load| {
+        load.committed = 0;
+        if now >= 17_000 {
+            load.slow_failures.record(7_000_000, 50);
+        } else if now > 10_000 {
+            load.open_calls.record((now - 10_000) * 1_000, 50);
+        }
+    });
+    let result = said(world, LATENCY);
+    assert!(result.starts_with("Invalid LoadNotSent: no transfer could be measured"), "{result}");
+}
+
+#[test]
 fn each_expectation_is_named_with_its_limits() {
     let all = [
         ("progress: {within: 2s}", "progress every 2s"),

@@ -66,6 +66,15 @@ pub struct LoadReport {
     /// The ages of the transfers that were sent and are not final.
     #[serde(skip)]
     pub waiting: Spread,
+    /// The ages of the calls that ask a node to make a transaction, and have no answer yet.
+    #[serde(skip)]
+    pub open_calls: Spread,
+    /// Such calls that have failed, but not at once, by how long they took.
+    #[serde(skip)]
+    pub slow_failures: Spread,
+    /// The part of `latencies` that was final before such a call was answered.
+    #[serde(skip)]
+    pub final_before_answer: Spread,
     /// The transfers that fell due while their node hung, by how long it had hung.
     #[serde(skip)]
     pub due_in_hangs: Spread,
@@ -221,6 +230,8 @@ pub(super) struct Counters {
     pub failed: u64,
     pub failed_calls: u64,
     pub errors: Errors,
+    pub final_before_answer: Spread,
+    pub slow_failures: Spread,
     refused: BTreeMap<RefusalKind, u64>,
     /// The refusals after which the transaction is no longer in flight.
     turned_away: u64,
@@ -248,6 +259,8 @@ impl Counters {
             failed: 0,
             failed_calls: 0,
             errors: Errors::default(),
+            final_before_answer: Spread::default(),
+            slow_failures: Spread::default(),
             refused: BTreeMap::new(),
             turned_away: 0,
             send_errors: BTreeMap::new(),
@@ -278,19 +291,14 @@ impl Counters {
         }
     }
 
-    /// Counts a call for which the node gave neither a transaction id nor an error. It may have closed the connection.
-    pub fn count_call_without_id(&mut self, node: &str) {
-        self.send_errors.entry(node.to_owned()).or_default().unusable += 1;
+    /// Counts transactions for which the node gave neither an id nor an error. It may have closed the connection.
+    pub fn count_without_id(&mut self, node: &str, count: u64) {
+        self.send_errors.entry(node.to_owned()).or_default().unusable += count;
     }
 
     pub fn lose(&mut self, age: Duration) {
         self.given_up += 1;
         self.lost.record(age.as_micros() as u64, 1);
-    }
-
-    /// The calls that have not been answered yet.
-    pub fn open_calls(&self) -> u64 {
-        self.submitted.saturating_sub(self.accepted + self.unanswered + self.refused.values().sum::<u64>())
     }
 
     pub fn transactions(&self, offered: u64, pending: u64) -> Transactions {
@@ -349,6 +357,8 @@ impl Counters {
             due_in_hangs: self.due_in_hangs.clone(),
             most_frequent_error: self.errors.most_frequent(),
             lost: self.lost.clone(),
+            final_before_answer: self.final_before_answer.clone(),
+            slow_failures: self.slow_failures.clone(),
             send_errors: self.send_errors.clone(),
             failed_calls: self.failed_calls,
             ..LoadReport::default()

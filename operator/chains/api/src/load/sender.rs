@@ -42,6 +42,13 @@ pub(super) struct SenderLane {
     pub max_in_flight: usize,
 }
 
+/// A time in which a lane makes no calls.
+struct Backoff {
+    until: Instant,
+    /// The node that a call has not reached. The transactions that are skipped count against it, as that call does.
+    node: String,
+}
+
 impl SenderLane {
     /// Runs until the gate is closed, its credit used, and each call answered.
     pub async fn run(self) {
@@ -49,17 +56,18 @@ impl SenderLane {
         let credit_limit = ((self.rate * CREDIT_SECONDS) as u64).max(MAX_CALLS as u64);
         let mut accounts = self.accounts.iter().copied().cycle();
         let mut calls = FuturesUnordered::new();
-        let mut retry_at: Option<Instant> = None;
+        let mut backoff: Option<Backoff> = None;
         let mut hang = Hang::default();
         gate.set_ready();
         loop {
+            let retry_at = backoff.as_ref().map(|backoff| backoff.until);
             let is_full = tracker.outstanding() >= self.max_in_flight;
             while retry_at.is_none() && !is_full && gate.credit() > 0 && calls.len() < MAX_CALLS {
                 gate.spend(1);
-                tracker.count(|counters| counters.submitted += 1);
                 let account = accounts.next().unwrap_or_default();
                 let sent = hang.call();
-                calls.push(async move { (sent, sender.send(account).await) });
+                let call = tracker.calling(sent);
+                calls.push(async move { (call, sent, sender.send(account).await) });
             }
             // One that was sent has a latency of its own.
             let unsent = gate.newly_due().min(gate.credit());
@@ -73,26 +81,33 @@ impl SenderLane {
             };
             if excess > 0 {
                 gate.spend(excess);
-                tracker.count(|counters| counters.drop_credit(why, excess));
+                tracker.count(|counters| {
+                    counters.drop_credit(why, excess);
+                    if let Some(Backoff { node, .. }) = &backoff {
+                        counters.count_without_id(node, excess);
+                    }
+                });
             }
             if gate.is_closed() && gate.credit() == 0 && calls.is_empty() {
                 return;
             }
             tokio::select! {
                 () = gate.changed() => {}
-                Some((sent, answer)) = calls.next() => match answer {
+                Some((call, sent, answer)) = calls.next() => match answer {
                     Ok(id) => {
                         hang.end(sent, true);
-                        tracker.sent(id, sent);
+                        tracker.sent(call, id);
                     }
                     Err(error) => {
                         let is_unanswered = matches!(error, ClientError::Unreachable { .. });
                         hang.end(sent, !is_unanswered);
-                        tracker.count(|counters| give_up(counters, &error, sent.elapsed()));
-                        retry_at = retry_at.or(is_unanswered.then(|| Instant::now() + BACKOFF));
+                        tracker.call_failed(call, |counters| give_up(counters, &error, sent.elapsed()));
+                        if let ClientError::Unreachable { node, .. } = error && backoff.is_none() {
+                            backoff = Some(Backoff { until: Instant::now() + BACKOFF, node });
+                        }
                     }
                 },
-                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => retry_at = None,
+                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => backoff = None,
             }
         }
     }
@@ -102,6 +117,9 @@ impl SenderLane {
 fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
     let text = error.with_causes();
     counters.given_up += 1;
+    if waited >= FAILS_WITHIN {
+        counters.slow_failures.record(waited.as_micros() as u64, 1);
+    }
     match error {
         ClientError::Refused { node, message, .. } => {
             let kind = RefusalKind::of_message(message);
@@ -112,17 +130,16 @@ fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
             counters.unanswered += 1;
             counters.failed_calls += 1;
             counters.errors.add(&text);
+            counters.count_without_id(node, 1);
             if waited >= FAILS_WITHIN {
                 counters.fall_due_in_hang(waited, 1);
-            } else {
-                counters.count_call_without_id(node);
             }
         }
         ClientError::Unusable { node, .. }
         | ClientError::Malformed { node, .. }
         | ClientError::Pruned { node, .. } => {
             counters.refuse(RefusalKind::Other);
-            counters.count_call_without_id(node);
+            counters.count_without_id(node, 1);
             counters.failed_calls += 1;
             counters.errors.add(&text);
         }
@@ -135,6 +152,56 @@ mod tests {
     use netsplit_plan::experiment::SendErrors;
 
     use super::*;
+    use crate::load::{Finals, LoadReport, LoadSource};
+
+    enum Broken {
+        Hangs,
+        Drops,
+    }
+
+    #[async_trait]
+    impl Sender for Broken {
+        async fn send(&self, _: usize) -> Result<Id, ClientError> {
+            match self {
+                Self::Hangs => std::future::pending().await,
+                Self::Drops => Err(ClientError::unreachable("n-0", "send", "connection closed")),
+            }
+        }
+    }
+
+    /// Offers a transaction every 50 ms, for one second.
+    async fn offer_twenty(sender: Broken) -> LoadReport {
+        let source = LoadSource::Sent { senders: vec![], followed: vec![], accounts: 1, is_checked: false };
+        let tracker = Arc::new(Tracker::new(&source, Finals::default()));
+        let gate = Arc::new(Gate::default());
+        let lane = SenderLane {
+            sender: Arc::new(sender),
+            tracker: Arc::clone(&tracker),
+            gate: Arc::clone(&gate),
+            accounts: vec![0],
+            rate: 20.0,
+            max_in_flight: 64,
+        };
+        tokio::spawn(lane.run());
+        for _ in 0..20 {
+            gate.give(1);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        tracker.report(20, Duration::from_secs(1))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_is_not_answered_is_pending_with_its_age() {
+        let report = offer_twenty(Broken::Hangs).await;
+        assert_eq!((report.transactions.pending, report.open_calls.at_least_ms(525).total()), (20, 10));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transactions_that_are_skipped_after_a_dropped_connection_count_against_its_node() {
+        let report = offer_twenty(Broken::Drops).await;
+        assert!(report.submitted < 10, "{report:?}");
+        assert_eq!((report.send_errors["n-0"].unusable, report.transactions.pending), (20, 0));
+    }
 
     #[test]
     fn only_a_refusal_that_the_load_did_not_cause_counts_against_its_node() {
@@ -160,5 +227,8 @@ mod tests {
         assert!(report.most_frequent_error.is_some_and(|error| error.ends_with("mempool is full")));
         let counts = counters.transactions(6, 0);
         assert_eq!((counts.refused, counts.not_sent), (4, 2));
+        give_up(&mut counters, &ClientError::unreachable("n-0", "send", "timed out"), FAILS_WITHIN);
+        let report = counters.report(7, Duration::ZERO, false);
+        assert_eq!((report.send_errors["n-0"].unusable, report.slow_failures.total()), (3, 1));
     }
 }

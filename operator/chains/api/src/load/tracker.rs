@@ -1,6 +1,6 @@
 //! Matches sent transfers with final blocks, and keeps the counts.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -76,10 +76,16 @@ struct Landing {
     height: u64,
 }
 
+/// The number of a call that asks a node to make a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Call(u64);
+
 struct State {
     flights: HashMap<Id, Flight>,
     /// Final transactions that no sender has answered with yet.
     unclaimed: HashMap<Id, Landing>,
+    /// Where nodes make the transactions: when each call was made that has no answer yet, and so no id.
+    open_calls: BTreeMap<Call, Instant>,
     counters: Counters,
 }
 
@@ -109,6 +115,7 @@ impl Tracker {
             state: Mutex::new(State {
                 flights: HashMap::new(),
                 unclaimed: HashMap::new(),
+                open_calls: BTreeMap::new(),
                 counters: Counters::new(),
             }),
             confirmed: (0..source.accounts()).map(|_| AtomicU64::new(0)).collect(),
@@ -141,16 +148,20 @@ impl Tracker {
         let mut waiting = Spread::default();
         // One whose nonce the chain has passed is final, though this load's stream has not shown it.
         let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
+        let age_us = |sent: Instant| now.saturating_duration_since(sent).as_micros() as u64;
         for flight in state.flights.values().filter(waits) {
-            waiting.record(now.saturating_duration_since(flight.sent).as_micros() as u64, 1);
+            waiting.record(age_us(flight.sent), 1);
         }
-        // Where nodes make the transactions, one is not in flight before its call is answered.
-        let unanswered = if self.signer.is_none() { state.counters.open_calls() } else { 0 };
+        let mut open_calls = Spread::default();
+        for sent in state.open_calls.values() {
+            open_calls.record(age_us(*sent), 1);
+        }
         LoadReport {
-            transactions: state.counters.transactions(offered, waiting.total() + unanswered),
+            transactions: state.counters.transactions(offered, waiting.total() + open_calls.total()),
             signing_ahead_seconds,
             signing_seconds,
             waiting,
+            open_calls,
             ..state.counters.report(offered, ran, self.signatures_checked)
         }
     }
@@ -191,14 +202,32 @@ impl Tracker {
         }
     }
 
-    /// A node has made this transaction, when it was asked at that time. Its block may be known already.
-    pub fn sent(&self, id: Id, sent: Instant) {
+    /// A node is asked to make a transaction, whose latency counts from this time on.
+    pub fn calling(&self, sent: Instant) -> Call {
         let mut state = self.lock();
+        let call = Call(state.counters.submitted);
+        state.counters.submitted += 1;
+        state.open_calls.insert(call, sent);
+        call
+    }
+
+    /// The call has failed; `count` says how.
+    pub fn call_failed(&self, call: Call, count: impl FnOnce(&mut Counters)) {
+        let mut state = self.lock();
+        state.open_calls.remove(&call);
+        count(&mut state.counters);
+    }
+
+    /// The node has answered the call with this transaction. Its block may be known already.
+    pub fn sent(&self, call: Call, id: Id) {
+        let mut state = self.lock();
+        let Some(sent) = state.open_calls.remove(&call) else { return };
         state.counters.accepted += 1;
         if let Some(Landing { final_at, height }) = state.unclaimed.remove(&id) {
             self.finals.add(Final { id, height });
             let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
             state.counters.commit(final_at - sent, since_start);
+            state.counters.final_before_answer.record((final_at - sent).as_micros() as u64, 1);
         } else {
             state.flights.entry(id).or_insert(Flight::new(Place::After(self.height()), sent, None));
         }
@@ -267,7 +296,7 @@ impl Tracker {
     /// the number of accounts and the transfers that each may have in flight.
     pub fn forget_late(&self) {
         let now = Instant::now();
-        let State { flights, unclaimed, counters } = &mut *self.lock();
+        let State { flights, unclaimed, counters, .. } = &mut *self.lock();
         unclaimed.retain(|_, landing| now - landing.final_at < UNCLAIMED_FOR);
         flights.retain(|_, flight| {
             let is_late = now - flight.sent >= LATE;
@@ -290,10 +319,10 @@ mod tests {
         let source =
             LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
         let tracker = Tracker::new(&source, Finals::default());
-        tracker.sent(Id([1; 32]), Instant::now());
+        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]));
         tracker.height.store(LOST_AFTER_BLOCKS + 1, Ordering::Relaxed);
         tokio::time::advance(LATE).await;
-        tracker.sent(Id([2; 32]), Instant::now());
+        tracker.sent(tracker.calling(Instant::now()), Id([2; 32]));
         tracker.forget_late();
         let report = tracker.report(2, LATE);
         let counts = report.transactions;
