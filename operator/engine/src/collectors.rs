@@ -200,6 +200,7 @@ impl Collector for Tree {
                 let blocks = branch(view).map(|block| BranchBlock { height: block.height, id: block.id.0 });
                 if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
                     seen.branch = blocks.collect();
+                    seen.branch_asked_at_ms = view.answered_at_ms;
                 }
             }
         }

@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
-    Branches, NodeObserved, Observed, Reason,
+    Branches, NodeObserved, Observed, Problem, Reason,
     evidence::Need,
     is_default,
     log::{listed, seconds},
+    nodes::Fresh,
     record::Record,
     span::Span,
 };
@@ -36,9 +37,52 @@ pub(super) struct Converge {
     /// The last step at which a new operator could judge nothing, because it lacked this node's blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unread: Option<(NodeIndex, u64)>,
+    /// The highest block that may be from before the heal, but has not raised the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    doubtful: Option<Doubtful>,
+    /// The nodes that have agreed on a new block, but on none that is certain to be from after the heal.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    in_doubt: BTreeSet<NodeIndex>,
+    /// The same for all honest nodes at one moment.
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_in_doubt: bool,
+    /// The nodes that have answered a poll that was sent after the heal.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    polled: BTreeSet<NodeIndex>,
     /// Earlier releases stored this instead of `pauses`: until when other faults held any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Doubtful {
+    /// The height of the head at the time of the block.
+    top: u64,
+    why: Doubt,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Doubt {
+    /// netsplit was held up before it read the block at this time.
+    ReadLate(u64),
+    /// This node has reported it late.
+    Untimed(NodeIndex),
+    /// It is not final, and the first poll after the heal has shown it.
+    Polled,
+}
+
+impl Doubtful {
+    fn problem(self, record: &Record<'_>) -> Problem {
+        let doubt = "it may be from before the heal, and the nodes agreed on no higher one in time";
+        match self.why {
+            Doubt::ReadLate(at_ms) => record.read_late(at_ms, doubt),
+            Doubt::Untimed(node) => record.untimed(node),
+            Doubt::Polled => {
+                let text = format!("the first poll after the heal has shown block {}, so {doubt}", self.top);
+                Problem::new(Reason::NodeNotWatched, text)
+            }
+        }
+    }
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -55,11 +99,15 @@ impl Converge {
             pauses: Pauses::default(),
             took_ms: BTreeMap::new(),
             unread: None,
+            doubtful: None,
+            in_doubt: BTreeSet::new(),
+            is_in_doubt: false,
+            polled: BTreeSet::new(),
             excused_ms: None,
         }
     }
 
-    pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
+    pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         self.seen = observed.branches;
         if record.catches_up() {
             let unread = record.honest().find(|(_, node)| node.backlog.is_some());
@@ -72,6 +120,11 @@ impl Converge {
             self.target = self.target.max(observed.branches.top).max(implied);
             return;
         };
+        self.see_late_reports(record, fresh, healed_ms);
+        if record.finality.depth == 0 {
+            self.see_first_polls(record, observed, healed_ms);
+        }
+        self.is_in_doubt |= (self.target + 1..=self.certain_target()).contains(&self.seen.agreed);
         let stored_pause = self.excused_ms.take().map(|to_ms| Span::new(healed_ms, to_ms));
         let is_excused = record.excused(self.fault);
         for (node, _) in record.honest() {
@@ -84,12 +137,54 @@ impl Converge {
         let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
         for time_ms in times {
             let group = having_had(&free, time_ms);
-            if self.do_agree(record, observed, &group) {
-                for (node, _) in free.iter().filter(|(_, used_ms)| **used_ms == time_ms) {
-                    self.took_ms.entry(*node).or_insert(time_ms);
+            let due = free.iter().filter(|(_, used_ms)| **used_ms == time_ms).map(|(node, _)| *node);
+            if self.do_agree(record, observed, &group, self.certain_target()) {
+                for node in due {
+                    self.took_ms.entry(node).or_insert(time_ms);
                 }
+            } else if time_ms <= self.within_ms && self.do_agree(record, observed, &group, self.target) {
+                self.in_doubt.extend(due);
             }
         }
+    }
+
+    /// A block from before the heal may be reported in the step that sees the heal, or later.
+    fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
+        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag_ms) {
+            let top = block.height + u64::from(record.finality.depth);
+            // The times of nodes that have converged already cannot be measured again.
+            if block.at_ms < healed_ms && self.took_ms.is_empty() {
+                self.target = self.target.max(top);
+            } else if block.earliest_ms < healed_ms {
+                self.doubt(top, Doubt::Untimed(block.node));
+            } else {
+                self.doubt(top, Doubt::ReadLate(block.at_ms));
+            }
+        }
+    }
+
+    /// Where the final height does not tell the head, as with epochs, only polls show when a block was made.
+    fn see_first_polls(&mut self, record: &Record<'_>, observed: &Observed, healed_ms: u64) {
+        for (index, node) in record.honest() {
+            if let Some(seen) = observed.nodes.iter().find(|seen| seen.name == node.name)
+                && let Some(asked_at_ms) = seen.branch_asked_at_ms
+                && !self.polled.contains(&index)
+            {
+                self.doubt(seen.branch.iter().map(|block| block.height).max().unwrap_or(0), Doubt::Polled);
+                self.polled.extend((asked_at_ms >= healed_ms).then_some(index));
+            }
+        }
+    }
+
+    fn doubt(&mut self, top: u64, why: Doubt) {
+        if top > self.certain_target() {
+            self.doubtful = Some(Doubtful { top, why });
+        }
+    }
+
+    /// A block above this height is certain to be from after the heal.
+    fn certain_target(&self) -> u64 {
+        self.target.max(self.doubtful.map_or(0, |block| block.top))
     }
 
     /// The honest nodes whose limit runs now, and how much of it each has used.
@@ -101,11 +196,11 @@ impl Converge {
     }
 
     /// Whether these nodes have a block above the target in common.
-    fn do_agree(&self, record: &Record<'_>, observed: &Observed, group: &[NodeIndex]) -> bool {
+    fn do_agree(&self, record: &Record<'_>, observed: &Observed, group: &[NodeIndex], target: u64) -> bool {
         if !group.iter().all(|node| record.nodes.list[*node].is_watched()) {
             return false;
         }
-        let all_agree = self.seen.agreed > self.target;
+        let all_agree = self.seen.agreed > target;
         if all_agree || group.len() == record.honest().count() {
             return all_agree;
         }
@@ -113,8 +208,8 @@ impl Converge {
             |node: &NodeIndex| observed.nodes.iter().find(|seen| seen.name == record.nodes.name(*node));
         let group: Vec<&NodeObserved> = group.iter().filter_map(find).collect();
         let mut new_blocks =
-            group.iter().take(1).flat_map(|first| &first.branch).filter(|block| block.height > self.target);
-        group.iter().all(|node| node.final_height > self.target)
+            group.iter().take(1).flat_map(|first| &first.branch).filter(|block| block.height > target);
+        group.iter().all(|node| node.final_height > target)
             || new_blocks.any(|block| group.iter().all(|node| node.branch.contains(block)))
     }
 
@@ -124,7 +219,12 @@ impl Converge {
         let free = self.free_nodes(record, healed_ms);
         let took = |(node, used_ms): (&NodeIndex, &u64)| (*node, *self.took_ms.get(node).unwrap_or(used_ms));
         let late = free.iter().map(took).filter(|(_, used_ms)| *used_ms > self.within_ms);
-        if let Some((node, used_ms)) = late.min_by_key(|(node, _)| self.took_ms.contains_key(node)) {
+        let least_excused =
+            |(node, _): &(NodeIndex, u64)| (self.in_doubt.contains(node), self.took_ms.contains_key(node));
+        if let Some((node, used_ms)) = late.min_by_key(least_excused) {
+            if let Some(block) = self.doubtful.filter(|_| self.in_doubt.contains(&node)) {
+                return Some(Ruling::lacks(block.problem(record)));
+            }
             let window =
                 Span::new(self.pauses.window(node, healed_ms, self.within_ms).from_ms, record.now_ms);
             let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
@@ -140,13 +240,17 @@ impl Converge {
         let all: Vec<NodeIndex> = free.into_keys().collect();
         let all_free = Span::new(self.pauses.last_end_ms().unwrap_or(0).max(healed_ms), record.now_ms);
         if all_free.lasts_ms() > self.within_ms {
+            if let Some(block) = self.doubtful.filter(|_| self.is_in_doubt) {
+                return Some(Ruling::lacks(block.problem(record)));
+            }
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
             let delay = self.delay(record, all_free, all_free.lasts_ms(), self.seen.agreed <= self.target);
             return Some(self.missed(record, &all, delay, &after));
         }
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
-        let is_met = self.seen.agreed > self.target && record.honest().all(|(_, node)| node.is_watched());
+        let is_met =
+            self.seen.agreed > self.certain_target() && record.honest().all(|(_, node)| node.is_watched());
         let (slowest, took_ms) =
             self.took_ms.iter().max_by_key(|(_, took_ms)| **took_ms).filter(|_| is_met)?;
         if all.len() < 2 {

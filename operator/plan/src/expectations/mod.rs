@@ -166,7 +166,7 @@ impl Judge {
             Rule::Recover(rule) => rule.see(record, fresh),
             Rule::HonestPeer(rule) => rule.see(record, observed),
             Rule::Anonymity(rule) => rule.see(observed.guesses),
-            Rule::Converge(rule) => rule.see(record, observed),
+            Rule::Converge(rule) => rule.see(record, observed, fresh),
             Rule::Forks(rule) => rule.see(observed.branches),
             Rule::Check(check) => check.see(record, observed),
             Rule::Download(rule) => rule.see(record.now_ms, observed.downloaded.as_ref()),

@@ -113,6 +113,9 @@ pub struct NodeObserved {
     /// Its best branch above its final block. Only `converge` needs it.
     #[serde(default)]
     pub branch: Vec<BranchBlock>,
+    /// When the request was sent that `branch` answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch_asked_at_ms: Option<u64>,
     /// Blocks that were final but could not be reported here (a bounded buffer overflowed), since the last
     /// step.
     pub lost_blocks: u64,

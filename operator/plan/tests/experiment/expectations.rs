@@ -8,7 +8,7 @@ use netsplit_plan::experiment::{
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 
-use crate::world::{STEP, World, experiment, experiment_with};
+use crate::world::{EPOCH, STEP, World, experiment, experiment_with};
 
 const CUT: &str = "faults: [{name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";
 
@@ -196,6 +196,27 @@ fn converge_takes_no_block_from_before_the_heal_for_a_new_one() {
     });
     let result = said_with(World { dead: Box::new(|now| now >= 10_000), ..stale }, &valid, 0);
     assert!(result.starts_with("Failed NotConverged"), "{result}");
+}
+
+#[test]
+fn converge_takes_no_head_for_a_new_one_that_the_first_poll_after_the_heal_shows() {
+    // The heads are polled every 500 ms, and the cut is healed at 10.2 s.
+    let making = |made_ms: &'static [u64]| {
+        let world = edited(move |now, observed| {
+            let asked_ms = now - now % 500;
+            let height = 1_000 + made_ms.iter().filter(|at_ms| **at_ms <= asked_ms).count() as u64;
+            for node in &mut observed.nodes {
+                node.branch = vec![BranchBlock { height, id: [9; 32] }];
+                node.branch_asked_at_ms = Some(EPOCH + asked_ms);
+            }
+            observed.branches.top = height;
+            observed.branches.agreed = height;
+        });
+        said(world, CONVERGE)
+    };
+    assert!(making(&[10_100]).starts_with("Invalid NodeNotWatched: the first poll after the heal"));
+    assert!(making(&[10_100, 11_200]).starts_with("Passed"));
+    assert!(making(&[10_600]).starts_with("Passed"));
 }
 
 #[test]

@@ -80,3 +80,25 @@ fn a_block_that_may_be_from_before_the_heal_proves_a_recovery_only_if_another_fo
         assert_eq!(recover(lagging(20_400, stops)), overloaded(), "until {until_ms}");
     }
 }
+
+/// All nodes are on one branch, which ends with their final blocks.
+fn agreeing(world: World) -> World {
+    let inner = world.edit;
+    let edit = move |now: u64, observed: &mut Observed| {
+        inner(now, observed);
+        let heights = || observed.nodes.iter().map(|node| node.final_height);
+        observed.branches.top = heights().max().unwrap_or(0);
+        observed.branches.agreed = heights().min().unwrap_or(0);
+    };
+    World { edit: Box::new(edit), ..world }
+}
+
+#[test]
+fn a_block_that_may_be_from_before_the_heal_proves_convergence_only_if_another_follows() {
+    let converge = |world: World| verdict(agreeing(world), SPLIT, "converge: {within: 5s}");
+    let stops =
+        |until_ms: u64| World { dead: Box::new(move |now| (20_900..until_ms).contains(&now)), ..untimed() };
+    assert_eq!(converge(lagging(20_400, untimed())), PASSED);
+    assert_eq!(converge(stops(25_700)), PASSED);
+    assert_eq!(converge(lagging(20_400, stops(25_700))), overloaded());
+}
