@@ -15,6 +15,7 @@ mod pauses;
 mod progress;
 mod recover;
 mod ruling;
+mod slowdown;
 mod stall;
 mod throughput;
 mod validity;

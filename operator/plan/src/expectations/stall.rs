@@ -5,7 +5,10 @@ use std::time::Duration;
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::ruling::Ruling;
+use super::{
+    ruling::Ruling,
+    slowdown::{Slowdown, WRITES_IN_A_ROW},
+};
 use crate::Effect;
 use crate::experiment::{
     Observed, Problem, Reason,
@@ -20,9 +23,6 @@ use crate::experiment::{
     record::Record,
     span::Span,
 };
-
-/// A generous estimate of how many writes a node makes before it answers again.
-const WRITES_IN_A_ROW: u64 = 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stall {
@@ -168,6 +168,11 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
 /// The time since the last block, or since the end of the last other fault, until this one was asked for.
 fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     let others = record.faults.iter().enumerate().filter(|(other, _)| *other != fault);
+    // A fault that only slows the chain down, and that lasts, would also explain the silence that follows.
+    let is_over_or_blocks = |other: &FaultState| {
+        other.healed_at_ms.is_some() || matches!(other.plan.effect, Effect::Cut(_) | Effect::Process(_))
+    };
+    let others = others.filter(|(_, other)| is_over_or_blocks(other));
     let ends = others.filter_map(|(_, other)| Some(other.span(record.now_ms)?.to_ms));
     let since_ms = ends.chain(record.nodes.advanced_at_ms).fold(record.running_ms, u64::max);
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
@@ -250,22 +255,34 @@ impl Stall {
         seen.highest.filter(|highest| highest.height > held_back && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
 
-    /// A silence proves nothing if the chain is as silent without any fault.
-    fn too_short(&self, record: &Record<'_>, silent_ms: u64) -> Option<Problem> {
+    /// A silence proves nothing if the chain is as silent without this fault. `silent_ms` is the part of `silence` that counts.
+    fn too_short(&self, record: &Record<'_>, silence: Span, silent_ms: u64) -> Option<Problem> {
         let usual_ms = record.usual_pause_ms();
         // Pauses vary a little, and so do their measurements.
         let needed_ms = usual_ms + record.block_time_ms / 2;
-        (silent_ms <= needed_ms).then(|| {
-            let text = format!(
-                "a silence of {} proves no stall, because the chain usually pauses for {} between two steps of finality: \
+        if silent_ms > needed_ms {
+            let slowdown = Slowdown::during(record, self.fault, silence)?;
+            // A slow round also makes a chain's timeouts grow, so the fault gets the same time again.
+            return (silent_ms <= needed_ms + 2 * slowdown.explains_ms).then(|| {
+                let text = format!(
+                    "a silence of {} proves no stall, because `{}` slowed down the chain at the same time: make that \
+                     fault milder, or end it much earlier than `{}`",
+                    seconds(silent_ms),
+                    slowdown.fault.plan.id,
+                    record.faults[self.fault].plan.id
+                );
+                Problem::new(Reason::FaultTooShort, text)
+            });
+        }
+        let text = format!(
+            "a silence of {} proves no stall, because the chain usually pauses for {} between two steps of finality: \
                  `{}` must last longer than {}",
-                seconds(silent_ms),
-                seconds(usual_ms),
-                record.faults[self.fault].plan.id,
-                seconds(self.within_ms + needed_ms)
-            );
-            Problem::new(Reason::FaultTooShort, text)
-        })
+            seconds(silent_ms),
+            seconds(usual_ms),
+            record.faults[self.fault].plan.id,
+            seconds(self.within_ms + needed_ms)
+        );
+        Some(Problem::new(Reason::FaultTooShort, text))
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
@@ -326,10 +343,13 @@ impl Stall {
             return Some(Ruling::lacks(record.untimed(node)));
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
-        let silent_ms = heal_ms.saturating_sub(self.last_ms.unwrap_or(applied_ms));
+        let silence = Span::new(self.last_ms.unwrap_or(applied_ms), heal_ms);
+        let silent_ms = silence.lasts_ms();
         // If other faults blocked the chain for a part of the time, only the rest shows what this one did.
         let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
-        if let Some(doubt) = self.too_short(record, if was_blocked { seen.free_ms } else { silent_ms }) {
+        if let Some(doubt) =
+            self.too_short(record, silence, if was_blocked { seen.free_ms } else { silent_ms })
+        {
             return Some(Ruling::lacks(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
         }
         if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {

@@ -78,3 +78,36 @@ fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
     assert!(reason("validator-1").contains("slowed down its disk"), "{}", reason("validator-1"));
     assert!(reason("validator-2").contains("validator-1 did not answer, which may"));
 }
+
+#[test]
+fn a_silence_that_a_slow_disk_or_a_slow_link_can_explain_proves_no_stall() {
+    let verdict = |other: &str| {
+        let valid = experiment(&format!(
+            "faults: [{{name: slow, at: 5s, {other}}}, {{name: split, at: 5s, for: 10s, partition: \
+             [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}}]\n  \
+             expect: [{{stall: {{within: 5s, after: split}}}}]"
+        ));
+        World::default().run(&valid, &|_| false).verdict
+    };
+    let link = |shape: &str| format!("for: 10s, link: {{from: [validator-0], to: [validator-1], {shape}}}");
+    let disk = |lasts: &str, delay: &str| format!("for: {lasts}, disk: [validator-1], delay: {delay}");
+    for other in [
+        disk("10s", "600ms"),
+        disk("6s", "600ms"),
+        link("latency: 1s"),
+        link("loss: 50%"),
+        link("rate: 500kbit"),
+    ] {
+        let reasons = verdict(&other).reasons.join("; ");
+        assert!(reasons.contains("because `slow` slowed down the chain"), "{other}: {reasons}");
+    }
+    for other in [
+        disk("10s", "50ms"),
+        disk("3s", "600ms"),
+        link("latency: 100ms"),
+        link("loss: 1%"),
+        link("rate: 100mbit"),
+    ] {
+        assert_eq!(verdict(&other).phase, Phase::Passed, "{other}");
+    }
+}
