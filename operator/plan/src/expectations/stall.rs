@@ -112,7 +112,8 @@ impl Seen {
             // A node does not answer while it waits for a write, on any host.
             if let Some(disk) = slowest_disk(record, node, during) {
                 let text = format!(
-                    "{name} did not answer while `{}` slowed down its disk, so the silence proves no stall: use a shorter `delay`",
+                    "{name} did not answer while `{}` slowed down its disk, so the silence proves no stall: use a shorter `delay`, \
+                     and if that does not help, look for a hang in the node's log",
                     disk.plan.id
                 );
                 return Some(Problem::new(Reason::NodeNotWatched, text));
@@ -178,15 +179,16 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
 }
 
-/// The disk fault with the longest delay on this node at that time, unless that delay is too short to explain a silence.
+/// The disk fault with the longest delay on this node at that time, unless all delays together are too short to explain a silence.
 fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'a FaultState> {
     let delay_ms = |fault: &&FaultState| match &fault.plan.effect {
         Effect::Disk(disk) if disk.nodes.contains(&node) => u64::from(disk.delay_ms),
         _ => 0,
     };
     let in_force = |fault: &&FaultState| fault.span(record.now_ms).is_some_and(|span| span.overlaps(during));
-    let slowest = record.faults.iter().filter(in_force).max_by_key(delay_ms);
-    slowest.filter(|fault| delay_ms(fault) * WRITES_IN_A_ROW >= MUTE_MS)
+    let faults = record.faults.iter().filter(in_force);
+    let total_ms: u64 = faults.clone().map(|fault| delay_ms(&fault)).sum();
+    faults.max_by_key(delay_ms).filter(|_| total_ms * WRITES_IN_A_ROW >= MUTE_MS)
 }
 
 /// Without an operator, blocks and the ends of other faults are seen late. A doubt about such a time names the gap.
