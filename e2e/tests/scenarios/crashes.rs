@@ -32,8 +32,10 @@ fn killing_any_process_leaves_nothing_behind() {
             lab.processes().iter().all(|process| process.kind == Kind::Supervisor)
         });
         // A supervisor whose network is gone stays for a while, to report why.
-        until("the supervisor has ended or reports the failure", PATIENCE, || {
-            lab.try_status("killed").is_none_or(|status| status.state == "failed")
+        until("the supervisor has ended, or reports the failure and no running node", PATIENCE, || {
+            lab.try_status("killed").is_none_or(|status| {
+                status.state == "failed" && status.nodes.iter().all(|node| node.state != "running")
+            })
         });
     }
     lab.ok(&["up", "-f", &file, "--detach"]);

@@ -7,13 +7,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use futures::FutureExt as _;
 use netsplit_backend::{
-    NodeSignal, NodeState, NodeStatus,
+    BackendError, NodeSignal, NodeState, NodeStatus,
     local::{LocalBackend, LocalConfig},
 };
 use netsplit_chains::Catalog;
 use netsplit_engine::{
-    Session,
+    Phase, Session, State,
     changes::{self, Takes},
     exits, family,
     faults::Fault,
@@ -284,10 +285,23 @@ impl Testnet {
         self.session().refresh_nodes().await
     }
 
+    /// The session keeps the last answer of the sandbox, but no node outlives the sandbox.
+    fn current(&self, mut state: State) -> State {
+        let Some(reason) = self.backend.gone().now_or_never() else { return state };
+        for node in state.nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
+            node.state = NodeState::Exited { code: None, signal: None };
+        }
+        if state.phase == Phase::Running {
+            state.phase = Phase::Failed;
+            state.problem = BackendError::Gone(reason).to_string();
+        }
+        state
+    }
+
     /// The state as a message to the command line.
     pub async fn state(&self) -> control::Testnet {
         let members = self.members();
-        let state = members.session.state().await;
+        let state = self.current(members.session.state().await);
         let views = members.session.views();
         let forwards = members.forwards.get();
         let software = members.session.software(u64::MAX);
