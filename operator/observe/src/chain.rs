@@ -80,6 +80,7 @@ mod tests {
                 id: Id([id; 32]),
                 time_ms: 0,
                 final_at_ms: None,
+                poll_lag_ms: 0,
                 state_root: None,
                 transactions: 0,
                 transaction_ids: Vec::new(),

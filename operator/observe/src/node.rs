@@ -104,13 +104,22 @@ pub(crate) struct Final {
     pub at_ms: u64,
     pub is_timed_on_arrival: bool,
     pub is_polled: bool,
+    pub poll_lag_ms: u64,
     pub state_root: Option<Arc<str>>,
 }
 
 impl Final {
     fn of(block: &BlockSeen, at_ms: u64, is_timed_on_arrival: bool) -> Self {
         let state_root = block.state_root.clone();
-        Self { height: block.height, id: block.id, at_ms, is_timed_on_arrival, is_polled: false, state_root }
+        Self {
+            height: block.height,
+            id: block.id,
+            at_ms,
+            is_timed_on_arrival,
+            is_polled: false,
+            poll_lag_ms: block.poll_lag_ms,
+            state_root,
+        }
     }
 }
 
@@ -450,6 +459,7 @@ mod tests {
             id: Id([0; 32]),
             time_ms: 0,
             final_at_ms: None,
+            poll_lag_ms: 0,
             state_root: None,
             transactions: 0,
             transaction_ids: Vec::new(),

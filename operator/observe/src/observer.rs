@@ -278,6 +278,6 @@ impl Watch {
 
 fn final_block(block: &Final) -> FinalBlock {
     let state_root = block.state_root.as_deref().map(str::to_owned);
-    let Final { height, id, at_ms, is_timed_on_arrival, is_polled, .. } = *block;
-    FinalBlock { height, id: id.to_string(), at_ms, is_timed_on_arrival, is_polled, state_root }
+    let Final { height, id, at_ms, is_timed_on_arrival, is_polled, poll_lag_ms, .. } = *block;
+    FinalBlock { height, id: id.to_string(), at_ms, is_timed_on_arrival, is_polled, poll_lag_ms, state_root }
 }

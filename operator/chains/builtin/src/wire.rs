@@ -87,6 +87,7 @@ pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malf
         id: id("a block id", &block.id)?,
         time_ms: block.time_ms,
         final_at_ms: (block.final_at_ms != 0).then_some(block.final_at_ms),
+        poll_lag_ms: 0,
         state_root,
         transactions: block.transaction_count,
         transaction_ids,

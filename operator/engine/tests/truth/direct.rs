@@ -143,6 +143,7 @@ impl Player {
             at_ms: if tells_times { *at_ms } else { self.now_ms - 1 },
             is_timed_on_arrival: !tells_times,
             is_polled: !tells_times,
+            poll_lag_ms: 0,
             state_root: None,
         };
         let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };

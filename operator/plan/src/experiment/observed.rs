@@ -278,6 +278,9 @@ pub struct FinalBlock {
     /// The node reports no times, so `at_ms` is at best when a poll showed the block.
     #[serde(default)]
     pub is_polled: bool,
+    /// It may have been final for so long before a poll showed it.
+    #[serde(default)]
+    pub poll_lag_ms: u64,
     /// The chain's own text for the state after it, as this node computed it; `None` if the node does not
     /// report it.
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! How late netsplit may have read a block because the host held it up.
+//! How late netsplit may have read a block because the host held it up, or because a node answered its polls slowly.
 //!
 //! A block that netsplit times itself is then dated too late. That can turn a miss into a pass: a pause looks shorter, and a
 //! block from within a fault seems to come after its heal. So an expectation does not pass by less than this lag.
@@ -40,7 +40,8 @@ impl ReadLags {
     pub fn of(&self, block: &FinalBlock) -> u64 {
         let is_timed_here = block.is_timed_on_arrival || block.is_polled;
         let lags = self.0.iter().filter(|lag| is_timed_here && lag.affects(block.at_ms));
-        lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
+        let of_poll = Some(block.poll_lag_ms).filter(|lag_ms| *lag_ms as f64 > LAG_MS);
+        lags.map(|lag| lag.lasted_ms).chain(of_poll).max().unwrap_or(0)
     }
 
     /// The lag of what was sampled in this step, such as a node's peers.

@@ -205,8 +205,9 @@ impl Record<'_> {
     /// A result depends on the time of a block that may have been read late. `doubt` says what may be true instead.
     pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
         let at = seconds(at_ms.saturating_sub(self.started_ms));
-        let text =
-            format!("host overloaded: netsplit was held up before it read the block at {at}, so {doubt}");
+        let text = format!(
+            "host overloaded, or a node slow to answer: the block at {at} may have been read late, so {doubt}"
+        );
         Problem::new(Reason::HostOverloaded, text)
     }
 

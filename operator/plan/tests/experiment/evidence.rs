@@ -200,6 +200,7 @@ fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
                     at_ms: EPOCH + at_ms,
                     is_timed_on_arrival: false,
                     is_polled: false,
+                    poll_lag_ms: 0,
                     state_root: None,
                 });
             }

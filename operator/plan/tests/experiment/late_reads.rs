@@ -102,3 +102,18 @@ fn a_block_that_may_be_from_before_the_heal_proves_convergence_only_if_another_f
     assert_eq!(converge(stops(25_700)), PASSED);
     assert_eq!(converge(lagging(20_400, stops(25_700))), overloaded());
 }
+
+#[test]
+fn a_block_that_a_slow_poll_shows_after_the_heal_may_be_from_before_it() {
+    let stall = |poll_lag_ms: u64| {
+        let inner = untimed().edit;
+        let edit = move |now: u64, observed: &mut Observed| {
+            inner(now, observed);
+            for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
+                block.poll_lag_ms = poll_lag_ms;
+            }
+        };
+        verdict(World { edit: Box::new(edit), ..untimed() }, SPLIT, "stall: {within: 5s}")
+    };
+    assert_eq!([60, 900].map(stall), [PASSED, overloaded()]);
+}

@@ -63,6 +63,7 @@ impl Node {
             id: self.read(&expressions.id, with, values::id).await?.0,
             time_ms: 0,
             final_at_ms: None,
+            poll_lag_ms: 0,
             state_root: None,
             transactions: 0,
             transaction_ids: Vec::new(),

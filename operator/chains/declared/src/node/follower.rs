@@ -73,6 +73,8 @@ pub(super) struct Follower {
     has_fallen: bool,
     /// When the node last had no final block that was not read.
     caught_up_at: Option<Instant>,
+    /// When the last poll was sent, unless it has failed.
+    last_asked_at: Option<Instant>,
     /// Not passed on yet.
     read: VecDeque<BlockSeen>,
 }
@@ -86,6 +88,7 @@ impl Follower {
             last_read: None,
             has_fallen: false,
             caught_up_at: None,
+            last_asked_at: None,
             read: VecDeque::new(),
         }
     }
@@ -125,11 +128,17 @@ impl Follower {
     async fn poll(&mut self) -> Result<(), ClientError> {
         let client = Arc::clone(&self.client);
         let was_caught_up = self.caught_up_at.take().is_some_and(|at| at.elapsed() < RECENT);
+        let last_asked_at = self.last_asked_at.take();
+        let lag_ms = || last_asked_at.map_or(0, |at| at.elapsed().as_millis() as u64);
         let asked_at = Instant::now();
         let heights = client.heights().await?;
+        let answer_lag_ms = lag_ms();
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let first = self.next;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
+        // A block without a time is dated when it is passed on.
+        let poll_lag_ms = if was_caught_up { answer_lag_ms } else { lag_ms() };
+        self.read.iter_mut().for_each(|block| block.poll_lag_ms = poll_lag_ms);
         let awaits_state = read.as_ref().is_err_and(lacks_state);
         // Each block has its own time for its state, since a node's execution may be behind all the time.
         let read = if awaits_state && self.next > first { Ok(()) } else { read };
@@ -144,6 +153,7 @@ impl Follower {
             }
         }
         read?;
+        self.last_asked_at = Some(asked_at);
         if self.next > heights.last_final {
             self.caught_up_at = Some(asked_at);
             self.see_branch(heights).await;

@@ -167,6 +167,7 @@ impl Client {
             id: self.block_id(chain, height),
             time_ms: 0,
             final_at_ms: self.time(chain, at_ms),
+            poll_lag_ms: 0,
             state_root: None,
             transactions: 0,
             transaction_ids: transfers.map(|transfer| id(transfer.account, transfer.nonce)).collect(),
