@@ -8,7 +8,7 @@ use std::{
     process::{Child, Command, Stdio},
     sync::{
         Arc, Mutex, OnceLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU8, Ordering},
     },
     thread::JoinHandle,
     time::{Duration, Instant},
@@ -251,6 +251,9 @@ impl Drop for Meter {
 
 /// Sends an ICMP message of this type over a link; how long it took.
 pub(crate) fn icmp(from: Host, to: Host, kind: u8) -> Duration {
+    // The kernel answers a request by itself, and that answer must not be taken for a later message.
+    static NEXT_ID: AtomicU8 = AtomicU8::new(1);
+    let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
     let open = |host: Host| {
         let (family, protocol) = match family() {
             Family::V4 => (AddressFamily::Inet, SockProtocol::Icmp),
@@ -264,13 +267,13 @@ pub(crate) fn icmp(from: Host, to: Host, kind: u8) -> Duration {
     setsockopt(&receiver, sockopt::ReceiveTimeout, &TimeVal::seconds(DEADLINE.as_secs() as i64)).unwrap();
     let sent = Instant::now();
     let to = SockaddrStorage::from(SocketAddr::new(to.address(), 0));
-    sendto(sender.as_raw_fd(), &[kind, 0, 0, 0, 0, 0, 0, 0], &to, MsgFlags::empty()).unwrap();
+    sendto(sender.as_raw_fd(), &[kind, 0, 0, 0, 0, 0, 0, id], &to, MsgFlags::empty()).unwrap();
     loop {
         let mut packet = [0; 64];
         let length = recv(receiver.as_raw_fd(), &mut packet, MsgFlags::empty()).unwrap();
         // On IPv4 a raw socket also returns the IP header.
         let header = if family() == Family::V4 { 20 } else { 0 };
-        if packet[..length].get(header) == Some(&kind) {
+        if length >= header + 8 && (packet[header], packet[header + 7]) == (kind, id) {
             return sent.elapsed();
         }
     }

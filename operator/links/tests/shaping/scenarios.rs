@@ -74,15 +74,15 @@ fn delay() {
 }
 
 fn ping() {
-    let _shaper = shaper(table(vec![entry(A, B, latency(40))]));
+    let _shaper = shaper(table(vec![entry(A, B, latency(400))]));
     let (request, reply) = if family() == Family::V4 { (8, 0) } else { (128, 129) };
     for kind in [request, reply] {
-        assert!(icmp(A, B, kind) >= 40 * MS);
-        assert!(icmp(B, A, kind) < 40 * MS);
+        assert!(icmp(A, B, kind) >= 400 * MS);
+        assert!(icmp(B, A, kind) < 400 * MS);
     }
     // Neighbour discovery is not shaped: 200 is an ICMPv6 type for experiments, and no ping either.
     if family() == Family::V6 {
-        assert!(icmp(A, B, 200) < 40 * MS);
+        assert!(icmp(A, B, 200) < 400 * MS);
     }
 }
 
