@@ -78,8 +78,13 @@ impl Channel {
     }
 }
 
+/// The paths below `/proc` of a process's standard output and standard error.
+pub(crate) fn output_descriptors(pid: Pid) -> [PathBuf; 2] {
+    [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")))
+}
+
 fn outputs(pid: Pid) -> Vec<Channel> {
-    [1, 2].into_iter().filter_map(|number| Channel::of(format!("/proc/{pid}/fd/{number}"))).collect()
+    output_descriptors(pid).into_iter().filter_map(Channel::of).collect()
 }
 
 /// The descriptors of a process, each with whether it was opened for writing.

@@ -22,7 +22,7 @@ use crate::{
     log_file::LogEnd,
     member::say,
     output::printable,
-    relays::{self, Channel, Readers},
+    relays::{self, Channel, Readers, output_descriptors},
     watched_log::WatchedLog,
 };
 
@@ -32,6 +32,7 @@ const COPIED_LINES: usize = 40;
 const FAITHFUL_RELAYS: [&str; 2] = ["cat", "tee"];
 
 /// Where the output of one process leads.
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the process")]
 struct Route {
     pid: Pid,
     /// Its standard error or its standard output does not lead straight to the launcher.
@@ -40,6 +41,8 @@ struct Route {
     is_relayed: bool,
     /// Its standard error is known to arrive unchanged, in a file or at the launcher.
     is_faithful: bool,
+    /// It had a handler for SIGTERM. A process without one ends at once, and cannot panic in the shutdown.
+    has_handler: bool,
     /// What its standard output and error were when last seen.
     channels: [Option<Channel>; 2],
 }
@@ -53,8 +56,6 @@ pub(crate) struct ShutdownEvidence {
     has_lost_status: bool,
     /// The codes with which the member's children have exited.
     child_codes: Vec<i32>,
-    /// The processes that had a handler for SIGTERM. The others end at once, and cannot panic in the shutdown.
-    with_handler: Vec<Pid>,
 }
 
 impl ShutdownEvidence {
@@ -66,7 +67,6 @@ impl ShutdownEvidence {
                 && let Some(route) = self.follow_process(pid, captured, readers)
             {
                 self.routes.push(route);
-                self.with_handler.extend(kernel::catches(pid, Signal::SIGTERM).then_some(pid));
             }
         }
     }
@@ -88,7 +88,8 @@ impl ShutdownEvidence {
         let reaches_launcher = |relay: &Pid| is_captured(Path::new(&format!("/proc/{relay}/fd/1")));
         let arrives = self.watch_files(&errors, &relays) || is_direct || relays.iter().any(reaches_launcher);
         let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
-        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful, channels })
+        let has_handler = kernel::catches(pid, Signal::SIGTERM);
+        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful, has_handler, channels })
     }
 
     /// To be called at short intervals. A process may redirect its output during the shutdown, and a log may be emptied
@@ -156,7 +157,8 @@ impl ShutdownEvidence {
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
         exit.may_hide_panic |= self.has_lost_status && exit.child_of.is_none();
         // If a process with a handler still dies of a signal, its script may have sent a second one.
-        let may_be_cut_short = exit.status.signal().is_some() && self.with_handler.contains(&pid);
+        let may_be_cut_short =
+            exit.status.signal().is_some() && self.route(pid).is_some_and(|route| route.has_handler);
         if !exit.is_unclean() && !may_be_cut_short {
             return;
         }
@@ -200,11 +202,6 @@ impl ShutdownEvidence {
         let ends: Option<Vec<Vec<LogEnd>>> = self.logs.iter().map(read).collect();
         Some(ends?.into_iter().flatten().collect())
     }
-}
-
-/// Its standard output and error.
-fn output_descriptors(pid: Pid) -> [PathBuf; 2] {
-    [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")))
 }
 
 /// A shell that redirects one command, as in `wait 2>/dev/null`, keeps the old output open and restores it afterwards.
