@@ -15,7 +15,6 @@ use nix::libc::SIGKILL;
 
 use crate::{
     is_crash,
-    log_file::LogEnd,
     output::{LAST_LINES, Summary, Tail},
     processes, records,
 };
@@ -84,13 +83,6 @@ impl Exit {
         let may_hide_panic = has_suspect && is_panic_code(status);
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
-    }
-
-    /// Describes the exit of a process that writes directly into a log.
-    pub fn from_log(process: &str, status: ExitStatus, cause: Cause, log: &LogEnd) -> Self {
-        let mut exit = Self::new(process, status, cause, &log.tail());
-        exit.may_hide_panic |= log.is_cut && exit.is_unclean();
-        exit
     }
 
     /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.

@@ -11,11 +11,12 @@
 
 pub mod control;
 pub mod cpu_wait;
+pub mod direct_output;
 pub mod exits;
 pub mod kernel;
 pub mod launch;
 mod launcher;
-pub mod log_file;
+mod log_file;
 mod member;
 pub mod output;
 pub mod processes;

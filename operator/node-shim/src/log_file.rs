@@ -14,7 +14,7 @@ const SHUTDOWN_BYTES: u64 = 16 << 20;
 
 /// The size of a log at two moments.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LogOffsets {
+pub(crate) struct LogOffsets {
     /// When the process was started.
     pub start: u64,
     /// `None` unless the process was asked to shut down.
@@ -22,12 +22,12 @@ pub struct LogOffsets {
 }
 
 #[derive(Debug)]
-pub struct LogEnd {
+pub(crate) struct LogEnd {
     /// From before the shutdown, or the end of the log if there was none.
-    pub(crate) earlier: Vec<u8>,
-    pub(crate) in_shutdown: Vec<u8>,
+    pub earlier: Vec<u8>,
+    pub in_shutdown: Vec<u8>,
     /// The beginning of what the shutdown wrote is missing, for example because it wrote more than is read.
-    pub(crate) is_cut: bool,
+    pub is_cut: bool,
 }
 
 impl LogEnd {

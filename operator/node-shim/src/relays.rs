@@ -55,7 +55,7 @@ impl Reader {
 pub(crate) struct Readers(Vec<Reader>);
 
 /// A pipe or a regular file.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Channel {
     device: u64,
     inode: u64,
@@ -63,7 +63,7 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    /// `descriptor` is a path below `/proc`. `None` for any other kind of file, or if the process has exited.
+    /// `descriptor` is usually a path below `/proc`. `None` for any other kind of file, or if the process has exited.
     pub fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
         Self::from_metadata(&fs::metadata(descriptor).ok()?)
     }

@@ -16,6 +16,7 @@ use crate::{
 /// How much of the end of the file is remembered, to recognize that it was emptied and has grown again.
 const REMEMBERED_BYTES: u64 = 256;
 
+#[derive(Debug)]
 pub(crate) struct WatchedLog {
     pub channel: Channel,
     file: File,
@@ -27,6 +28,7 @@ pub(crate) struct WatchedLog {
 }
 
 /// The end of the file at one moment.
+#[derive(Debug)]
 struct End {
     size: u64,
     last_bytes: Vec<u8>,
@@ -46,12 +48,12 @@ impl End {
 }
 
 impl WatchedLog {
-    /// `descriptor` is a path below `/proc`. `None` unless it is a regular file that can be read.
+    /// `descriptor` is the path of the file, or that of a descriptor below `/proc`. `None` unless it is a regular file that can be read.
     pub fn open(descriptor: &Path) -> Option<Self> {
         let metadata = fs::metadata(descriptor).ok()?;
         let channel = Channel::from_metadata(&metadata).filter(|channel| channel.is_file)?;
         let file = File::open(descriptor).ok()?;
-        let path = fs::read_link(descriptor).ok()?;
+        let path = fs::read_link(descriptor).unwrap_or_else(|_| descriptor.to_owned());
         let last_seen = End::of(&file, &metadata).ok()?;
         Some(Self { channel, file, path, shutdown_offset: last_seen.size, last_seen, was_emptied: false })
     }
@@ -69,11 +71,16 @@ impl WatchedLog {
         }
     }
 
-    /// Reads the file, and the one that has taken its name if it was rotated.
-    pub fn read(&self) -> io::Result<Vec<LogEnd>> {
+    /// Whether the file still has everything that was written to it since it was opened.
+    pub fn is_intact(&self) -> io::Result<bool> {
         let now = self.file.metadata()?;
         let is_empty_again = now.len() == 0 && now.modified()? != self.last_seen.modified;
-        let is_intact = !self.was_emptied && !is_empty_again && self.last_seen.is_kept_in(&self.file);
+        Ok(!self.was_emptied && !is_empty_again && self.last_seen.is_kept_in(&self.file))
+    }
+
+    /// Reads the file, and the one that has taken its name if it was rotated.
+    pub fn read(&self) -> io::Result<Vec<LogEnd>> {
+        let is_intact = self.is_intact()?;
         let since = |size: u64| LogOffsets { start: 0, shutdown: Some(size) };
         let mut ends =
             vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];

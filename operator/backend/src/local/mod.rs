@@ -23,7 +23,6 @@ mod config;
 mod cpu_waits;
 mod doctor;
 mod exec;
-mod exits;
 mod families;
 mod files;
 mod follow;

@@ -12,7 +12,11 @@ use std::{
 };
 
 use netsplit_node_shim::{
-    control, exits::Cause, kernel::is_stopped, launch, log_file::LogOffsets, processes, upgrade,
+    control,
+    direct_output::DirectOutput,
+    exits::{Cause, Journal},
+    kernel::is_stopped,
+    launch, processes, upgrade,
 };
 use nix::{
     sys::signal::{Signal, killpg},
@@ -21,7 +25,7 @@ use nix::{
 use tokio::{sync::watch, time::timeout};
 
 use super::{
-    LAUNCH_COMMAND, exits,
+    LAUNCH_COMMAND,
     files::is_script,
     spawn::{Group, confine},
     wire::{Failure, NodeSpec, Startup},
@@ -49,7 +53,7 @@ struct Current {
     pid: Option<u32>,
     /// That process is a launcher, which shuts the node down and records its exits.
     is_launcher: bool,
-    log_offsets: LogOffsets,
+    output: DirectOutput,
     restarts: u32,
     /// Of its next process.
     startup: Startup,
@@ -161,7 +165,7 @@ impl Node {
         if is_launcher {
             command.env(processes::FOLDER_VARIABLE, self.records());
         }
-        let log_offsets = LogOffsets { start: exits::size_of_log(&spec.log), shutdown: None };
+        let output = DirectOutput::begin(&spec.log);
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
         let namespace = self.namespace.try_clone().map_err(|error| cannot("share the namespace", &error))?;
         confine(&mut command, namespace, Group::Own);
@@ -180,7 +184,7 @@ impl Node {
                 ..Runs::default()
             };
             current.is_launcher = is_launcher;
-            current.log_offsets = log_offsets;
+            current.output = output;
             current.ending = None;
             current.state.send_replace(NodeState::Running);
         }
@@ -204,10 +208,11 @@ impl Node {
     fn record_exit(&self, status: ExitStatus) {
         let current = self.current();
         let cause = current.ending.unwrap_or(Cause::ByItself);
-        if !current.is_launcher
-            && let Err(error) =
-                exits::record(&self.records(), &self.spec.log, current.log_offsets, status, cause)
-        {
+        if current.is_launcher {
+            return;
+        }
+        let exit = current.output.exit(status, cause);
+        if let Err(error) = exit.and_then(|exit| Journal::new(Some(&self.records())).add(exit)) {
             tracing::warn!(node = self.spec.name, %error, "cannot record the exit of a node");
         }
     }
@@ -259,12 +264,15 @@ impl Node {
             return Ok(self.is_running());
         }
         self.current().ending = Some(Cause::Shutdown);
-        self.current().log_offsets.shutdown = Some(exits::size_of_log(&self.spec.log));
         if self.current().is_launcher {
             return self.send(control::stop);
         }
-        // A stopped process handles SIGTERM only after it resumes.
-        self.send(|leader| killpg(leader, Signal::SIGTERM).and_then(|()| killpg(leader, Signal::SIGCONT)))
+        self.send(|leader| {
+            self.current().output.begin_shutdown(leader);
+            killpg(leader, Signal::SIGTERM)?;
+            // A stopped process handles SIGTERM only after it resumes.
+            killpg(leader, Signal::SIGCONT)
+        })
     }
 
     /// Returns `false` if there is no process.
@@ -342,7 +350,7 @@ impl Nodes {
             current: Mutex::new(Current {
                 pid: None,
                 is_launcher: false,
-                log_offsets: LogOffsets::default(),
+                output: DirectOutput::default(),
                 restarts: 0,
                 startup: spec.startup.clone(),
                 runs: Runs::default(),
