@@ -30,7 +30,7 @@ fn etcd_goes_on_without_its_leader() {
 }
 
 /// Three nodes of e2e/chains/node.py, each below a start script. The last one is cut off.
-fn planted(lab: &Lab, defect: &str) -> String {
+pub fn planted(lab: &Lab, defect: &str) -> String {
     lab.write("node.py", &read("e2e/chains/node.py"));
     lab.write("start.sh", "#!/bin/sh\npython3 node.py \"$@\"\nexit $?\n");
     let text = r#"

@@ -21,7 +21,7 @@ use nix::{
 use serde_json::Value;
 
 /// How long `docker stop` and many pipelines wait before SIGKILL.
-const GRACE: Duration = Duration::from_secs(10);
+pub const GRACE: Duration = Duration::from_secs(10);
 
 fn report(lab: &Lab) -> Value {
     serde_json::from_str(&lab.report("report.json")).expect("the report is JSON")

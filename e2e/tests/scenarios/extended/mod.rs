@@ -9,3 +9,4 @@ mod ipv6;
 mod ping;
 mod precision;
 mod python;
+mod shutdowns;
