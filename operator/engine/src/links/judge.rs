@@ -212,7 +212,11 @@ impl LinkBook {
             format!("packets from {a} to {b} take {took:.2} ms, not {configured:.2} ms")
         };
         match (is_off, is_late) {
-            (true, _) => Some(off(own)),
+            (true, false) => Some(off(own)),
+            (true, true) => {
+                let late_ms = link.late_us as f64 / 1_000.0;
+                Some(format!("{}, and the busy machine delays them by another {late_ms:.2} ms", off(own)))
+            }
             (false, true) => {
                 Some(format!("{}: the machine is too busy to release them in time", off(measured)))
             }

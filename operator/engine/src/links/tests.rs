@@ -167,6 +167,8 @@ fn the_delay_of_a_busy_machine_is_no_wrong_latency() {
     let busy =
         "packets from a to b take 26.00 ms, not 20.00 ms: the machine is too busy to release them in time";
     assert_eq!(problem(26, 6).as_deref(), Some(busy));
+    let both = "packets from a to b take 30.00 ms, not 20.00 ms, and the busy machine delays them by another 45.00 ms";
+    assert_eq!(problem(75, 45).as_deref(), Some(both));
 }
 
 /// The tolerance is 5 % of 73 ms, which is 3.65 ms.
