@@ -15,11 +15,14 @@ use nix::libc::SIGKILL;
 
 use crate::{
     is_crash,
+    launch::MAIN_PROCESS,
     output::{LAST_LINES, Summary, Tail},
     processes, records,
 };
 
 const FILE: &str = "exits";
+/// This file is not empty while a launcher shuts its node down, and has exits left to record.
+const UNFINISHED_FILE: &str = "shutting-down";
 /// The most exits in the file. Crashes are kept in preference to others.
 const MAX_EXITS: usize = 32;
 /// The exit codes of a Go and of a Rust program that has panicked.
@@ -150,11 +153,30 @@ impl Journal {
         processes::replace(folder, FILE, &encode(&self.exits))
     }
 
+    /// Tells the launcher's parent whether a shutdown is under way. See [`account_for_launcher`].
+    pub(crate) fn set_unfinished(&self, is_unfinished: bool) -> io::Result<()> {
+        let text = if is_unfinished { "yes\n" } else { "" };
+        self.folder.as_deref().map_or(Ok(()), |folder| processes::replace(folder, UNFINISHED_FILE, text))
+    }
+
     /// The exit that explains the end of the node best: the one that caused it, or else the first crash.
     pub(crate) fn culprit(&self) -> Option<&Exit> {
         let cause = self.exits.iter().find(|exit| exit.cause == Cause::ByItself);
         cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash()))
     }
+}
+
+/// To be called by a launcher's parent when the launcher has exited. If it was killed in the middle of a shutdown, for example by
+/// a start script's `kill -9 0`, the exits of its processes are lost. An exit that may be a crash then stands for them.
+pub fn account_for_launcher(folder: &Path) -> io::Result<()> {
+    if processes::read(folder, UNFINISHED_FILE)?.is_empty() {
+        return Ok(());
+    }
+    let mut journal =
+        Journal { exits: decode(&read(folder)?).unwrap_or_default(), ..Journal::new(Some(folder)) };
+    let exit = Exit::new(MAIN_PROCESS, ExitStatus::from_raw(SIGKILL), Cause::Shutdown, &Tail::default());
+    journal.add(Exit { may_hide_panic: true, ..exit })?;
+    journal.set_unfinished(false)
 }
 
 fn encode(exits: &[Exit]) -> String {

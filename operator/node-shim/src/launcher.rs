@@ -117,8 +117,13 @@ pub(crate) fn run(
         reported: Vec::new(),
         buffer: vec![0; BUFFER_BYTES],
     };
+    // The previous launcher may have been killed together with its parent.
+    launcher.set_unfinished(false);
     let supervised = launcher.supervise();
+    // A kill gives no process the time to panic, so no evidence can be lost.
+    launcher.set_unfinished(launcher.phase != Phase::Killing);
     let stopped = launcher.shut_down(grace);
+    launcher.set_unfinished(false);
     supervised.and(stopped).map(|()| launcher.status())
 }
 
@@ -168,6 +173,12 @@ impl Launcher<'_> {
         }
         self.reported = states;
         true
+    }
+
+    fn set_unfinished(&self, is_unfinished: bool) {
+        if let Err(error) = self.journal.set_unfinished(is_unfinished) {
+            say(&format!("cannot record whether the node is shutting down: {error}"));
+        }
     }
 
     fn enter(&mut self, phase: Phase) {

@@ -228,6 +228,9 @@ impl Node {
             };
             if self.child.take_if(|child| *child == pid).is_some() {
                 is_node = true;
+                if let Err(error) = netsplit_node_shim::exits::account_for_launcher(&self.program.folder) {
+                    say(format_args!("cannot record the exit of the node: {error}"));
+                }
                 (self.state, self.is_ending, self.kill_at) = (state, false, None);
             }
         }

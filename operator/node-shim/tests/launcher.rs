@@ -83,6 +83,7 @@ impl Node {
 
     fn ended(&mut self) -> (ExitStatus, Vec<Exit>) {
         let status = until_some("the launcher exits", LIMIT, || self.launcher.try_wait().unwrap());
+        exits::account_for_launcher(self.folder.path()).unwrap();
         (status, exits::decode(&exits::read(self.folder.path()).unwrap()).unwrap())
     }
 
@@ -450,4 +451,11 @@ fn a_second_sigterm_does_not_hide_a_panic() {
         ("2>errors", "bye"),
     ];
     assert_eq!(cases.map(may_be_crash), [true, true, true, false]);
+}
+
+#[test]
+fn a_script_that_kills_its_whole_process_group_may_hide_a_crash() {
+    let (status, exits) = Node::start(&launch(&waiting("node", "kill -9 0"), &[]), &["node"]).stop();
+    assert_eq!(status.signal(), Some(SIGKILL));
+    assert!(exits.last().unwrap().may_be_crash(), "{exits:?}");
 }

@@ -14,7 +14,7 @@ use std::{
 use netsplit_node_shim::{
     control,
     direct_output::DirectOutput,
-    exits::{Cause, Journal},
+    exits::{self, Cause, Journal},
     kernel::is_stopped,
     launch, processes, upgrade,
 };
@@ -208,11 +208,12 @@ impl Node {
     fn record_exit(&self, status: ExitStatus) {
         let current = self.current();
         let cause = current.ending.unwrap_or(Cause::ByItself);
-        if current.is_launcher {
-            return;
-        }
-        let exit = current.output.exit(status, cause);
-        if let Err(error) = exit.and_then(|exit| Journal::new(Some(&self.records())).add(exit)) {
+        let recorded = if current.is_launcher {
+            exits::account_for_launcher(&self.records())
+        } else {
+            current.output.exit(status, cause).and_then(|exit| Journal::new(Some(&self.records())).add(exit))
+        };
+        if let Err(error) = recorded {
             tracing::warn!(node = self.spec.name, %error, "cannot record the exit of a node");
         }
     }
