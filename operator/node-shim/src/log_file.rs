@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
+    str::Utf8Chunk,
 };
 
 use crate::output::Tail;
@@ -43,6 +44,13 @@ impl LogEnd {
             in_shutdown: read_between(file, shutdown_from, size)?,
             is_cut: shutdown_from > shutdown,
         })
+    }
+
+    /// Whether what the shutdown wrote cannot be searched, for example because a relay has compressed it. About half of
+    /// compressed data is not UTF-8, while a log has such bytes only now and then.
+    pub fn is_binary(&self) -> bool {
+        let unreadable = |chunk: Utf8Chunk<'_>| chunk.invalid().len() + chunk.valid().matches('\0').count();
+        self.in_shutdown.utf8_chunks().map(unreadable).sum::<usize>() > self.in_shutdown.len() / 4
     }
 
     pub fn tail(&self) -> Tail {

@@ -459,3 +459,17 @@ fn a_script_that_kills_its_whole_process_group_may_hide_a_crash() {
     assert_eq!(status.signal(), Some(SIGKILL));
     assert!(exits.last().unwrap().may_be_crash(), "{exits:?}");
 }
+
+#[test]
+fn a_failing_exit_may_be_a_crash_if_its_output_is_compressed() {
+    let may_be_crash = |relay: &str| {
+        let program = waiting("node", "seq 1000; exit 143");
+        let script = format!(
+            "mkfifo pipe; {relay} <pipe >kept & exec 4>&1 >pipe; {}",
+            program.replace("runs;", "runs >&4;")
+        );
+        let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
+        exits.iter().any(Exit::may_be_crash)
+    };
+    assert_eq!(["gzip", "cat"].map(may_be_crash), [true, false]);
+}
