@@ -102,7 +102,8 @@ pub struct BlockSeen {
     /// When this node saw it become final, Unix milliseconds by its clock; none when it does not know (any
     /// more).
     pub final_at_ms: Option<u64>,
-    /// Where polls find the blocks: for how long it may have been final unseen, which is since the poll before was sent.
+    /// Where polls find the blocks: for how long it may have been final unseen, which is since the last poll was sent
+    /// that did not show it.
     pub poll_lag_ms: u64,
     /// The state after this block as this node computed it, in the chain's own text; none if not reported or
     /// not requested.

@@ -266,7 +266,12 @@ impl Converge {
     }
 
     fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {
-        Delay::new(record, window, used_ms - self.within_ms).awaiting_chain(record, self.within_ms, goes_on)
+        let poll_lag_ms = record.nodes.poll_lags_ms().max().unwrap_or(0);
+        Delay { poll_lag_ms, ..Delay::new(record, window, used_ms - self.within_ms) }.awaiting_chain(
+            record,
+            self.within_ms,
+            goes_on,
+        )
     }
 
     /// The nodes of `group` have not agreed in time.

@@ -4,7 +4,9 @@
 
 use netsplit_spec::NodeIndex;
 
-use crate::experiment::{Problem, Reason, limits::DELAY_PER_OVERLOAD, record::Record, span::Span};
+use crate::experiment::{
+    Problem, Reason, limits::DELAY_PER_OVERLOAD, log::seconds, record::Record, span::Span,
+};
 
 /// How a time limit was missed.
 pub(super) struct Delay {
@@ -19,6 +21,8 @@ pub(super) struct Delay {
     pub limit_ms: u64,
     /// Why the delay does not show that the chain has stopped, even if its nodes can work.
     pub hindrance: Option<&'static str>,
+    /// How much of the delay may be due to nodes that answer polls slowly, and not to the chain.
+    pub poll_lag_ms: u64,
 }
 
 /// The [hindrance](Delay::hindrance) of nodes that are slow, and have not stopped.
@@ -27,7 +31,15 @@ pub(super) const CATCHING_UP: &str = "the late nodes are still catching up";
 impl Delay {
     /// A delay that has ended by now.
     pub fn new(record: &Record<'_>, window: Span, by_ms: u64) -> Self {
-        Self { window, by_ms, until_ms: record.now_ms, awaited: Vec::new(), limit_ms: 0, hindrance: None }
+        Self {
+            window,
+            by_ms,
+            until_ms: record.now_ms,
+            awaited: Vec::new(),
+            limit_ms: 0,
+            hindrance: None,
+            poll_lag_ms: 0,
+        }
     }
 
     /// For work that was ended at its limit. It might have finished a moment later, so any overload explains that.
@@ -46,6 +58,19 @@ impl Delay {
         if let Some(interference) = record.interference(self.window) {
             return Some(interference);
         }
+        self.overload(record).or_else(|| self.slow_polls())
+    }
+
+    fn slow_polls(&self) -> Option<Problem> {
+        (self.by_ms < self.poll_lag_ms).then(|| {
+            let lag = seconds(self.poll_lag_ms);
+            let text =
+                format!("host overloaded, or a node slow to answer: its blocks were read up to {lag} late");
+            Problem::new(Reason::HostOverloaded, text)
+        })
+    }
+
+    fn overload(&self, record: &Record<'_>) -> Option<Problem> {
         // An overload that began after the limit had expired did not cause the miss.
         let overload = record.pressure.overload_in(self.window)?;
         let whole = Span::new(self.window.from_ms, self.until_ms.max(self.window.to_ms));

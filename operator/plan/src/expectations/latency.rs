@@ -41,7 +41,11 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
     // The limits of the last transfers expire after the closing has begun, so an overload can still delay them then.
     let extension_ms = if is_missed_before_closing { 0 } else { largest_ms };
     let span = Span::new(window.span.from_ms, (window.span.to_ms + extension_ms).min(record.now_ms));
-    Delay::new(record, span, by_ms).awaiting_chain(record, largest_ms, goes_on)
+    // However late the blocks are read, that explains no transfer that is refused or lost.
+    let is_finite = limits.given().all(|(_, share, _)| window.latency_ms(share).is_some());
+    // A transfer is timed by the node that shows its block first.
+    let poll_lag_ms = record.nodes.poll_lags_ms().min().filter(|_| is_finite).unwrap_or(0);
+    Delay { poll_lag_ms, ..Delay::new(record, span, by_ms) }.awaiting_chain(record, largest_ms, goes_on)
 }
 
 pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Ruling> {

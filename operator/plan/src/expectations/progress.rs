@@ -64,7 +64,10 @@ impl Progress {
             |at_ms: Option<u64>| Span::new(at_ms.unwrap_or_default().max(record.started_ms), record.now_ms);
         Pause {
             most: since(record.nodes.advanced_earliest_ms()),
-            least_ms: since(record.nodes.advanced_at_ms).lasts_ms(),
+            // The block that ends it may be final already.
+            least_ms: since(record.nodes.advanced_at_ms)
+                .lasts_ms()
+                .saturating_sub(record.nodes.poll_lags_ms().max().unwrap_or(0)),
             lag_ms: record.nodes.advanced_lag_ms,
         }
     }

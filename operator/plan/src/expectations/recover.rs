@@ -255,6 +255,7 @@ impl Recover {
             hindrance: awaited()
                 .all(|(_, node)| node.last_final_at_ms > Some(lately_ms))
                 .then_some(CATCHING_UP),
+            poll_lag_ms: record.nodes.list[worst.node].poll_lag_ms,
             ..Delay::new(record, worst.window, by_ms)
         }
     }
@@ -270,7 +271,8 @@ mod tests {
         let mut recover = Recover::new(Duration::from_secs(5), 0, 2);
         recover.heal_requested(0, 20);
         let mut see = |node, height, at_ms| {
-            recover.see_blocks(&[Fresh { node, height, earliest_ms: at_ms, at_ms, lag_ms: 0 }], 2_000);
+            recover
+                .see_blocks(&[Fresh { node, height, earliest_ms: at_ms, at_ms, ..Fresh::default() }], 2_000);
             recover.back_ms[0]
         };
         assert_eq!(see(0, 20, 2_100), None, "catching up is not progress");
@@ -285,7 +287,7 @@ mod tests {
         let mut recover = Recover::new(Duration::from_secs(5), 0, 5);
         recover.heal_requested(0, 20);
         let mut see = |node, height, earliest_ms, at_ms| {
-            recover.see_blocks(&[Fresh { node, height, earliest_ms, at_ms, lag_ms: 0 }], 2_000);
+            recover.see_blocks(&[Fresh { node, height, earliest_ms, at_ms, ..Fresh::default() }], 2_000);
             recover.untimed
         };
         assert_eq!(see(0, 22, 2_000, 2_000), None, "a block at the heal is a new one");

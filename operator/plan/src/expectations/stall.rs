@@ -18,7 +18,7 @@ use crate::experiment::{
         FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, STOPPED_BLOCKS, STOPPED_MS, UNWATCHED_MS,
     },
     log::seconds,
-    nodes::Fresh,
+    nodes::{Fresh, NodeState},
     read_lag::LaggedBlock,
     record::Record,
     span::Span,
@@ -191,6 +191,14 @@ fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'
     faults.max_by_key(delay_ms).filter(|_| total_ms * WRITES_IN_A_ROW >= MUTE_MS)
 }
 
+/// A poll may take seconds to show a block. Only a node's first block after the heal shows that no earlier one is on its way.
+fn may_poll_earlier_block(record: &Record<'_>, heal_ms: u64) -> bool {
+    let is_silent = |(index, node): (usize, &NodeState)| {
+        node.is_watched() && !record.is_held(index) && node.last_final_at_ms < Some(heal_ms)
+    };
+    record.nodes.are_polled && record.honest().any(is_silent)
+}
+
 /// Without an operator, blocks and the ends of other faults are seen late. A doubt about such a time names the gap.
 fn unless_away(record: &Record<'_>, span: Span, doubt: Problem) -> Problem {
     doubt.unless(record.gaps.of_run(span).map(|gap| record.not_driven(gap)))
@@ -235,7 +243,7 @@ impl Stall {
         let end_ms = fault.confirmed_at_ms.filter(was_unattended).unwrap_or(heal_ms);
         for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < end_ms) {
             let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
-            if block.earliest_ms <= limit_ms || block.at_ms >= heal_ms {
+            if block.earliest_ms <= limit_ms.saturating_add(block.poll_lag_ms) || block.at_ms >= heal_ms {
                 seen.untimed = seen.untimed.max(Some((block.height, block.node)));
             } else if block.height > seen.allowed_height {
                 self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);
@@ -338,6 +346,7 @@ impl Stall {
         let evidence = match record.evidence(&[Need::Proof(self.fault), Need::Streams]) {
             // A stream that was just connected again may still deliver blocks.
             Ok(_) if record.has_backlog_before(heal_ms) && !is_given_up => return None,
+            Ok(_) if may_poll_earlier_block(record, heal_ms) && !is_given_up => return None,
             Ok(evidence) => evidence,
             Err(lack) => return is_given_up.then(|| Ruling::lacks(lack)),
         };

@@ -75,7 +75,7 @@ impl State {
             if self.phase.is_after_baseline() {
                 let pause = Pause {
                     most: Span::new(earliest_before_ms, at_ms),
-                    least_ms: earliest_ms.saturating_sub(before_ms),
+                    least_ms: earliest_ms.saturating_sub(before_ms + block.poll_lag_ms),
                     lag_ms,
                 };
                 self.expect.iter_mut().for_each(|judge| judge.advanced(pause));

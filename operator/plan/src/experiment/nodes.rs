@@ -7,8 +7,8 @@ use super::exits::{self, ExitCause, ExitLog, ExitObserved, ProcessExit};
 use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
-use super::observed::{ConductObserved, NodeObserved, Observed};
-use super::read_lag::ReadLags;
+use super::observed::{ConductObserved, FinalBlock, NodeObserved, Observed};
+use super::read_lag::{ReadLags, poll_lag_since};
 use super::span::Span;
 use super::validity::Validity;
 use super::verdict::TimelineKind;
@@ -32,6 +32,9 @@ pub(crate) struct Nodes {
     pub exits: ExitLog,
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub read_lags: ReadLags,
+    /// Whether blocks are found by polls, which may show them long after they have become final.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub are_polled: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +94,12 @@ pub(crate) struct NodeState {
     /// A report that arrives until the end of this time may be of a block from its beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Span>,
+    /// When a fault last held it. It finalized nothing then, so that time is no lag.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    held_at_ms: u64,
+    /// The longest [`Fresh::poll_lag_ms`] in the last step that had blocks of it.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub poll_lag_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,15 +160,17 @@ pub(crate) struct Books<'a> {
 }
 
 /// A block above every height that its node has reported before.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Fresh {
     pub node: usize,
     pub height: u64,
     /// It became final no sooner than this, which is `at_ms` unless its time is not known.
     pub earliest_ms: u64,
     pub at_ms: u64,
-    /// A busy host may have made both times so much too late.
+    /// A busy host or slow polls may have made both times so much too late.
     pub lag_ms: u64,
+    /// The same for slow polls alone. Unlike the host's lag, no overload accounts for it.
+    pub poll_lag_ms: u64,
 }
 
 impl Nodes {
@@ -216,6 +227,9 @@ impl Nodes {
             if let Some(span) = node.see_stream(log.now_ms, hold.is_held) {
                 gaps.add(Gap { node: Some(index), span });
             }
+            let was_slow = node.poll_lag_ms > 0;
+            node.see_polls(log.now_ms, &seen.new_blocks, hold.is_held);
+            self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
             let mut skipped = 0;
             for block in &seen.new_blocks {
                 agreement.see(index, node.height, block.height, &block.id);
@@ -236,8 +250,18 @@ impl Nodes {
                     let at_ms = block.at_ms;
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    let lag_ms = self.read_lags.of(block);
-                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms, lag_ms });
+                    let poll_lag_ms = poll_lag_since(block, node.held_at_ms);
+                    // A slow node may still have had an unread block when its hold began.
+                    let longest_poll_lag_ms = if was_slow { poll_lag_since(block, 0) } else { poll_lag_ms };
+                    let lag_ms = self.read_lags.of(block).max(longest_poll_lag_ms);
+                    fresh.push(Fresh {
+                        node: index,
+                        height: block.height,
+                        earliest_ms,
+                        at_ms,
+                        lag_ms,
+                        poll_lag_ms,
+                    });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -255,6 +279,11 @@ impl Nodes {
             validity.prune(slowest);
         }
         fresh
+    }
+
+    /// For each honest node, how late polls have lately shown its blocks; 0 if they were in time.
+    pub fn poll_lags_ms(&self) -> impl Iterator<Item = u64> {
+        self.list.iter().filter(|node| node.is_honest()).map(|node| node.poll_lag_ms)
     }
 
     pub fn name(&self, index: usize) -> &str {
@@ -276,6 +305,14 @@ impl NodeState {
     /// Whether it can be counted on to vote, and to pass votes and blocks on.
     pub fn relays(&self) -> bool {
         self.is_honest() && !self.is_light
+    }
+
+    fn see_polls(&mut self, now_ms: u64, blocks: &[FinalBlock], is_held: bool) {
+        if is_held {
+            self.held_at_ms = now_ms;
+        } else if let Some(lag_ms) = blocks.iter().map(|block| poll_lag_since(block, self.held_at_ms)).max() {
+            self.poll_lag_ms = lag_ms;
+        }
     }
 
     pub fn has_reported(&self, height: u64) -> bool {

@@ -141,7 +141,7 @@ mod tests {
         let mut pace = Pace::default();
         pace.see_head(0, unfinal);
         for &(at_ms, blocks) in batches {
-            let block = Fresh { node: 0, height: 0, earliest_ms: at_ms, at_ms, lag_ms: 0 };
+            let block = Fresh { node: 0, height: 0, earliest_ms: at_ms, at_ms, ..Fresh::default() };
             (0..blocks).for_each(|_| pace.see_block(&block, BLOCK_MS, 0, calm_since_ms));
         }
         pace

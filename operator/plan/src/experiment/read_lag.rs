@@ -36,12 +36,11 @@ impl ReadLags {
         }
     }
 
-    /// A block whose node tells its time has no lag.
+    /// The lag that the host has caused. A block whose node tells its time has none.
     pub fn of(&self, block: &FinalBlock) -> u64 {
         let is_timed_here = block.is_timed_on_arrival || block.is_polled;
         let lags = self.0.iter().filter(|lag| is_timed_here && lag.affects(block.at_ms));
-        let of_poll = Some(block.poll_lag_ms).filter(|lag_ms| *lag_ms as f64 > LAG_MS);
-        lags.map(|lag| lag.lasted_ms).chain(of_poll).max().unwrap_or(0)
+        lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
     }
 
     /// The lag of what was sampled in this step, such as a node's peers.
@@ -53,6 +52,12 @@ impl ReadLags {
     pub fn prune(&mut self, now_ms: u64) {
         self.0.retain(|lag| lag.affects(now_ms));
     }
+}
+
+/// The lag that slow or failed polls have caused after `since_ms`, or 0 if it is too short to count.
+pub(super) fn poll_lag_since(block: &FinalBlock, since_ms: u64) -> u64 {
+    let lag_ms = block.poll_lag_ms.min(block.at_ms.saturating_sub(since_ms));
+    if lag_ms as f64 > LAG_MS { lag_ms } else { 0 }
 }
 
 /// A block that seems to be from after a heal only because it may have been read late.

@@ -197,8 +197,9 @@ impl Record<'_> {
     /// A result depends on the time of a block that this node has reported late, and without a time.
     pub fn untimed(&self, node: NodeIndex) -> Problem {
         let name = self.nodes.name(node);
-        let text =
-            format!("the time of a block is not known: {name} reported it after it had not been watched");
+        let text = format!(
+            "the time of a block is not known: {name} reported it late, or after it had not been watched"
+        );
         Problem::new(Reason::NodeNotWatched, text)
     }
 

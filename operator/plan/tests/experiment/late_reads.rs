@@ -103,17 +103,53 @@ fn a_block_that_may_be_from_before_the_heal_proves_convergence_only_if_another_f
     assert_eq!(converge(lagging(20_400, stops(25_700))), overloaded());
 }
 
+/// Polls find the blocks, and each may have been final for so long before.
+fn polled(poll_lag_ms: u64, world: World) -> World {
+    let inner = world.edit;
+    let edit = move |now: u64, observed: &mut Observed| {
+        inner(now, observed);
+        for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
+            block.is_polled = true;
+            block.poll_lag_ms = poll_lag_ms;
+        }
+    };
+    World { edit: Box::new(edit), ..world }
+}
+
 #[test]
 fn a_block_that_a_slow_poll_shows_after_the_heal_may_be_from_before_it() {
-    let stall = |poll_lag_ms: u64| {
+    let stall = |(poll_lag_ms, after_ms): (u64, u64)| {
+        let world = World { recovers_after: Some(after_ms), ..untimed() };
+        verdict(polled(poll_lag_ms, world), SPLIT, "stall: {within: 5s}")
+    };
+    assert_eq!([(60, 200), (900, 200)].map(stall), [PASSED, overloaded()]);
+    assert_eq!([(900, 2_000), (3_000, 2_000)].map(stall), [PASSED, overloaded()]);
+}
+
+#[test]
+fn a_pause_counts_as_lag_only_for_a_node_that_was_slow_before() {
+    let pause = "{at: 5s, for: 15s, pause: [validator-0, validator-1, validator-2, validator-3]}";
+    let stall = |usual_lag_ms: u64| {
         let inner = untimed().edit;
         let edit = move |now: u64, observed: &mut Observed| {
             inner(now, observed);
-            for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
-                block.poll_lag_ms = poll_lag_ms;
+            for block in observed.nodes.iter_mut().take(4).flat_map(|node| &mut node.new_blocks) {
+                block.poll_lag_ms = if (20_000..21_000).contains(&now) { 15_000 } else { usual_lag_ms };
             }
         };
-        verdict(World { edit: Box::new(edit), ..untimed() }, SPLIT, "stall: {within: 5s}")
+        verdict(World { edit: Box::new(edit), ..untimed() }, pause, "stall: {within: 5s}")
     };
     assert_eq!([60, 900].map(stall), [PASSED, overloaded()]);
+}
+
+#[test]
+fn a_limit_that_is_missed_by_less_than_the_lag_of_the_polls_is_no_failure() {
+    for expect in ["recover: {within: 5s}", "converge: {within: 5s}", "progress: {within: 20s}"] {
+        let phase = |(poll_lag_ms, after_ms): (u64, u64)| {
+            let world = agreeing(World { recovers_after: Some(after_ms), ..untimed() });
+            verdict(polled(poll_lag_ms, world), SPLIT, expect).0
+        };
+        let cases = [(60, 6_200), (2_500, 6_200), (2_500, 9_500)];
+        assert_eq!(cases.map(phase), [Phase::Failed, Phase::Invalid, Phase::Failed], "{expect}");
+    }
 }

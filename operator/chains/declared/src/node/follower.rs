@@ -41,6 +41,27 @@ pub(super) struct Memory {
     pub withholds_since: Option<Instant>,
     /// The height of the last block with a state, while the next one has none yet.
     pub last_executed: Option<u64>,
+    /// By final height, when the last poll was sent that the node answered with it.
+    polled_at: BTreeMap<u64, Instant>,
+}
+
+impl Memory {
+    fn note_poll(&mut self, last_final: u64, asked_at: Instant) {
+        // A node's height may fall, for example after a restart.
+        drop(self.polled_at.split_off(&last_final));
+        self.polled_at.insert(last_final, asked_at);
+        if self.polled_at.len() > REMEMBERED {
+            self.polled_at.pop_first();
+        }
+    }
+
+    /// For how long a block that is dated at this time may have been final unseen: since the last poll that did not show
+    /// it. Polls that have failed since then, and the wait for the block's state, are part of that time.
+    fn poll_lag_ms(&self, height: u64, dated_at: Instant) -> u64 {
+        let last_without = self.polled_at.range(..height).next_back();
+        last_without
+            .map_or(0, |(_, asked_at)| dated_at.saturating_duration_since(*asked_at).as_millis() as u64)
+    }
 }
 
 /// One request a poll, however many blocks the node makes.
@@ -73,8 +94,6 @@ pub(super) struct Follower {
     has_fallen: bool,
     /// When the node last had no final block that was not read.
     caught_up_at: Option<Instant>,
-    /// When the last poll was sent, unless it has failed.
-    last_asked_at: Option<Instant>,
     /// Not passed on yet.
     read: VecDeque<BlockSeen>,
 }
@@ -88,7 +107,6 @@ impl Follower {
             last_read: None,
             has_fallen: false,
             caught_up_at: None,
-            last_asked_at: None,
             read: VecDeque::new(),
         }
     }
@@ -128,17 +146,14 @@ impl Follower {
     async fn poll(&mut self) -> Result<(), ClientError> {
         let client = Arc::clone(&self.client);
         let was_caught_up = self.caught_up_at.take().is_some_and(|at| at.elapsed() < RECENT);
-        let last_asked_at = self.last_asked_at.take();
-        let lag_ms = || last_asked_at.map_or(0, |at| at.elapsed().as_millis() as u64);
         let asked_at = Instant::now();
         let heights = client.heights().await?;
-        let answer_lag_ms = lag_ms();
+        let answered_at = Instant::now();
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let first = self.next;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
         // A block without a time is dated when it is passed on.
-        let poll_lag_ms = if was_caught_up { answer_lag_ms } else { lag_ms() };
-        self.read.iter_mut().for_each(|block| block.poll_lag_ms = poll_lag_ms);
+        let dated_at = if was_caught_up { answered_at } else { Instant::now() };
         let awaits_state = read.as_ref().is_err_and(lacks_state);
         // Each block has its own time for its state, since a node's execution may be behind all the time.
         let read = if awaits_state && self.next > first { Ok(()) } else { read };
@@ -146,6 +161,10 @@ impl Follower {
             // A node that is merely slow is not watched meanwhile, which has its own consequences.
             let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
             let mut memory = locked(&client.memory);
+            memory.note_poll(heights.last_final, asked_at);
+            for block in &mut self.read {
+                block.poll_lag_ms = memory.poll_lag_ms(block.height, dated_at);
+            }
             // Counted from the failure: the node may have been paused since it was asked.
             memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or_else(Instant::now));
             if self.query.state_roots {
@@ -153,7 +172,6 @@ impl Follower {
             }
         }
         read?;
-        self.last_asked_at = Some(asked_at);
         if self.next > heights.last_final {
             self.caught_up_at = Some(asked_at);
             self.see_branch(heights).await;

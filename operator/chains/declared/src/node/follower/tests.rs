@@ -86,3 +86,16 @@ async fn a_state_that_does_not_come_is_an_unusable_answer() {
     let error = client(6_000).blocks(QUERY).await.unwrap().next().await.unwrap().unwrap_err();
     assert!(matches!(error, ClientError::Unusable { call: "block.state", .. }), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_lag_of_a_block_includes_the_polls_that_have_failed_and_a_change_of_stream() {
+    let client = client(1_000);
+    let mut blocks = client.blocks(QUERY).await.unwrap();
+    let first = blocks.next().await.unwrap().unwrap();
+    assert!((1_000..1_500).contains(&first.poll_lag_ms), "{first:?}");
+    drop(blocks);
+    sleep(Duration::from_secs(3)).await;
+    let mut blocks = client.blocks(BlocksQuery { from: StartAt::Height(10), ..QUERY }).await.unwrap();
+    let tenth = blocks.next().await.unwrap().unwrap();
+    assert!(tenth.poll_lag_ms >= 3_000, "{tenth:?}");
+}
