@@ -96,6 +96,7 @@ impl Collector for Load {
             held_back: load.held_back(),
             waiting: load.waiting.clone(),
             open_calls: load.open_calls.clone(),
+            unread_ms: load.unread_ms,
             slow_failures: load.slow_failures.clone(),
             final_before_answer: load.final_before_answer.clone(),
             due_in_hangs: load.due_in_hangs.clone(),

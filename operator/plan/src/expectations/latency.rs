@@ -3,7 +3,9 @@
 use netsplit_spec::{LatencyLimits, units::format_duration};
 
 use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Reason, evidence::Need, load::Window, record::Record, span::Span};
+use crate::experiment::{
+    Reason, evidence::Need, limits::UNWATCHED_MS, load::Window, log::seconds, record::Record, span::Span,
+};
 
 pub(super) fn text(limits: &LatencyLimits) -> String {
     let one = |(name, _, limit)| format!("{name} {}", format_duration(limit));
@@ -67,6 +69,14 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if window.measured() + window.never_final() == 0 && unknown > 0 {
         let why = format!("no transfer could be measured, because `send` gave no id in time for {unknown}");
         return Some(Ruling::invalid(Reason::LoadNotSent, window.with_unmeasured(why)));
+    }
+    if window.waiting > 0 && window.unread_ms >= UNWATCHED_MS {
+        let why = format!(
+            "{} transfers seem to wait, but no node has shown the transactions of a final block for {}",
+            window.waiting,
+            seconds(window.unread_ms)
+        );
+        return Some(Ruling::invalid(Reason::NodeNotWatched, why));
     }
     if window.measured() == window.waiting {
         return missed(

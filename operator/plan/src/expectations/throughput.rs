@@ -42,10 +42,18 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let keeps_up = |rate: f64| rate >= at_least || (offered < at_least && rate >= KEEPS_UP * offered);
     let sent_too_few =
         || Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"));
+    let is_advancing =
+        record.nodes.advanced_at_ms >= Some(window.span.to_ms.saturating_sub(record.fresh_ms()));
+    let maybe_committed = window.maybe_committed(record.block_time_ms);
     Some(if rate >= at_least {
         Ruling::passed_with(record, &[Need::Streams], detail, None)
     } else if keeps_up(rate) {
         sent_too_few()
+    } else if is_advancing && keeps_up(window.per_second(window.committed + maybe_committed)) {
+        let why = format!(
+            "{detail}; but {maybe_committed} more may be final, because `send` gave no id or their block was not read in time"
+        );
+        Ruling::invalid(Reason::LoadNotSent, why)
     } else {
         // At the expected rate, the missing transfers would take this long.
         let by_ms = ((1.0 - rate / at_least) * window.span.lasts_ms() as f64) as u64;

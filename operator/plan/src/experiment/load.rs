@@ -5,6 +5,7 @@ use std::ops::RangeBounds;
 
 use serde::{Deserialize, Serialize};
 
+use super::limits::UNWATCHED_MS;
 use super::nodes::Nodes;
 use super::observed::LoadObserved;
 use super::reason::{Problem, Reason};
@@ -146,6 +147,9 @@ struct Stragglers {
     waiting: Spread,
     /// The least age that one of them can have.
     age_ms: u64,
+    /// [`LoadObserved::unread_ms`] at the last step.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    unread_ms: u64,
     /// When one of them last became final.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     finalized_at_ms: Option<u64>,
@@ -183,7 +187,12 @@ pub(crate) struct Window {
     pub refused_under_faults: u64,
     /// Calls that gave neither an id nor an error, at nodes that no fault affected, and those that failed in the closing.
     pub unusable: u64,
-    /// Transfers that such nodes refused with an error that blames the load, such as a wrong nonce.
+    /// Calls that had timed out or were still open when the window ended. Their transfers may be final.
+    unanswered: u64,
+    /// [`LoadObserved::unread_ms`] when the window ended, and at the last step of the closing.
+    unread_at_end_ms: u64,
+    pub unread_ms: u64,
+    /// Transfers that nodes without a fault refused with an error that blames the load, such as a wrong nonce.
     pub blamed_on_load: u64,
     most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
@@ -252,6 +261,7 @@ impl LoadSeen {
             ..Stragglers::default()
         });
         stragglers.age_ms = least_ms;
+        stragglers.unread_ms = seen.unread_ms;
         match seen.latencies.since(&stragglers.seen) {
             Some(new) => {
                 let new = new.at_least_ms(stragglers.age_ms).at_most_ms(longest_ms);
@@ -286,10 +296,13 @@ impl LoadSeen {
         self.stragglers.as_ref().is_some_and(|left| left.finalized_at_ms > Some(since_ms))
     }
 
-    /// Whether each measured transfer is final, or older than this. An open call tells nothing yet, and times out soon.
+    /// Whether each measured transfer is final, or was older than this when the blocks had last been read. An open call tells
+    /// nothing yet, and times out soon.
     pub fn is_settled(&self, limit_ms: u64) -> bool {
-        let is_settled =
-            |left: &Stragglers| left.open_calls == 0 && (left.waiting.total() == 0 || left.age_ms > limit_ms);
+        let is_settled = |left: &Stragglers| {
+            left.open_calls == 0
+                && (left.waiting.total() == 0 || left.age_ms > limit_ms + left.unread_ms.min(UNWATCHED_MS))
+        };
         self.is_broken || self.last.is_none() || self.stragglers.as_ref().is_some_and(is_settled)
     }
 
@@ -313,6 +326,7 @@ impl LoadSeen {
         }
         spread.add(&stragglers);
         let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
+        let slow_failures = last.slow_failures.total().saturating_sub(first.slow_failures.total());
         Ok(Window {
             span: Span::new(*from_ms, *to_ms),
             committed: last.committed.saturating_sub(first.committed),
@@ -323,6 +337,9 @@ impl LoadSeen {
             refused: self.send_errors.unexplained.refused,
             refused_under_faults: self.send_errors.explained_refusals,
             unusable,
+            unanswered: slow_failures.min(self.send_errors.unexplained.unusable) + last.open_calls.total(),
+            unread_at_end_ms: last.unread_ms,
+            unread_ms: self.stragglers.as_ref().map_or(last.unread_ms, |left| left.unread_ms),
             blamed_on_load: self.send_errors.unexplained.blamed_on_load,
             most_frequent_error: last.most_frequent_error.clone(),
             held_back: last.held_back.saturating_sub(first.held_back),
@@ -383,6 +400,14 @@ impl Window {
     /// closing began, or its backlog kept them from being sent.
     pub fn delayed(&self) -> u64 {
         self.stragglers.total() - self.waiting + self.held_back
+    }
+
+    /// The transfers that may have become final within the window without being counted, because their call gave no id by
+    /// then or their block was not read yet. Unread blocks are taken to be as full as the others.
+    pub fn maybe_committed(&self, block_time_ms: u64) -> u64 {
+        let unread_ms =
+            if self.unread_at_end_ms > STALE_MS { self.unread_at_end_ms + block_time_ms } else { 0 };
+        self.unanswered + self.committed * unread_ms / self.span.lasts_ms().max(1)
     }
 
     /// The transfers whose latencies count.

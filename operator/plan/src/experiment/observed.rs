@@ -320,6 +320,9 @@ pub struct LoadObserved {
     /// The ages of the calls that ask a node to make a transfer, and have no answer yet. The transfer may be final already.
     #[serde(default, skip_serializing_if = "is_default")]
     pub open_calls: Spread,
+    /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unread_ms: u64,
     /// Such calls that have failed, but not at once, by how long they took.
     #[serde(default, skip_serializing_if = "is_default")]
     pub slow_failures: Spread,

@@ -331,7 +331,36 @@ fn throughput_blames_the_chain_only_for_what_it_was_offered() {
     assert!(with(50, 43).starts_with("Failed ThroughputTooLow"));
 }
 
+#[test]
+fn throughput_does_not_fail_by_transfers_that_may_be_final_unseen() {
+    let with = |(open_calls, unread_ms): (u64, u64)| {
+        let world = loaded(move |_, due, load| {
+            load.committed = due / 2;
+            load.open_calls.record(4_000_000, open_calls);
+            load.waiting.record(1_000_000, 500);
+            load.unread_ms = unread_ms;
+        });
+        said(world, "throughput: {atLeast: 15/s}").split(':').next().unwrap_or_default().to_owned()
+    };
+    assert_eq!([(50, 0), (0, 5_000)].map(with), ["Invalid LoadNotSent"; 2]);
+    assert_eq!([(10, 0), (0, 500), (0, 0)].map(with), ["Failed ThroughputTooLow"; 3]);
+}
+
 const LATENCY: &str = "latency: {p90: 1200ms}";
+
+#[test]
+fn latency_ends_without_a_failure_if_the_blocks_with_the_waiting_transfers_are_never_read() {
+    let with = |is_unread: bool| {
+        let world = loaded(move |now, _, load| {
+            let age_ms = now.saturating_sub(7_000);
+            load.waiting.record(age_ms * 1_000, 500);
+            load.unread_ms = if is_unread { age_ms } else { 0 };
+        });
+        said(world, LATENCY)
+    };
+    assert!(with(true).starts_with("Invalid NodeNotWatched"), "{}", with(true));
+    assert!(with(false).starts_with("Failed"), "{}", with(false));
+}
 
 #[test]
 fn latency_passes_just_below_its_limit() {

@@ -22,6 +22,9 @@ const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
 /// stream, which may have to go a long way.
 const BEHIND: Duration = Duration::from_millis(250);
 const OPENING: Duration = Duration::from_secs(1);
+/// The time for an opening doubles up to this while streams deliver nothing in it. Otherwise, if all nodes answer slowly,
+/// each stream would give way before its first block.
+const LONGEST_OPENING: Duration = Duration::from_secs(4);
 /// The most heights that wait for their transactions. Later ones are timed when those arrive.
 const MAX_NEWS: usize = 4_096;
 
@@ -40,6 +43,12 @@ struct News {
     firsts: BTreeMap<u64, First>,
 }
 
+impl News {
+    fn unread_since(&self) -> Option<Instant> {
+        self.firsts.values().next().map(|first| first.at)
+    }
+}
+
 /// Sets `open` when the first stream of transactions is open. Never returns.
 pub(super) async fn follow(
     tracker: Arc<Tracker>,
@@ -48,12 +57,18 @@ pub(super) async fn follow(
 ) {
     let news = watch::Sender::new(News::default());
     let rivals = clients.iter().enumerate().filter(|_| clients.len() > 1);
-    let heights = join_all(rivals.map(|(number, client)| follow_heights(&news, number, client.as_ref())));
+    let heights =
+        join_all(rivals.map(|(number, client)| follow_heights(&tracker, &news, number, client.as_ref())));
     let mut reader = Reader { tracker: &tracker, news: &news, open, next_height: None, backoff: BACKOFF };
     tokio::join!(heights, reader.follow(&clients));
 }
 
-async fn follow_heights(news: &watch::Sender<News>, number: usize, client: &dyn ChainClient) {
+async fn follow_heights(
+    tracker: &Tracker,
+    news: &watch::Sender<News>,
+    number: usize,
+    client: &dyn ChainClient,
+) {
     loop {
         if let Ok(mut heights) = client.final_heights().await {
             while let Some(Ok(height)) = heights.next().await {
@@ -63,6 +78,7 @@ async fn follow_heights(news: &watch::Sender<News>, number: usize, client: &dyn 
                         && !news.firsts.contains_key(&height);
                     if is_new {
                         news.firsts.insert(height, First { client: number, at: Instant::now() });
+                        tracker.set_unread_since(news.unread_since());
                     }
                     is_new
                 });
@@ -84,12 +100,16 @@ struct Reader<'a> {
 impl Reader<'_> {
     async fn follow(&mut self, clients: &[Arc<dyn ChainClient>]) {
         let mut number = 0;
+        let mut opening = OPENING;
         loop {
             let news = self.news.subscribe();
+            let height_before = self.tracker.height();
             let ended = tokio::select! {
                 biased;
                 ended = self.read(clients[number].as_ref()) => ended,
-                ahead = another_is_ahead(news, number) => {
+                ahead = another_is_ahead(news, number, opening) => {
+                    let has_delivered = self.tracker.height() > height_before;
+                    opening = if has_delivered { OPENING } else { (opening * 2).min(LONGEST_OPENING) };
                     number = ahead;
                     continue;
                 }
@@ -134,13 +154,14 @@ impl Reader<'_> {
         self.news.send_modify(|news| {
             news.next_height = height;
             news.firsts = news.firsts.split_off(&height);
+            self.tracker.set_unread_since(news.unread_since());
         });
     }
 }
 
 /// Waits until the followed client delivers nothing though another is ahead; returns the one that is furthest.
-async fn another_is_ahead(mut news: watch::Receiver<News>, followed: usize) -> usize {
-    let mut not_before = Instant::now() + OPENING;
+async fn another_is_ahead(mut news: watch::Receiver<News>, followed: usize, opening: Duration) -> usize {
+    let mut not_before = Instant::now() + opening;
     let mut next_height = news.borrow().next_height;
     loop {
         let ahead = {

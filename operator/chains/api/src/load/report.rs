@@ -69,6 +69,9 @@ pub struct LoadReport {
     /// The ages of the calls that ask a node to make a transaction, and have no answer yet.
     #[serde(skip)]
     pub open_calls: Spread,
+    /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
+    #[serde(skip)]
+    pub unread_ms: u64,
     /// Such calls that have failed, but not at once, by how long they took.
     #[serde(skip)]
     pub slow_failures: Spread,

@@ -86,6 +86,8 @@ struct State {
     unclaimed: HashMap<Id, Landing>,
     /// Where nodes make the transactions: when each call was made that has no answer yet, and so no id.
     open_calls: BTreeMap<Call, Instant>,
+    /// When a node reported the oldest block whose transactions are not read yet.
+    unread_since: Option<Instant>,
     counters: Counters,
 }
 
@@ -116,6 +118,7 @@ impl Tracker {
                 flights: HashMap::new(),
                 unclaimed: HashMap::new(),
                 open_calls: BTreeMap::new(),
+                unread_since: None,
                 counters: Counters::new(),
             }),
             confirmed: (0..source.accounts()).map(|_| AtomicU64::new(0)).collect(),
@@ -162,6 +165,7 @@ impl Tracker {
             signing_seconds,
             waiting,
             open_calls,
+            unread_ms: state.unread_since.map_or(0, |since| age_us(since) / 1_000),
             ..state.counters.report(offered, ran, self.signatures_checked)
         }
     }
@@ -178,6 +182,10 @@ impl Tracker {
 
     pub fn height(&self) -> u64 {
         self.height.load(Ordering::Relaxed)
+    }
+
+    pub fn set_unread_since(&self, since: Option<Instant>) {
+        self.lock().unread_since = since;
     }
 
     /// How many transfers are in flight.
