@@ -150,7 +150,7 @@ impl Converge {
 
     /// A block from before the heal may be reported in the step that sees the heal, or later.
     fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
-        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag_ms) {
+        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag_across_hold_ms) {
             let top = block.height + u64::from(record.finality.depth);
             // The times of nodes that have converged already cannot be measured again.
             if block.at_ms < healed_ms && self.took_ms.is_empty() {

@@ -116,7 +116,11 @@ impl Recover {
     }
 
     fn see_lagged(&mut self, fresh: &[Fresh], heal_ms: u64) {
-        let Some(lagged) = LaggedBlock::highest(self.lagged, fresh, heal_ms) else { return };
+        let Some(lagged) =
+            LaggedBlock::highest(self.lagged, fresh, heal_ms, |block| block.lag_across_hold_ms)
+        else {
+            return;
+        };
         if self.lagged.replace(lagged) != Some(lagged) {
             self.past_lagged_ms.clear();
         }

@@ -250,7 +250,7 @@ impl Stall {
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
-        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms);
+        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms, |block| block.lag_ms);
         seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
         if fault.is_active() {
             seen.see_mute(record, observed);

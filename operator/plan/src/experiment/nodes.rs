@@ -171,6 +171,9 @@ pub(crate) struct Fresh {
     pub lag_ms: u64,
     /// The same for slow polls alone. Unlike the host's lag, no overload accounts for it.
     pub poll_lag_ms: u64,
+    /// As `lag_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold, or
+    /// from a shutdown in which the node no longer answered.
+    pub lag_across_hold_ms: u64,
 }
 
 impl Nodes {
@@ -251,9 +254,10 @@ impl Nodes {
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
                     let poll_lag_ms = poll_lag_since(block, node.held_at_ms);
-                    // A slow node may still have had an unread block when its hold began.
-                    let longest_poll_lag_ms = if was_slow { poll_lag_since(block, 0) } else { poll_lag_ms };
-                    let lag_ms = self.read_lags.of(block).max(longest_poll_lag_ms);
+                    let host_lag_ms = self.read_lags.of(block);
+                    let lag_across_hold_ms = host_lag_ms.max(poll_lag_since(block, 0));
+                    // A slow node may have had a block unread for long when its hold began.
+                    let lag_ms = if was_slow { lag_across_hold_ms } else { host_lag_ms.max(poll_lag_ms) };
                     fresh.push(Fresh {
                         node: index,
                         height: block.height,
@@ -261,6 +265,7 @@ impl Nodes {
                         at_ms,
                         lag_ms,
                         poll_lag_ms,
+                        lag_across_hold_ms,
                     });
                 }
             }

@@ -69,9 +69,14 @@ pub(crate) struct LaggedBlock {
 
 impl LaggedBlock {
     /// The highest among the one that is known and the new blocks. Of several reports of one height, the first counts.
-    pub fn highest(known: Option<Self>, fresh: &[Fresh], heal_ms: u64) -> Option<Self> {
+    pub fn highest(
+        known: Option<Self>,
+        fresh: &[Fresh],
+        heal_ms: u64,
+        lag_ms: fn(&Fresh) -> u64,
+    ) -> Option<Self> {
         let is_lagged =
-            |block: &&Fresh| (heal_ms..heal_ms.saturating_add(block.lag_ms)).contains(&block.at_ms);
+            |block: &&Fresh| (heal_ms..heal_ms.saturating_add(lag_ms(block))).contains(&block.at_ms);
         let new =
             fresh.iter().filter(is_lagged).map(|block| Self { height: block.height, at_ms: block.at_ms });
         known.into_iter().chain(new).min_by_key(|block| Reverse(block.height))

@@ -153,3 +153,23 @@ fn a_limit_that_is_missed_by_less_than_the_lag_of_the_polls_is_no_failure() {
         assert_eq!(cases.map(phase), [Phase::Failed, Phase::Invalid, Phase::Failed], "{expect}");
     }
 }
+
+#[test]
+fn the_first_block_that_a_node_shows_after_a_pause_proves_no_recovery() {
+    let pause = "{at: 5s, for: 15s, pause: [validator-0, validator-1]}";
+    for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
+        let after = |dead_from_ms: u64| {
+            let inner = untimed().edit;
+            let edit = move |now: u64, observed: &mut Observed| {
+                inner(now, observed);
+                let is_first = (20_000..20_900).contains(&now);
+                for block in observed.nodes.iter_mut().take(2).flat_map(|node| &mut node.new_blocks) {
+                    block.poll_lag_ms = if is_first { 16_000 } else { 60 };
+                }
+            };
+            let dead = Box::new(move |now| (dead_from_ms..25_700).contains(&now));
+            verdict(agreeing(World { edit: Box::new(edit), dead, ..untimed() }), pause, expect)
+        };
+        assert_eq!([25_700, 20_900].map(after), [PASSED, overloaded()], "{expect}");
+    }
+}
