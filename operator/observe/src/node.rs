@@ -228,6 +228,12 @@ impl NodeView {
         if self.has_lost_blocks { self.told_final_height.min(self.final_height) } else { self.final_height }
     }
 
+    /// See [`NodeObserved::read_until_ms`](netsplit_plan::experiment::NodeObserved::read_until_ms).
+    pub(crate) fn read_until_ms(&self) -> Option<u64> {
+        let asked_at_ms = self.answered_at_ms.filter(|_| self.clock.is_none())?;
+        Some(if self.told_final_height <= self.final_height { asked_at_ms } else { 0 })
+    }
+
     /// How far its head is above its final height. `height` is the one after the head.
     pub(crate) fn unfinal_blocks(&self) -> u64 {
         self.height.saturating_sub(1).saturating_sub(self.told_final_height.max(self.final_height))

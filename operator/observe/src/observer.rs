@@ -257,6 +257,7 @@ impl Watch {
                 outruns_stream: news.outruns_stream(crate::now_ms()),
                 is_mute: news.view.is_mute(crate::now_ms()),
                 final_height: news.view.final_height,
+                read_until_ms: news.view.read_until_ms(),
                 unfinal_blocks: news.view.unfinal_blocks(),
                 new_blocks: news.blocks.iter().map(final_block).collect(),
                 lost_blocks: news.lost,

@@ -225,8 +225,11 @@ impl Converge {
             if let Some(block) = self.doubtful.filter(|_| self.in_doubt.contains(&node)) {
                 return Some(Ruling::lacks(block.problem(record)));
             }
-            let window =
-                Span::new(self.pauses.window(node, healed_ms, self.within_ms).from_ms, record.now_ms);
+            let limit = self.pauses.window(node, healed_ms, self.within_ms);
+            if !self.took_ms.contains_key(&node) && awaits_polls(record, limit.to_ms) {
+                return None;
+            }
+            let window = Span::new(limit.from_ms, record.now_ms);
             let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
             // Also for a node that a fault still holds, or this miss would hide that it never converges.
             let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
@@ -304,6 +307,10 @@ impl Converge {
         let Branches { top, agreed, .. } = self.seen;
         format!("the nodes agree on block {agreed}, at depth {}, {after}", top.saturating_sub(agreed))
     }
+}
+
+fn awaits_polls(record: &Record<'_>, limit_ms: u64) -> bool {
+    record.honest().any(|(node, _)| record.awaits_poll(node, limit_ms))
 }
 
 /// The nodes that have used at least so much of their limit.

@@ -167,8 +167,11 @@ impl Recover {
         if left.is_empty() {
             return self.passed(record, &all, healed_ms);
         }
-        let is_due =
-            |one: &Comeback| one.back_ms.is_some() || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
+        let is_due = |one: &Comeback| {
+            let limit_ms = one.window.to_ms;
+            one.back_ms.is_some()
+                || (record.now_ms >= limit_ms + REPORT_GRACE_MS && !record.awaits_poll(one.node, limit_ms))
+        };
         let due: Vec<Comeback> = left.into_iter().filter(is_due).collect();
         self.missed(record, &due, healed_ms)
     }

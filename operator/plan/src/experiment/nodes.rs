@@ -7,7 +7,7 @@ use super::exits::{self, ExitCause, ExitLog, ExitObserved, ProcessExit};
 use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
-use super::observed::{ConductObserved, FinalBlock, NodeObserved, Observed};
+use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::read_lag::{ReadLags, poll_lag_since};
 use super::span::Span;
 use super::validity::Validity;
@@ -97,9 +97,15 @@ pub(crate) struct NodeState {
     /// When a fault last held it. It finalized nothing then, so that time is no lag.
     #[serde(default, skip_serializing_if = "super::is_default")]
     held_at_ms: u64,
-    /// The longest [`Fresh::poll_lag_ms`] in the last step that had blocks of it.
+    /// The latest [`NodeObserved::read_until_ms`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read_until_ms: Option<u64>,
+    /// The longest [`Fresh::poll_lag_ms`] among its latest blocks.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub poll_lag_ms: u64,
+    /// A shorter lag replaces it only from this time on, because a ruling may wait for the node's next status.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    poll_lag_until_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -231,7 +237,7 @@ impl Nodes {
                 gaps.add(Gap { node: Some(index), span });
             }
             let was_slow = node.poll_lag_ms > 0;
-            node.see_polls(log.now_ms, &seen.new_blocks, hold.is_held);
+            node.see_polls(log.now_ms, seen, hold.is_held);
             self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
             let mut skipped = 0;
             for block in &seen.new_blocks {
@@ -312,12 +318,22 @@ impl NodeState {
         self.is_honest() && !self.is_light
     }
 
-    fn see_polls(&mut self, now_ms: u64, blocks: &[FinalBlock], is_held: bool) {
+    fn see_polls(&mut self, now_ms: u64, seen: &NodeObserved, is_held: bool) {
+        self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
         if is_held {
             self.held_at_ms = now_ms;
-        } else if let Some(lag_ms) = blocks.iter().map(|block| poll_lag_since(block, self.held_at_ms)).max() {
+        } else if let Some(lag_ms) =
+            seen.new_blocks.iter().map(|block| poll_lag_since(block, self.held_at_ms)).max()
+            && (lag_ms > self.poll_lag_ms || now_ms >= self.poll_lag_until_ms)
+        {
+            self.poll_lag_until_ms = if lag_ms > 0 { now_ms + REPORT_GRACE_MS } else { 0 };
             self.poll_lag_ms = lag_ms;
         }
+    }
+
+    /// Whether a poll may still show a block that was final at this time.
+    pub fn may_have_unread_block(&self, at_ms: u64) -> bool {
+        self.up && self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
     }
 
     pub fn has_reported(&self, height: u64) -> bool {

@@ -105,6 +105,10 @@ pub struct NodeObserved {
     pub cpu_wait: CpuWait,
     /// Highest final height it reported, ever.
     pub final_height: u64,
+    /// Only for a node whose blocks are found by polls: every block that was final at this time has been reported. It is 0
+    /// while a block is known that has not been read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_until_ms: Option<u64>,
     /// How far its head is above its final height, by its last status.
     #[serde(default)]
     pub unfinal_blocks: u64,

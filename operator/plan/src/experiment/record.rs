@@ -99,6 +99,15 @@ impl Record<'_> {
         self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest())
     }
 
+    /// Whether a limit that expired at this time cannot be called missed yet, because this node's polls are still open or
+    /// failing. The wait ends after [`UNWATCHED_MS`].
+    pub fn awaits_poll(&self, node: NodeIndex, limit_ms: u64) -> bool {
+        self.nodes.list[node].may_have_unread_block(limit_ms)
+            && !self.is_held(node)
+            && !self.at_end
+            && self.now_ms < limit_ms + UNWATCHED_MS
+    }
+
     pub fn is_held(&self, node: NodeIndex) -> bool {
         self.faults.iter().any(|fault| fault.holds(node))
     }

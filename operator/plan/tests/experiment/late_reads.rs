@@ -173,3 +173,26 @@ fn the_first_block_that_a_node_shows_after_a_pause_proves_no_recovery() {
         assert_eq!([25_700, 20_900].map(after), [PASSED, overloaded()], "{expect}");
     }
 }
+
+/// The chain comes back after 7 s. If no poll has been answered since the limit neared, its block may have been in time.
+#[test]
+fn a_miss_waits_for_the_polls_that_were_open_at_the_limit() {
+    for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
+        let phase = |is_blocked: bool| {
+            let inner = untimed().edit;
+            let edit = move |now: u64, observed: &mut Observed| {
+                inner(now, observed);
+                let is_late = is_blocked && (24_000..28_000).contains(&now);
+                for node in &mut observed.nodes {
+                    node.read_until_ms = Some(EPOCH + if is_late { 24_000 } else { now });
+                    for block in &mut node.new_blocks {
+                        block.poll_lag_ms = if is_late { now - 24_000 } else { 60 };
+                    }
+                }
+            };
+            let world = World { edit: Box::new(edit), recovers_after: Some(7_000), ..World::default() };
+            verdict(agreeing(world), SPLIT, expect).0
+        };
+        assert_eq!([false, true].map(phase), [Phase::Failed, Phase::Invalid], "{expect}");
+    }
+}
