@@ -26,7 +26,8 @@ pub struct DirectOutput {
     offsets: LogOffsets,
     /// The log since the shutdown began. It may be rotated meanwhile.
     watched: Option<WatchedLog>,
-    /// Whether the process had redirected its standard output when its shutdown began.
+    /// Whether the process, or a child whose exit code it may pass on, had redirected its standard output when the shutdown
+    /// began.
     has_redirected_output: bool,
     /// The same for its standard error.
     has_redirected_errors: bool,
@@ -48,10 +49,13 @@ impl DirectOutput {
         let is_redirected = |descriptor: PathBuf| {
             Channel::of(&descriptor) != log && !descriptor.try_exists().is_ok_and(|exists| !exists)
         };
-        let redirected = output_descriptors(pid).map(is_redirected);
-        // A process that is already exiting has no descriptors left.
-        if kernel::name_of_running(pid).is_some() {
-            [self.has_redirected_output, self.has_redirected_errors] = redirected;
+        for process in kernel::family_of(pid) {
+            let [output, errors] = output_descriptors(process).map(is_redirected);
+            // A process that is already exiting has no descriptors left.
+            if kernel::name_of_running(process).is_some() {
+                self.has_redirected_output |= output;
+                self.has_redirected_errors |= errors;
+            }
         }
     }
 
@@ -80,8 +84,10 @@ mod tests {
         io::Write as _,
         os::unix::process::ExitStatusExt as _,
         process::{Child, Command, Stdio},
+        time::Duration,
     };
 
+    use netsplit_testkit::until_some;
     use nix::sys::wait::{Id, WaitPidFlag, waitid};
     use tempfile::TempDir;
 
@@ -98,13 +104,18 @@ mod tests {
     impl Process {
         /// Its standard output and standard error are the files of these names. The node's log is `log`.
         fn start(output: &str, errors: &str) -> Self {
+            Self::run("exec cat", output, errors)
+        }
+
+        fn run(script: &str, output: &str, errors: &str) -> Self {
             let folder = tempfile::tempdir().unwrap();
             let log = folder.path().join("log");
             fs::write(&log, "an earlier process\n").unwrap();
             let open = |name: &str| {
                 File::options().create(true).append(true).open(folder.path().join(name)).unwrap()
             };
-            let mut command = Command::new("cat");
+            let mut command = Command::new("sh");
+            command.args(["-c", script]).current_dir(&folder);
             command.stdin(Stdio::piped()).stdout(open(output)).stderr(open(errors));
             Self { output: DirectOutput::begin(&log), child: command.spawn().unwrap(), log, _folder: folder }
         }
@@ -150,6 +161,14 @@ mod tests {
         assert_eq!(unclear.map(may_be_crash), [true; 3]);
         let clear = [("log", "log", 101), ("own", "log", 1), ("own", "own", 0), ("own", "own", 143)];
         assert_eq!(clear.map(may_be_crash), [false; 4]);
+    }
+
+    #[test]
+    fn a_failing_exit_may_be_a_crash_if_a_child_writes_its_errors_elsewhere() {
+        let process = Process::run("sh -c 'echo runs; exec cat' 2>own; exit", "log", "log");
+        let has_child = || fs::read_to_string(&process.log).unwrap().contains("runs").then_some(());
+        until_some("the child runs", Duration::from_secs(10), has_child);
+        assert!(process.shut_down(101, |_| {}).may_be_crash());
     }
 
     #[test]

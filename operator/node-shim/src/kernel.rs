@@ -35,6 +35,16 @@ pub(crate) fn name_of_running(pid: Pid) -> Option<String> {
     Some(printable(&fs::read(format!("/proc/{pid}/comm")).ok()?).replace(':', ""))
 }
 
+/// Returns a process and its descendants. Most nodes have no child, and a scan of all processes for each of them would slow
+/// down the end of a large testnet.
+pub(crate) fn family_of(pid: Pid) -> Vec<Pid> {
+    let mut threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    // Some kernels do not list children.
+    let has_no_child =
+        threads.all(|thread| fs::read(thread.path().join("children")).is_ok_and(|list| list.is_empty()));
+    if has_no_child { vec![pid] } else { ProcessTable::read().families([pid]) }
+}
+
 /// Every process with its parent, at one time.
 #[derive(Debug)]
 pub struct ProcessTable(Vec<(Pid, Pid)>);
