@@ -97,6 +97,9 @@ pub(crate) struct NodeState {
     /// When a fault last held it. It finalized nothing then, so that time is no lag.
     #[serde(default, skip_serializing_if = "super::is_default")]
     held_at_ms: u64,
+    /// Whether its polls had a lag when that hold began.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    was_slow_before_hold: bool,
     /// The latest [`NodeObserved::read_until_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     read_until_ms: Option<u64>,
@@ -236,7 +239,6 @@ impl Nodes {
             if let Some(span) = node.see_stream(log.now_ms, hold.is_held) {
                 gaps.add(Gap { node: Some(index), span });
             }
-            let was_slow = node.poll_lag_ms > 0;
             node.see_polls(log.now_ms, seen, hold.is_held);
             self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
             let mut skipped = 0;
@@ -263,7 +265,11 @@ impl Nodes {
                     let host_lag_ms = self.read_lags.of(block);
                     let lag_across_hold_ms = host_lag_ms.max(poll_lag_since(block, 0));
                     // A slow node may have had a block unread for long when its hold began.
-                    let lag_ms = if was_slow { lag_across_hold_ms } else { host_lag_ms.max(poll_lag_ms) };
+                    let lag_ms = if node.was_slow_before_hold {
+                        lag_across_hold_ms
+                    } else {
+                        host_lag_ms.max(poll_lag_ms)
+                    };
                     fresh.push(Fresh {
                         node: index,
                         height: block.height,
@@ -322,6 +328,7 @@ impl NodeState {
         self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
         if is_held {
             self.held_at_ms = now_ms;
+            self.was_slow_before_hold = self.poll_lag_ms > 0;
         } else if let Some(lag_ms) =
             seen.new_blocks.iter().map(|block| poll_lag_since(block, self.held_at_ms)).max()
             && (lag_ms > self.poll_lag_ms || now_ms >= self.poll_lag_until_ms)

@@ -1,6 +1,8 @@
 //! Blocks that are timed on arrival while the host holds netsplit up.
 
-use netsplit_plan::experiment::{HostPressure, Observed, Phase, Reason};
+use std::{cell::RefCell, collections::VecDeque};
+
+use netsplit_plan::experiment::{FinalBlock, HostPressure, Observed, Phase, Reason};
 
 use crate::world::{EPOCH, World, experiment};
 
@@ -195,4 +197,39 @@ fn a_miss_waits_for_the_polls_that_were_open_at_the_limit() {
         };
         assert_eq!([false, true].map(phase), [Phase::Failed, Phase::Invalid], "{expect}");
     }
+}
+
+/// `full-0` is paused until 20 s, and shows the blocks since then only at 22.5 s, one in each step.
+fn answering_late(world: World) -> World {
+    let inner = world.edit;
+    let unread = RefCell::new(VecDeque::new());
+    let edit = move |now: u64, observed: &mut Observed| {
+        inner(now, observed);
+        let mut unread = unread.borrow_mut();
+        let node = &mut observed.nodes[4];
+        if (20_000..24_000).contains(&now) {
+            unread.extend(node.new_blocks.drain(..));
+            let count = if now < 22_500 { 0 } else { unread.len().div_ceil(2) };
+            for block in unread.drain(..count) {
+                node.new_blocks.push(FinalBlock { at_ms: EPOCH + now, poll_lag_ms: now - 5_000, ..block });
+            }
+        }
+    };
+    World { edit: Box::new(edit), ..world }
+}
+
+/// The node may have passed it on to them before its API answered.
+#[test]
+fn a_block_in_a_first_answer_proves_no_recovery_even_if_other_nodes_have_shown_it_before() {
+    let recover = |dead_from_ms: u64| {
+        let world = World { dead: Box::new(move |now| (dead_from_ms..26_500).contains(&now)), ..untimed() };
+        verdict(answering_late(world), "{at: 5s, for: 15s, pause: [full-0]}", "recover: {within: 5s}")
+    };
+    assert_eq!([26_500, 21_200].map(recover), [PASSED, overloaded()]);
+}
+
+#[test]
+fn a_slow_start_after_a_hold_casts_no_doubt_on_a_stall() {
+    let pause = "{at: 5s, for: 15s, pause: [validator-0, validator-1, full-0]}";
+    assert_eq!(verdict(answering_late(untimed()), pause, "stall: {within: 5s}"), PASSED);
 }
