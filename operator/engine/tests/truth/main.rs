@@ -30,9 +30,9 @@ const WORLDS: u64 = 2_000;
 /// The engine is tried on one world in so many: it takes about that much longer.
 const ENGINE_COSTS: u64 = 20;
 /// Extended worlds in which the judge or the reference has been wrong. They are too rare for the default number.
-const RARE_WORLDS: [u64; 16] = [
+const RARE_WORLDS: [u64; 20] = [
     11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 45_372, 59_832, 95_626, 226_187, 250_945,
-    284_646, 398_582, 431_329, 442_920,
+    284_646, 293_727, 332_429, 384_844, 398_582, 431_329, 442_920, 471_415,
 ];
 /// The same for basic worlds.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];

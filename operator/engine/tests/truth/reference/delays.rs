@@ -81,16 +81,20 @@ pub fn progress(past: &Past<'_>) -> Finding {
         .may_be_invalid(&[Reason::HostOverloaded], waits.iter().any(is_within_lag))
 }
 
-pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
-    let rests_on_lagged_block = past.history.healed_ms[fault].is_some_and(|healed_ms| {
+/// Whether the only new block in time came so soon after the heal that a delayed observer cannot tell it from an older one.
+fn rests_on_lagged_block(past: &Past<'_>, fault: usize) -> bool {
+    past.history.healed_ms[fault].is_some_and(|healed_ms| {
         let unclear_until_ms = healed_ms + past.read_lag_ms(healed_ms).unwrap_or(0) + SLACK_MS;
         let limit_ms = past.world.recover_ms() - SLACK_MS;
         let waits = waits_above(past, past.final_height_before(unclear_until_ms + 1), healed_ms);
         past.has_lagged_block_after(healed_ms)
             && waits.iter().any(|wait| wait.exceeds(limit_ms) || wait.time.end == past.end_ms)
-    });
+    })
+}
+
+pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
-        .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block)
+        .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
 }
 
 /// A node of the model shares a new block with the others exactly when it finalizes one.
@@ -109,6 +113,7 @@ pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
     };
     after_heal(past, fault, Reason::NotConverged, slack_ms)
         .may_fail(Reason::NotConverged, has_one_left)
+        .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
         .may_be_invalid(
             &[Reason::HostOverloaded],
             has_one_left && past.was_overloaded(healed_ms..past.end_ms),
