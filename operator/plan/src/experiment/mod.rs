@@ -59,6 +59,7 @@ mod reason;
 pub(crate) mod record;
 mod send_errors;
 pub(crate) mod span;
+mod spread;
 mod triggers;
 mod turns;
 pub(crate) mod validity;
@@ -69,13 +70,13 @@ pub use checked::{
 };
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
-pub use load::Spread;
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, CpuWait, Downloaded, Fall,
     FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
     OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
+pub use spread::Spread;
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 
 use netsplit_spec::{Abort, Finality, Pick, ValidExpectation, ValidExperiment};

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::exits::ExitObserved;
 use super::is_default;
-use super::load::Spread;
 use super::reason::Problem;
+use super::spread::Spread;
 
 /// Everything observed since the last step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -1,0 +1,101 @@
+//! A histogram of latencies.
+
+use std::{collections::BTreeMap, ops::RangeBounds};
+
+use serde::{Deserialize, Serialize};
+
+/// The ratio of two neighbouring buckets of a [`Spread`], and so its largest relative error.
+const WIDTH: f64 = 1.02;
+
+/// A histogram of latencies, of bounded size.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spread {
+    counts: BTreeMap<u16, u64>,
+}
+
+fn bucket(latency_us: u64) -> u16 {
+    (latency_us.max(1) as f64).log(WIDTH).ceil() as u16
+}
+
+impl Spread {
+    pub fn record(&mut self, latency_us: u64, count: u64) {
+        *self.counts.entry(bucket(latency_us)).or_default() += count;
+    }
+
+    /// How many latencies it has.
+    pub fn total(&self) -> u64 {
+        self.counts.values().sum()
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        for (bucket, count) in &other.counts {
+            *self.counts.entry(*bucket).or_default() += count;
+        }
+    }
+
+    /// Without the latencies below this one.
+    #[must_use]
+    pub fn at_least_ms(&self, least_ms: u64) -> Self {
+        self.within(bucket(least_ms * 1_000)..)
+    }
+
+    /// What [`Self::at_least_ms`] leaves out.
+    pub(super) fn below_ms(&self, least_ms: u64) -> Self {
+        self.within(..bucket(least_ms * 1_000))
+    }
+
+    /// Without the latencies above this one.
+    pub(super) fn at_most_ms(&self, most_ms: u64) -> Self {
+        self.within(..=bucket(most_ms * 1_000))
+    }
+
+    /// What [`Self::at_most_ms`] leaves out.
+    pub(super) fn above_ms(&self, most_ms: u64) -> Self {
+        self.within(bucket(most_ms * 1_000) + 1..)
+    }
+
+    fn within(&self, buckets: impl RangeBounds<u16>) -> Self {
+        Self { counts: self.counts.range(buckets).map(|(bucket, count)| (*bucket, *count)).collect() }
+    }
+
+    /// What was added since `before`; `None` if `before` is not an earlier state of this histogram.
+    pub(super) fn since(&self, before: &Self) -> Option<Self> {
+        let mut counts = self.counts.clone();
+        for (bucket, count) in &before.counts {
+            let left = counts.get_mut(bucket)?;
+            *left = left.checked_sub(*count)?;
+        }
+        counts.retain(|_, count| *count > 0);
+        Some(Self { counts })
+    }
+
+    /// The quantile at `share`, 0 to 1, in microseconds, if `slower` more latencies were above all of these.
+    /// `None` if it is one of those, or if there is no latency.
+    pub(super) fn quantile_us(&self, share: f64, slower: u64) -> Option<u64> {
+        let wanted = ((self.total() + slower) as f64 * share).ceil().max(1.0) as u64;
+        let mut passed = 0;
+        let (bucket, _) = self.counts.iter().find(|(_, count)| {
+            passed += **count;
+            passed >= wanted
+        })?;
+        Some(WIDTH.powi(i32::from(*bucket)).round() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantiles_are_exact_within_the_width_of_a_bucket() {
+        let mut spread = Spread::default();
+        for ms in 1..=1_000 {
+            spread.record(ms * 1_000, 1);
+        }
+        for (share, ms) in [(0.5, 500.0), (0.9, 900.0), (0.99, 990.0), (1.0, 1_000.0)] {
+            let found = spread.quantile_us(share, 0).unwrap() as f64 / 1_000.0;
+            assert!(found >= ms && found <= ms * WIDTH * WIDTH, "{share}: {found}");
+        }
+        assert_eq!(Spread::default().quantile_us(0.5, 0), None);
+    }
+}
