@@ -150,7 +150,7 @@ impl Converge {
 
     /// A block from before the heal may be reported in the step that sees the heal, or later.
     fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
-        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag_across_hold_ms) {
+        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag.across_hold_ms) {
             let top = block.height + u64::from(record.finality.depth);
             // The times of nodes that have converged already cannot be measured again.
             if block.at_ms < healed_ms && self.took_ms.is_empty() {
@@ -226,7 +226,7 @@ impl Converge {
                 return Some(Ruling::lacks(block.problem(record)));
             }
             let limit = self.pauses.window(node, healed_ms, self.within_ms);
-            if !self.took_ms.contains_key(&node) && awaits_polls(record, limit.to_ms) {
+            if !self.took_ms.contains_key(&node) && record.awaits_polls(limit.to_ms) {
                 return None;
             }
             let window = Span::new(limit.from_ms, record.now_ms);
@@ -307,10 +307,6 @@ impl Converge {
         let Branches { top, agreed, .. } = self.seen;
         format!("the nodes agree on block {agreed}, at depth {}, {after}", top.saturating_sub(agreed))
     }
-}
-
-fn awaits_polls(record: &Record<'_>, limit_ms: u64) -> bool {
-    record.honest().any(|(node, _)| record.awaits_poll(node, limit_ms))
 }
 
 /// The nodes that have used at least so much of their limit.

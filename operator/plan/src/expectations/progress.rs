@@ -78,8 +78,7 @@ impl Progress {
         let Pause { most, least_ms, .. } = Self::open_pause(record);
         let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
         let goes_on = Some(most.from_ms) >= record.closing.began_ms && most.lasts_ms() <= self.within_ms;
-        let awaits_poll =
-            record.honest().any(|(node, _)| record.awaits_poll(node, most.from_ms + self.within_ms));
+        let awaits_poll = record.awaits_polls(most.from_ms + self.within_ms);
         goes_on || (least_ms > self.within_ms + grace_ms && !awaits_poll)
     }
 

@@ -117,7 +117,7 @@ impl Recover {
 
     fn see_lagged(&mut self, fresh: &[Fresh], heal_ms: u64) {
         let Some(lagged) =
-            LaggedBlock::highest(self.lagged, fresh, heal_ms, |block| block.lag_across_hold_ms)
+            LaggedBlock::highest(self.lagged, fresh, heal_ms, |block| block.lag.across_hold_ms)
         else {
             return;
         };
@@ -262,7 +262,7 @@ impl Recover {
             hindrance: awaited()
                 .all(|(_, node)| node.last_final_at_ms > Some(lately_ms))
                 .then_some(CATCHING_UP),
-            poll_lag_ms: record.nodes.list[worst.node].poll_lag_ms,
+            poll_lag_ms: record.nodes.list[worst.node].polls.lag_ms,
             ..Delay::new(record, worst.window, by_ms)
         }
     }

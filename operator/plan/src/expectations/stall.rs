@@ -243,14 +243,14 @@ impl Stall {
         let end_ms = fault.confirmed_at_ms.filter(was_unattended).unwrap_or(heal_ms);
         for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < end_ms) {
             let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
-            if block.earliest_ms <= limit_ms.saturating_add(block.poll_lag_ms) || block.at_ms >= heal_ms {
+            if block.earliest_ms <= limit_ms.saturating_add(block.lag.poll_ms) || block.at_ms >= heal_ms {
                 seen.untimed = seen.untimed.max(Some((block.height, block.node)));
             } else if block.height > seen.allowed_height {
                 self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
-        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms, |block| block.lag_ms);
+        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms, |block| block.lag.read_ms);
         seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
         if fault.is_active() {
             seen.see_mute(record, observed);

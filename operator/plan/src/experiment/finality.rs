@@ -62,7 +62,7 @@ impl State {
             let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
             let earliest_ms = block.earliest_ms.max(earliest_before_ms);
             // A long lag is already a part of the time in which the block may have become final.
-            let further_lag_ms = block.lag_ms.saturating_sub(block.at_ms - block.earliest_ms);
+            let further_lag_ms = block.lag.read_ms.saturating_sub(block.at_ms - block.earliest_ms);
             let lag_ms = std::mem::replace(&mut self.nodes.advanced_lag_ms, further_lag_ms);
             self.nodes.advanced_at_ms = Some(at_ms);
             self.nodes.advanced_earliest_ms = Some(earliest_ms).filter(|earliest_ms| *earliest_ms < at_ms);
@@ -75,7 +75,7 @@ impl State {
             if self.phase.is_after_baseline() {
                 let pause = Pause {
                     most: Span::new(earliest_before_ms, at_ms),
-                    least_ms: earliest_ms.saturating_sub(before_ms + block.poll_lag_ms),
+                    least_ms: earliest_ms.saturating_sub(before_ms + block.lag.poll_ms),
                     lag_ms,
                 };
                 self.expect.iter_mut().for_each(|judge| judge.advanced(pause));

@@ -51,6 +51,7 @@ mod observed;
 mod others;
 mod pace;
 mod phases;
+mod polls;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;

@@ -8,7 +8,8 @@ use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
 use super::observed::{ConductObserved, NodeObserved, Observed};
-use super::read_lag::{ReadLags, poll_lag_since};
+use super::polls::Polls;
+use super::read_lag::{BlockLag, ReadLags};
 use super::span::Span;
 use super::validity::Validity;
 use super::verdict::TimelineKind;
@@ -94,21 +95,8 @@ pub(crate) struct NodeState {
     /// A report that arrives until the end of this time may be of a block from its beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Span>,
-    /// When a fault last held it. It finalized nothing then, so that time is no lag.
-    #[serde(default, skip_serializing_if = "super::is_default")]
-    held_at_ms: u64,
-    /// Whether its polls had a lag when that hold began.
-    #[serde(default, skip_serializing_if = "super::is_default")]
-    was_slow_before_hold: bool,
-    /// The latest [`NodeObserved::read_until_ms`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    read_until_ms: Option<u64>,
-    /// The longest [`Fresh::poll_lag_ms`] among its latest blocks.
-    #[serde(default, skip_serializing_if = "super::is_default")]
-    pub poll_lag_ms: u64,
-    /// A shorter lag replaces it only from this time on, because a ruling may wait for the node's next status.
-    #[serde(default, skip_serializing_if = "super::is_default")]
-    poll_lag_until_ms: u64,
+    #[serde(flatten)]
+    pub polls: Polls,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,13 +164,8 @@ pub(crate) struct Fresh {
     /// It became final no sooner than this, which is `at_ms` unless its time is not known.
     pub earliest_ms: u64,
     pub at_ms: u64,
-    /// A busy host or slow polls may have made both times so much too late.
-    pub lag_ms: u64,
-    /// The same for slow polls alone. Unlike the host's lag, no overload accounts for it.
-    pub poll_lag_ms: u64,
-    /// As `lag_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold, or
-    /// from a shutdown in which the node no longer answered.
-    pub lag_across_hold_ms: u64,
+    /// By how much both times may be too late.
+    pub lag: BlockLag,
 }
 
 impl Nodes {
@@ -239,7 +222,7 @@ impl Nodes {
             if let Some(span) = node.see_stream(log.now_ms, hold.is_held) {
                 gaps.add(Gap { node: Some(index), span });
             }
-            node.see_polls(log.now_ms, seen, hold.is_held);
+            node.polls.see(log.now_ms, seen, hold);
             self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
             let mut skipped = 0;
             for block in &seen.new_blocks {
@@ -261,24 +244,8 @@ impl Nodes {
                     let at_ms = block.at_ms;
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    let poll_lag_ms = poll_lag_since(block, node.held_at_ms);
-                    let host_lag_ms = self.read_lags.of(block);
-                    let lag_across_hold_ms = host_lag_ms.max(poll_lag_since(block, 0));
-                    // A slow node may have had a block unread for long when its hold began.
-                    let lag_ms = if node.was_slow_before_hold {
-                        lag_across_hold_ms
-                    } else {
-                        host_lag_ms.max(poll_lag_ms)
-                    };
-                    fresh.push(Fresh {
-                        node: index,
-                        height: block.height,
-                        earliest_ms,
-                        at_ms,
-                        lag_ms,
-                        poll_lag_ms,
-                        lag_across_hold_ms,
-                    });
+                    let lag = node.polls.lag_of(block, self.read_lags.of(block));
+                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms, lag });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -300,7 +267,7 @@ impl Nodes {
 
     /// For each honest node, how late polls have lately shown its blocks; 0 if they were in time.
     pub fn poll_lags_ms(&self) -> impl Iterator<Item = u64> {
-        self.list.iter().filter(|node| node.is_honest()).map(|node| node.poll_lag_ms)
+        self.list.iter().filter(|node| node.is_honest()).map(|node| node.polls.lag_ms)
     }
 
     pub fn name(&self, index: usize) -> &str {
@@ -322,25 +289,6 @@ impl NodeState {
     /// Whether it can be counted on to vote, and to pass votes and blocks on.
     pub fn relays(&self) -> bool {
         self.is_honest() && !self.is_light
-    }
-
-    fn see_polls(&mut self, now_ms: u64, seen: &NodeObserved, is_held: bool) {
-        self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
-        if is_held {
-            self.held_at_ms = now_ms;
-            self.was_slow_before_hold = self.poll_lag_ms > 0;
-        } else if let Some(lag_ms) =
-            seen.new_blocks.iter().map(|block| poll_lag_since(block, self.held_at_ms)).max()
-            && (lag_ms > self.poll_lag_ms || now_ms >= self.poll_lag_until_ms)
-        {
-            self.poll_lag_until_ms = if lag_ms > 0 { now_ms + REPORT_GRACE_MS } else { 0 };
-            self.poll_lag_ms = lag_ms;
-        }
-    }
-
-    /// Whether a poll may still show a block that was final at this time.
-    pub fn may_have_unread_block(&self, at_ms: u64) -> bool {
-        self.up && self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
     }
 
     pub fn has_reported(&self, height: u64) -> bool {

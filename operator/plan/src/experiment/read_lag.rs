@@ -13,6 +13,19 @@ use super::{
     observed::{FinalBlock, HostPressure},
 };
 
+/// How much too late a block may be dated.
+#[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_field_names, reason = "the name of each time ends with its unit")]
+pub(crate) struct BlockLag {
+    /// Because of a busy host or slow polls.
+    pub read_ms: u64,
+    /// Because of slow polls alone. Unlike the host's lag, no overload accounts for it.
+    pub poll_ms: u64,
+    /// As `read_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold,
+    /// or from a shutdown in which the node no longer answered.
+    pub across_hold_ms: u64,
+}
+
 /// The lags that are recent enough to have delayed a block, at most one for each step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReadLags(Vec<Lag>);
@@ -52,12 +65,6 @@ impl ReadLags {
     pub fn prune(&mut self, now_ms: u64) {
         self.0.retain(|lag| lag.affects(now_ms));
     }
-}
-
-/// The lag that slow or failed polls have caused after `since_ms`, or 0 if it is too short to count.
-pub(super) fn poll_lag_since(block: &FinalBlock, since_ms: u64) -> u64 {
-    let lag_ms = block.poll_lag_ms.min(block.at_ms.saturating_sub(since_ms));
-    if lag_ms as f64 > LAG_MS { lag_ms } else { 0 }
 }
 
 /// A block that seems to be from after a heal only because it may have been read late.

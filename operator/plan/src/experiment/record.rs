@@ -102,10 +102,17 @@ impl Record<'_> {
     /// Whether a limit that expired at this time cannot be called missed yet, because this node's polls are still open or
     /// failing. The wait ends after [`UNWATCHED_MS`].
     pub fn awaits_poll(&self, node: NodeIndex, limit_ms: u64) -> bool {
-        self.nodes.list[node].may_have_unread_block(limit_ms)
+        let state = &self.nodes.list[node];
+        state.up
+            && state.polls.may_show_block_of(limit_ms)
             && !self.is_held(node)
             && !self.at_end
             && self.now_ms < limit_ms + UNWATCHED_MS
+    }
+
+    /// The same for any honest node.
+    pub fn awaits_polls(&self, limit_ms: u64) -> bool {
+        self.honest().any(|(node, _)| self.awaits_poll(node, limit_ms))
     }
 
     pub fn is_held(&self, node: NodeIndex) -> bool {

@@ -1,0 +1,68 @@
+//! What the polls of one node may have missed.
+//!
+//! A polled node does not tell when a block became final. netsplit only knows when it last asked and did not get the block.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    is_default,
+    limits::{LAG_MS, REPORT_GRACE_MS},
+    nodes::Hold,
+    observed::{FinalBlock, NodeObserved},
+    read_lag::BlockLag,
+};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Polls {
+    /// When a fault last held the node. It finalized nothing then, so that time is no lag.
+    #[serde(default, skip_serializing_if = "is_default")]
+    held_at_ms: u64,
+    /// Whether the polls had a lag when that hold began.
+    #[serde(default, skip_serializing_if = "is_default")]
+    was_slow_before_hold: bool,
+    /// The latest [`NodeObserved::read_until_ms`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read_until_ms: Option<u64>,
+    /// The longest [`BlockLag::poll_ms`] among the node's latest blocks.
+    #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_ms")]
+    pub lag_ms: u64,
+    /// A shorter lag replaces it only from this time on, because a ruling may wait for the node's next status.
+    #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_until_ms")]
+    lag_until_ms: u64,
+}
+
+impl Polls {
+    /// To be called before [`Self::lag_of`] for the blocks of the same step.
+    pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, hold: Hold) {
+        self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
+        if hold.is_held {
+            self.held_at_ms = now_ms;
+            self.was_slow_before_hold = self.lag_ms > 0;
+        } else if let Some(lag_ms) =
+            seen.new_blocks.iter().map(|block| lag_since(block, self.held_at_ms)).max()
+            && (lag_ms > self.lag_ms || now_ms >= self.lag_until_ms)
+        {
+            self.lag_until_ms = if lag_ms > 0 { now_ms + REPORT_GRACE_MS } else { 0 };
+            self.lag_ms = lag_ms;
+        }
+    }
+
+    pub fn lag_of(&self, block: &FinalBlock, host_lag_ms: u64) -> BlockLag {
+        let poll_ms = lag_since(block, self.held_at_ms);
+        let across_hold_ms = host_lag_ms.max(lag_since(block, 0));
+        // A slow node may have had a block unread for long when its hold began.
+        let read_ms = if self.was_slow_before_hold { across_hold_ms } else { host_lag_ms.max(poll_ms) };
+        BlockLag { read_ms, poll_ms, across_hold_ms }
+    }
+
+    /// Whether a poll may still show a block that was final at this time.
+    pub fn may_show_block_of(&self, at_ms: u64) -> bool {
+        self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
+    }
+}
+
+/// The lag that slow or failed polls have caused after `since_ms`, or 0 if it is too short to count.
+fn lag_since(block: &FinalBlock, since_ms: u64) -> u64 {
+    let lag_ms = block.poll_lag_ms.min(block.at_ms.saturating_sub(since_ms));
+    if lag_ms as f64 > LAG_MS { lag_ms } else { 0 }
+}
