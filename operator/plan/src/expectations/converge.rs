@@ -67,6 +67,8 @@ enum Doubt {
     ReadLate(u64),
     /// This node has reported it late.
     Untimed(NodeIndex),
+    /// This node may have made it before a fault paused or ended it.
+    Held(NodeIndex),
     /// It is not final, and the first poll after the heal has shown it.
     Polled,
 }
@@ -77,6 +79,7 @@ impl Doubtful {
         match self.why {
             Doubt::ReadLate(at_ms) => record.read_late(at_ms, doubt),
             Doubt::Untimed(node) => record.untimed(node),
+            Doubt::Held(node) => record.unseen_before_hold(node, self.top, doubt),
             Doubt::Polled => {
                 let text = format!("the first poll after the heal has shown block {}, so {doubt}", self.top);
                 Problem::new(Reason::NodeNotWatched, text)
@@ -120,6 +123,7 @@ impl Converge {
             self.target = self.target.max(observed.branches.top).max(implied);
             return;
         };
+        self.see_replays(record, healed_ms);
         self.see_late_reports(record, fresh, healed_ms);
         if record.finality.depth == 0 {
             self.see_first_polls(record, observed, healed_ms);
@@ -157,8 +161,19 @@ impl Converge {
                 self.target = self.target.max(top);
             } else if block.earliest_ms < healed_ms {
                 self.doubt(top, Doubt::Untimed(block.node));
+            } else if block.is_read_in_time(healed_ms) {
+                self.doubt(top, Doubt::Held(block.node));
             } else {
                 self.doubt(top, Doubt::ReadLate(block.at_ms));
+            }
+        }
+    }
+
+    /// Branches show a replayed block before it is final, and before its report arrives.
+    fn see_replays(&mut self, record: &Record<'_>, healed_ms: u64) {
+        for (index, node) in record.honest() {
+            if let Some(replay) = node.polls.replay.filter(|replay| replay.since_ms < healed_ms) {
+                self.doubt(replay.head, Doubt::Held(index));
             }
         }
     }

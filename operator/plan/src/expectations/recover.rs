@@ -188,8 +188,11 @@ impl Recover {
             let is_over = record.at_end || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
             let name = record.nodes.name(one.node);
             let doubt = format!("it may be from before the heal, and {name} had no higher one in time");
-            return is_over
-                .then(|| Ruling::lacks(record.read_late(block.at_ms, &doubt)).missed_at(one.window.to_ms));
+            let problem = match block.held {
+                Some(node) => record.unseen_before_hold(node, block.height, &doubt),
+                None => record.read_late(block.at_ms, &doubt),
+            };
+            return is_over.then(|| Ruling::lacks(problem).missed_at(one.window.to_ms));
         }
         let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };

@@ -8,7 +8,7 @@ use super::{
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{Books, Hold, NodeState},
+    nodes::{Books, Cadence, Hold, NodeState},
     others::Others,
     span::Span,
 };
@@ -51,9 +51,11 @@ impl State {
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
+        let block_interval_ms = self.pace.block_interval_ms(self.block_time_ms);
+        let cadence = Cadence { block_interval_ms, depth: u64::from(self.finality.depth) };
         let books =
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
-        let fresh = self.nodes.see(log, observed, &holds, books);
+        let fresh = self.nodes.see(log, observed, &holds, cadence, books);
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);

@@ -51,7 +51,7 @@ mod observed;
 mod others;
 mod pace;
 mod phases;
-mod polls;
+pub(crate) mod polls;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;

@@ -149,6 +149,15 @@ pub(crate) struct Hold {
     pub stays_ended: bool,
 }
 
+/// How the chain makes blocks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cadence {
+    /// See [`Pace::block_interval_ms`](super::pace::Pace::block_interval_ms).
+    pub block_interval_ms: u64,
+    /// The depth of finality.
+    pub depth: u64,
+}
+
 /// What the nodes' reports are added to.
 pub(crate) struct Books<'a> {
     pub agreement: &'a mut Agreement,
@@ -166,6 +175,13 @@ pub(crate) struct Fresh {
     pub at_ms: u64,
     /// By how much both times may be too late.
     pub lag: BlockLag,
+}
+
+impl Fresh {
+    /// Whether the lag of reading it leaves no doubt that it is from after this time.
+    pub fn is_read_in_time(&self, heal_ms: u64) -> bool {
+        self.at_ms >= heal_ms.saturating_add(self.lag.read_ms)
+    }
 }
 
 impl Nodes {
@@ -195,6 +211,7 @@ impl Nodes {
         log: &mut Log,
         observed: &Observed,
         holds: &[Hold],
+        cadence: Cadence,
         books: Books<'_>,
     ) -> Vec<Fresh> {
         let Books { agreement, mut validity, gaps } = books;
@@ -209,6 +226,9 @@ impl Nodes {
             let new_exits = node.new_exits(seen);
             for new in new_exits {
                 self.exits.add(log, &node.name, &new.exit, hold.is_ended);
+            }
+            if node.up && (!seen.up || node.has_restarted(seen)) {
+                node.polls.see_end(log.now_ms, cadence.block_interval_ms);
             }
             node.see(log, seen, new_exits, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
@@ -244,7 +264,7 @@ impl Nodes {
                     let at_ms = block.at_ms;
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    let lag = node.polls.lag_of(block, self.read_lags.of(block));
+                    let lag = node.polls.lag_of(block, self.read_lags.of(block), cadence.depth);
                     fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms, lag });
                 }
             }
@@ -331,6 +351,10 @@ impl NodeState {
         }
     }
 
+    fn has_restarted(&self, seen: &NodeObserved) -> bool {
+        seen.up && self.restarts.is_some_and(|before| seen.restarts > before)
+    }
+
     /// Whether a user has asked for its restart since the last step.
     pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
@@ -364,7 +388,7 @@ impl NodeState {
     fn see(&mut self, log: &mut Log, seen: &NodeObserved, new_exits: &[ExitObserved], hold: Hold) {
         let Hold { is_ended, stays_ended, .. } = hold;
         self.see_return(log, seen);
-        let restarted = seen.up && self.restarts.is_some_and(|before| seen.restarts > before);
+        let restarted = self.has_restarted(seen);
         let went = self.up && !seen.up;
         let is_asked_by_others = seen.is_held_down || self.is_restarted_by_hand(seen);
         self.restarts_by_hand = Some(seen.restarts_by_hand);
@@ -465,7 +489,7 @@ mod tests {
                 NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
             let observed = Observed { nodes: vec![node], ..Observed::default() };
             let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
-            let fresh = nodes.see(&mut log, &observed, &[], books).len();
+            let fresh = nodes.see(&mut log, &observed, &[], Cadence::default(), books).len();
             (fresh, agreement.uncompared())
         };
         assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");
@@ -487,7 +511,8 @@ mod tests {
         };
         let books =
             Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
-        nodes.see(&mut Log::new(0), &Observed { nodes: vec![node], ..Observed::default() }, &[], books);
+        let observed = Observed { nodes: vec![node], ..Observed::default() };
+        nodes.see(&mut Log::new(0), &observed, &[], Cadence::default(), books);
         let node = &nodes.list[0];
         assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
         assert!(!node.relays());

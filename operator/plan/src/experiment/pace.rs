@@ -84,10 +84,19 @@ impl Pace {
 
     /// The usual pause. It is an estimate until two steps have been seen without a fault between them.
     pub fn usual_pause_ms(&self, block_time_ms: u64) -> u64 {
+        self.median_pause_ms().unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
+    }
+
+    /// The block time, or less if the chain makes its blocks faster than that.
+    pub fn block_interval_ms(&self, block_time_ms: u64) -> u64 {
+        let measured_ms = self.median_pause_ms().map(|pause_ms| pause_ms / self.latest.blocks.max(1));
+        measured_ms.unwrap_or(block_time_ms).min(block_time_ms)
+    }
+
+    fn median_pause_ms(&self) -> Option<u64> {
         let mut pauses_ms = self.pauses_ms.clone();
         pauses_ms.sort_unstable();
-        let median_ms = pauses_ms.get(pauses_ms.len() / 2).copied();
-        median_ms.unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
+        pauses_ms.get(pauses_ms.len() / 2).copied()
     }
 
     /// The usual pause of a chain that finalizes several blocks at a time, and 0 for any other.

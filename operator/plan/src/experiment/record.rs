@@ -228,6 +228,16 @@ impl Record<'_> {
         Problem::new(Reason::HostOverloaded, text)
     }
 
+    /// A result depends on blocks that a node may have made before a fault paused or ended it.
+    pub fn unseen_before_hold(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
+        let name = self.nodes.name(node);
+        let text = format!(
+            "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \
+             raise the limit by the time of the node's shutdown and of two steps of finality"
+        );
+        Problem::new(Reason::NodeNotWatched, text)
+    }
+
     /// `for 7.10s from 6.00s on`, in the times of the timeline.
     pub fn during(&self, span: Span) -> String {
         let from = seconds(span.from_ms.saturating_sub(self.started_ms));

@@ -41,6 +41,10 @@ fn overloaded() -> (Phase, Vec<Reason>) {
     (Phase::Invalid, vec![Reason::HostOverloaded])
 }
 
+fn not_watched() -> (Phase, Vec<Reason>) {
+    (Phase::Invalid, vec![Reason::NodeNotWatched])
+}
+
 #[test]
 fn a_stall_is_not_proven_by_blocks_that_a_delayed_observer_has_read_after_the_heal() {
     let stall = |world: World| verdict(world, SPLIT, "stall: {within: 5s}");
@@ -172,7 +176,7 @@ fn the_first_block_that_a_node_shows_after_a_pause_proves_no_recovery() {
             let dead = Box::new(move |now| (dead_from_ms..25_700).contains(&now));
             verdict(agreeing(World { edit: Box::new(edit), dead, ..untimed() }), pause, expect)
         };
-        assert_eq!([25_700, 20_900].map(after), [PASSED, overloaded()], "{expect}");
+        assert_eq!([25_700, 20_900].map(after), [PASSED, not_watched()], "{expect}");
     }
 }
 
@@ -225,11 +229,38 @@ fn a_block_in_a_first_answer_proves_no_recovery_even_if_other_nodes_have_shown_i
         let world = World { dead: Box::new(move |now| (dead_from_ms..26_500).contains(&now)), ..untimed() };
         verdict(answering_late(world), "{at: 5s, for: 15s, pause: [full-0]}", "recover: {within: 5s}")
     };
-    assert_eq!([26_500, 21_200].map(recover), [PASSED, overloaded()]);
+    assert_eq!([26_500, 21_200].map(recover), [PASSED, not_watched()]);
 }
 
 #[test]
 fn a_slow_start_after_a_hold_casts_no_doubt_on_a_stall() {
     let pause = "{at: 5s, for: 15s, pause: [validator-0, validator-1, full-0]}";
     assert_eq!(verdict(answering_late(untimed()), pause, "stall: {within: 5s}"), PASSED);
+}
+
+/// Polls are quick, but `validator-0` has answered none since `closed_ms`, until it was killed at 5 s.
+fn closing_api(closed_ms: u64, world: World) -> World {
+    let inner = world.edit;
+    let edit = move |now: u64, observed: &mut Observed| {
+        inner(now, observed);
+        for (index, node) in observed.nodes.iter_mut().enumerate() {
+            let is_closed = !node.up || (index == 0 && (closed_ms..20_000).contains(&now));
+            node.read_until_ms = Some(if is_closed { 0 } else { EPOCH + now });
+        }
+    };
+    World { edit: Box::new(edit), ..world }
+}
+
+#[test]
+fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_its_last_answer() {
+    let kill = "{at: 5s, for: 15s, kill: [validator-0, validator-1]}";
+    for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
+        let after = |(closed_ms, dead_from_ms): (u64, u64)| {
+            let world =
+                World { dead: Box::new(move |now| (dead_from_ms..26_500).contains(&now)), ..untimed() };
+            verdict(agreeing(closing_api(closed_ms, polled(60, world))), kill, expect)
+        };
+        assert_eq!([(5_000, 23_000), (5_000, 20_600)].map(after), [PASSED, not_watched()], "{expect}");
+        assert_eq!([(2_000, 26_500), (2_000, 23_000)].map(after), [PASSED, not_watched()], "{expect}");
+    }
 }
