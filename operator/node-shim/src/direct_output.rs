@@ -8,7 +8,7 @@ use std::{
     process::ExitStatus,
 };
 
-use nix::unistd::Pid;
+use nix::{sys::signal::Signal, unistd::Pid};
 
 use crate::{
     exits::{Cause, Exit},
@@ -26,11 +26,9 @@ pub struct DirectOutput {
     offsets: LogOffsets,
     /// The log since the shutdown began. It may be rotated meanwhile.
     watched: Option<WatchedLog>,
-    /// Whether the process, or a child whose exit code it may pass on, had redirected its standard output when the shutdown
-    /// began.
-    has_redirected_output: bool,
-    /// The same for its standard error.
-    has_redirected_errors: bool,
+    /// Whether the process, or a child whose exit code it may pass on, had redirected its standard output or its standard
+    /// error when the shutdown began. A panic hook may write the message to either.
+    is_redirected: bool,
 }
 
 impl DirectOutput {
@@ -49,14 +47,13 @@ impl DirectOutput {
         let is_redirected = |descriptor: PathBuf| {
             Channel::of(&descriptor) != log && !descriptor.try_exists().is_ok_and(|exists| !exists)
         };
-        for process in kernel::family_of(pid) {
+        self.is_redirected |= kernel::family_of(pid).into_iter().any(|process| {
             let [output, errors] = output_descriptors(process).map(is_redirected);
+            // Small tools whose output is captured have no shutdown to panic in.
+            let may_log_panic = process == pid || kernel::catches(process, Signal::SIGTERM);
             // A process that is already exiting has no descriptors left.
-            if kernel::name_of_running(process).is_some() {
-                self.has_redirected_output |= output;
-                self.has_redirected_errors |= errors;
-            }
-        }
+            (errors || (output && may_log_panic)) && kernel::name_of_running(process).is_some()
+        });
     }
 
     /// Describes the exit that has just happened.
@@ -64,10 +61,9 @@ impl DirectOutput {
         let end = LogEnd::read(&File::open(&self.log)?, self.offsets)?;
         let is_intact = self.watched.as_ref().map_or(Ok(true), WatchedLog::is_intact)?;
         let mut exit = Exit::new(MAIN_PROCESS, status, cause, &end.tail());
-        // A panic hook may log the message, and loggers often write to standard output.
-        let is_panic_elsewhere = (self.has_redirected_errors && !exit.has_stop_code())
-            || (self.has_redirected_output && exit.has_panic_code());
-        exit.may_hide_panic |= exit.is_unclean() && (end.is_cut || !is_intact || is_panic_elsewhere);
+        let is_whole = is_intact && !end.is_cut && !end.is_binary();
+        exit.may_hide_panic |=
+            exit.is_unclean() && (!is_whole || (self.is_redirected && !exit.has_stop_code()));
         Ok(exit)
     }
 }
@@ -157,9 +153,9 @@ mod tests {
         let may_be_crash = |(output, errors, code): (&str, &str, i32)| {
             Process::start(output, errors).shut_down(code, |_| {}).may_be_crash()
         };
-        let unclear = [("log", "own", 101), ("log", "own", 1), ("own", "log", 101)];
-        assert_eq!(unclear.map(may_be_crash), [true; 3]);
-        let clear = [("log", "log", 101), ("own", "log", 1), ("own", "own", 0), ("own", "own", 143)];
+        let unclear = [("log", "own", 101), ("log", "own", 1), ("own", "log", 101), ("own", "log", 1)];
+        assert_eq!(unclear.map(may_be_crash), [true; 4]);
+        let clear = [("log", "log", 101), ("log", "log", 1), ("own", "own", 0), ("own", "own", 143)];
         assert_eq!(clear.map(may_be_crash), [false; 4]);
     }
 

@@ -37,10 +37,12 @@ struct Route {
     pid: Pid,
     /// Its standard error or its standard output does not lead straight to the launcher.
     is_redirected: bool,
-    /// Its standard error leads to a relay.
+    /// A panic message of it may have to pass a relay.
     is_relayed: bool,
     /// Its standard error is known to arrive unchanged, in a file or at the launcher.
     is_faithful: bool,
+    /// That is not known of its standard output, to which its panic hook may write.
+    may_lose_output: bool,
     /// It had a handler for SIGTERM. A process without one ends at once, and cannot panic in the shutdown.
     has_handler: bool,
     /// What its standard output and error were when last seen.
@@ -76,20 +78,26 @@ impl ShutdownEvidence {
         let [output, errors] = output_descriptors(pid);
         let channels = [&output, &errors].map(Channel::of);
         let is_captured = |descriptor: &Path| Channel::of(descriptor) == captured;
-        let is_direct = is_captured(&errors);
         // A panic hook may log the message, and loggers often write to standard output.
-        let is_redirected = !is_direct || !is_captured(&output);
+        let is_redirected = !is_captured(&errors) || !is_captured(&output);
         // The kernel may also hide the descriptors, for example after a change of user. They then seem to lead nowhere.
         if errors.try_exists().is_ok_and(|exists| !exists) || kernel::name_of_running(pid).is_none() {
             return None;
         }
-        self.watch_files(&output, &relays_behind(&output, readers));
-        let relays = relays_behind(&errors, readers);
         let reaches_launcher = |relay: &Pid| is_captured(Path::new(&format!("/proc/{relay}/fd/1")));
-        let arrives = self.watch_files(&errors, &relays) || is_direct || relays.iter().any(reaches_launcher);
-        let is_faithful = arrives && relays.iter().copied().all(is_faithful_relay);
+        let [(is_output_faithful, is_output_relayed), (is_faithful, are_errors_relayed)] = [&output, &errors]
+            .map(|descriptor| {
+                let relays = relays_behind(descriptor, readers);
+                let arrives = self.watch_files(descriptor, &relays)
+                    || is_captured(descriptor)
+                    || relays.iter().any(reaches_launcher);
+                (arrives && relays.iter().copied().all(is_faithful_relay), !relays.is_empty())
+            });
         let has_handler = kernel::catches(pid, Signal::SIGTERM);
-        Some(Route { pid, is_redirected, is_relayed: !relays.is_empty(), is_faithful, has_handler, channels })
+        // Scripts discard or capture the standard output of many small tools, which have no shutdown to panic in.
+        let may_lose_output = has_handler && !is_output_faithful;
+        let is_relayed = are_errors_relayed || (has_handler && is_output_relayed);
+        Some(Route { pid, is_redirected, is_relayed, is_faithful, may_lose_output, has_handler, channels })
     }
 
     /// To be called at short intervals. A process may redirect its output during the shutdown, and a log may be emptied
@@ -183,6 +191,7 @@ impl ShutdownEvidence {
         match self.route(pid) {
             Some(Route { is_relayed: true, .. }) if self.has_unfinished_relay => true,
             Some(Route { is_faithful: false, .. }) => !exit.has_stop_code(),
+            Some(Route { may_lose_output: true, .. }) => exit.is_unclean() && !exit.has_stop_code(),
             Some(Route { is_redirected: true, .. }) => exit.has_panic_code(),
             _ => exit.has_panic_code() && self.is_code_of_later_step(exit),
         }

@@ -252,6 +252,18 @@ fn a_panic_is_found_in_a_file_and_suspected_where_the_standard_error_is_lost() {
 }
 
 #[test]
+fn a_panic_hook_may_have_written_to_a_standard_output_that_is_lost() {
+    let may_be_crash = |(file, code): (&str, i32)| {
+        let script = format!(
+            "trap 'exit {code}' TERM; exec >{file}; echo node runs >&2; while :; do sleep 0.01; done"
+        );
+        let (_, exits) = Node::start(&launch(&script, &[]), &["node"]).stop();
+        exits.iter().any(Exit::may_be_crash)
+    };
+    assert_eq!([("/dev/null", 1), ("/dev/null", 143), ("output", 1)].map(may_be_crash), [true, false, false]);
+}
+
+#[test]
 fn a_panic_behind_a_relay_that_keeps_it_from_the_launcher_is_found_or_suspected() {
     let stop = |relay: &str| {
         let program = waiting("app", "echo panic: closed channel >&2; exit 2");
