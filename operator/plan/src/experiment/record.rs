@@ -223,7 +223,7 @@ impl Record<'_> {
     pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
         let at = seconds(at_ms.saturating_sub(self.started_ms));
         let text = format!(
-            "host overloaded, or a node slow to answer: the block at {at} may have been read late, so {doubt}"
+            "host overloaded, or a node slow to answer or held by a fault: the block at {at} may have been read late, so {doubt}"
         );
         Problem::new(Reason::HostOverloaded, text)
     }

@@ -264,3 +264,13 @@ fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_i
         assert_eq!([(2_000, 26_500), (2_000, 23_000)].map(after), [PASSED, not_watched()], "{expect}");
     }
 }
+
+#[test]
+fn a_block_that_may_be_replayed_does_not_split_a_pause_that_exceeds_the_limit() {
+    let progress = |dead_until_ms: u64| {
+        let world = World { dead: Box::new(move |now| (20_600..dead_until_ms).contains(&now)), ..untimed() };
+        let kill = "{at: 5s, for: 15s, kill: [validator-0, validator-1]}";
+        verdict(closing_api(5_000, polled(60, world)), kill, "progress: {within: 18s}")
+    };
+    assert_eq!([21_500, 24_500].map(progress), [PASSED, overloaded()]);
+}
