@@ -10,7 +10,8 @@ const KEPT_BYTES: usize = 200;
 const SEARCHED_BYTES: usize = 4_096;
 /// Rust's default panic hook prints this before the place in the source, or in old releases before a quoted message.
 const RUST_PANIC: &str = "panicked at ";
-const EYRE_PANIC: &str = "The application panicked";
+/// The panic hooks of the crates `color-eyre` and `tracing-panic` log these.
+const HOOK_PANICS: [&str; 2] = ["The application panicked", "A panic occurred"];
 /// The Go runtime begins a line with one of these before it exits with code 2.
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
 /// What is left of a panic message if a relay has quoted it, or has put a prefix before it.
@@ -101,7 +102,7 @@ pub(crate) struct Summary {
 fn is_panic(line: &str) -> bool {
     let is_of_rust =
         line.split_once(RUST_PANIC).is_some_and(|(_, rest)| rest.contains(".rs:") || rest.starts_with('\''));
-    is_of_rust || line.contains(EYRE_PANIC) || GO_PANICS.iter().any(|mark| line.starts_with(mark))
+    is_of_rust || HOOK_PANICS.iter().any(|mark| line.contains(mark)) || GO_PANICS.iter().any(|mark| line.starts_with(mark))
 }
 
 /// Removes colours and control characters, since the text is shown on terminals and in XML.
@@ -148,6 +149,7 @@ mod tests {
         assert_eq!(go.as_deref(), Some("panic: closed channel"));
         let rust = panic_in("", "\u{1b}[31mthread 'main' panicked at src/a.rs:1:2\u{1b}[0m");
         assert_eq!(rust.as_deref(), Some("thread 'main' panicked at src/a.rs:1:2"));
+        assert!(panic_in("", "ERROR tracing_panic: A panic occurred panic.payload=\"boom\"\n").is_some());
         let unfinished = panic_in("", "flushing... panic: closed channel\n\ngoroutine 1 [running]:\n");
         assert_eq!(unfinished, go);
         assert_eq!(panic_in("", "[a] panic: closed channel\n[a] \n[a] goroutine 1 [running]:\n"), go);
