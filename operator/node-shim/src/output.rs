@@ -102,7 +102,9 @@ pub(crate) struct Summary {
 fn is_panic(line: &str) -> bool {
     let is_of_rust =
         line.split_once(RUST_PANIC).is_some_and(|(_, rest)| rest.contains(".rs:") || rest.starts_with('\''));
-    is_of_rust || HOOK_PANICS.iter().any(|mark| line.contains(mark)) || GO_PANICS.iter().any(|mark| line.starts_with(mark))
+    is_of_rust
+        || HOOK_PANICS.iter().any(|mark| line.contains(mark))
+        || GO_PANICS.iter().any(|mark| line.starts_with(mark))
 }
 
 /// Removes colours and control characters, since the text is shown on terminals and in XML.

@@ -154,15 +154,15 @@ impl Converge {
 
     /// A block from before the heal may be reported in the step that sees the heal, or later.
     fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
-        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.lag.across_hold_ms) {
+        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.longest_lag_ms()) {
             let top = block.height + u64::from(record.finality.depth);
             // The times of nodes that have converged already cannot be measured again.
             if block.at_ms < healed_ms && self.took_ms.is_empty() {
                 self.target = self.target.max(top);
             } else if block.earliest_ms < healed_ms {
                 self.doubt(top, Doubt::Untimed(block.node));
-            } else if block.is_read_in_time(healed_ms) {
-                self.doubt(top, Doubt::Held(block.node));
+            } else if let Some(node) = block.held_node(healed_ms) {
+                self.doubt(top, Doubt::Held(node));
             } else {
                 self.doubt(top, Doubt::ReadLate(block.at_ms));
             }
@@ -171,8 +171,8 @@ impl Converge {
 
     /// Branches show a replayed block before it is final, and before its report arrives.
     fn see_replays(&mut self, record: &Record<'_>, healed_ms: u64) {
-        for (index, node) in record.honest() {
-            if let Some(replay) = node.polls.replay.filter(|replay| replay.since_ms < healed_ms) {
+        for (index, node) in record.honest().filter(|(index, node)| node.up && !record.is_held(*index)) {
+            if let Some(replay) = node.unseen.replay.filter(|replay| replay.since_ms < healed_ms) {
                 self.doubt(replay.head, Doubt::Held(index));
             }
         }

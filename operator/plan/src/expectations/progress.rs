@@ -67,7 +67,7 @@ impl Progress {
             // The block that ends it may be final already.
             least_ms: since(record.nodes.advanced_at_ms)
                 .lasts_ms()
-                .saturating_sub(record.nodes.poll_lags_ms().max().unwrap_or(0)),
+                .saturating_sub(record.nodes.poll_lags_ms().max().unwrap_or(0) + record.nodes.unseen_ms()),
             lag_ms: record.nodes.advanced_lag_ms,
         }
     }

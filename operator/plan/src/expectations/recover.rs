@@ -116,9 +116,7 @@ impl Recover {
     }
 
     fn see_lagged(&mut self, fresh: &[Fresh], heal_ms: u64) {
-        let Some(lagged) =
-            LaggedBlock::highest(self.lagged, fresh, heal_ms, |block| block.lag.across_hold_ms)
-        else {
+        let Some(lagged) = LaggedBlock::highest(self.lagged, fresh, heal_ms, Fresh::longest_lag_ms) else {
             return;
         };
         if self.lagged.replace(lagged) != Some(lagged) {

@@ -8,7 +8,7 @@ use super::{
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{Books, Cadence, Hold, NodeState},
+    nodes::{Books, Hold, NodeState},
     others::Others,
     span::Span,
 };
@@ -23,12 +23,7 @@ impl State {
         let mut invalid = Vec::new();
         // As of the step before: the step that shows a node running again also shows the restart by its
         // fault.
-        let hold = |node| Hold {
-            is_held: self.faults.iter().any(|fault| fault.holds(node)),
-            is_ended: self.faults.iter().any(|fault| fault.ends(node)),
-            stays_ended: false,
-        };
-        let mut holds: Vec<Hold> = (0..self.nodes.list.len()).map(hold).collect();
+        let mut holds: Vec<Hold> = (0..self.nodes.list.len()).map(|node| self.hold_of(node)).collect();
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
@@ -51,11 +46,10 @@ impl State {
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
-        let block_interval_ms = self.pace.block_interval_ms(self.block_time_ms);
-        let cadence = Cadence { block_interval_ms, depth: u64::from(self.finality.depth) };
+        self.note_unseen(log.now_ms, observed, &holds);
         let books =
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
-        let fresh = self.nodes.see(log, observed, &holds, cadence, books);
+        let fresh = self.nodes.see(log, observed, &holds, books);
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
@@ -171,6 +165,20 @@ impl State {
             !node.has_failed_to_return() && !others().any(|(_, other)| other.has(n))
         };
         nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
+    }
+
+    fn hold_of(&self, node: usize) -> Hold {
+        let holding = || self.faults.iter().filter(|fault| fault.holds(node)).filter_map(FaultState::process);
+        let is_ended = self.faults.iter().any(|fault| fault.ends(node));
+        let is_whole = holding().any(|fault| fault.process.is_none());
+        let is_held = holding().next().is_some();
+        Hold {
+            is_held,
+            is_ended,
+            stays_ended: false,
+            is_frozen: is_whole && !is_ended,
+            is_partial: is_held && !is_whole,
+        }
     }
 
     /// An error of the link emulation since the run began: it lost packets, or let them pass unshaped.

@@ -150,7 +150,7 @@ impl FaultState {
         self.plan.effect.kind()
     }
 
-    fn process(&self) -> Option<&ProcessFault> {
+    pub(super) fn process(&self) -> Option<&ProcessFault> {
         self.plan.effect.process()
     }
 

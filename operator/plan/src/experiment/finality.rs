@@ -46,16 +46,6 @@ impl State {
         ends.chain(self.others.last_end_ms()).max().unwrap_or(0)
     }
 
-    /// For how long a node may have had this block while a fault held it. Whichever node shows the block first may have
-    /// fetched it from one that has replayed it. No block is older than the one before it.
-    fn held_lag_ms(&self, block: &Fresh, earliest_before_ms: u64) -> u64 {
-        let depth = u64::from(self.finality.depth);
-        let running = self.nodes.list.iter().filter(|node| node.up);
-        let replayed = running.map(|node| node.polls.replay_lag_ms(block.height, block.at_ms, depth));
-        let most_ms = block.at_ms.saturating_sub(earliest_before_ms) + self.nodes.advanced_lag_ms;
-        replayed.fold(block.lag.across_hold_ms, u64::max).min(most_ms)
-    }
-
     /// Follows the chain's highest final height.
     pub(super) fn note_finality(&mut self, log: &mut Log, fresh: &[Fresh]) {
         let mut blocks: Vec<&Fresh> = fresh.iter().collect();
@@ -72,7 +62,9 @@ impl State {
             let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
             let earliest_ms = block.earliest_ms.max(earliest_before_ms);
             // A long lag is already a part of the time in which the block may have become final.
-            let whole_lag_ms = block.lag.read_ms.max(self.held_lag_ms(block, earliest_before_ms));
+            // Whatever a fault has hidden, no block is older than the one before it.
+            let oldest_ms = block.at_ms.saturating_sub(earliest_before_ms) + self.nodes.advanced_lag_ms;
+            let whole_lag_ms = block.lag.read_ms.max(block.longest_lag_ms().min(oldest_ms));
             let further_lag_ms = whole_lag_ms.saturating_sub(block.at_ms - block.earliest_ms);
             let lag_ms = std::mem::replace(&mut self.nodes.advanced_lag_ms, further_lag_ms);
             self.nodes.advanced_at_ms = Some(at_ms);
@@ -84,9 +76,10 @@ impl State {
                 self.pace.see_block(block, self.block_time_ms, watched_since_ms, calm_since_ms);
             }
             if self.phase.is_after_baseline() {
+                let unseen_ms = block.replayed.map_or(0, |replayed| replayed.unseen_ms);
                 let pause = Pause {
                     most: Span::new(earliest_before_ms, at_ms),
-                    least_ms: earliest_ms.saturating_sub(before_ms + block.lag.poll_ms),
+                    least_ms: earliest_ms.saturating_sub(before_ms + block.lag.poll_ms + unseen_ms),
                     lag_ms,
                 };
                 self.expect.iter_mut().for_each(|judge| judge.advanced(pause));

@@ -51,7 +51,7 @@ mod observed;
 mod others;
 mod pace;
 mod phases;
-pub(crate) mod polls;
+mod polls;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;
@@ -63,6 +63,7 @@ pub(crate) mod span;
 mod spread;
 mod triggers;
 mod turns;
+pub(crate) mod unseen;
 pub(crate) mod validity;
 mod verdict;
 

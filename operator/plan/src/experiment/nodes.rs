@@ -11,6 +11,7 @@ use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::polls::Polls;
 use super::read_lag::{BlockLag, ReadLags};
 use super::span::Span;
+use super::unseen::{Replayed, Unseen};
 use super::validity::Validity;
 use super::verdict::TimelineKind;
 
@@ -97,6 +98,8 @@ pub(crate) struct NodeState {
     pub backlog: Option<Span>,
     #[serde(flatten)]
     pub polls: Polls,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub unseen: Unseen,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,21 +144,17 @@ impl Exit {
 
 /// What the run's own faults do to a node.
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "several faults may hold a node in different ways")]
 pub(crate) struct Hold {
     pub is_held: bool,
     /// It has no process then.
     pub is_ended: bool,
     /// The same after this step, whose observations may have shown that the fault is over.
     pub stays_ended: bool,
-}
-
-/// How the chain makes blocks.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Cadence {
-    /// See [`Pace::block_interval_ms`](super::pace::Pace::block_interval_ms).
-    pub block_interval_ms: u64,
-    /// The depth of finality.
-    pub depth: u64,
+    /// All of its processes are paused.
+    pub is_frozen: bool,
+    /// Only some of its processes are killed or paused, so the others may go on.
+    pub is_partial: bool,
 }
 
 /// What the nodes' reports are added to.
@@ -175,12 +174,24 @@ pub(crate) struct Fresh {
     pub at_ms: u64,
     /// By how much both times may be too late.
     pub lag: BlockLag,
+    pub replayed: Option<Replayed>,
 }
 
 impl Fresh {
-    /// Whether the lag of reading it leaves no doubt that it is from after this time.
-    pub fn is_read_in_time(&self, heal_ms: u64) -> bool {
-        self.at_ms >= heal_ms.saturating_add(self.lag.read_ms)
+    /// How old it may be if it is replayed, and 0 if it cannot be.
+    pub fn replay_lag_ms(&self) -> u64 {
+        self.replayed.map_or(0, |replayed| replayed.age_ms)
+    }
+
+    /// How much too late it may be dated for any reason, including a fault that has held a node.
+    pub fn longest_lag_ms(&self) -> u64 {
+        self.lag.across_hold_ms.max(self.replay_lag_ms())
+    }
+
+    /// If it was read in time to be from after this heal, the node that may nevertheless have had it during a fault.
+    pub fn held_node(&self, heal_ms: u64) -> Option<usize> {
+        let is_read_in_time = self.at_ms >= heal_ms.saturating_add(self.lag.read_ms);
+        is_read_in_time.then(|| self.replayed.map_or(self.node, |replayed| replayed.node))
     }
 }
 
@@ -211,7 +222,6 @@ impl Nodes {
         log: &mut Log,
         observed: &Observed,
         holds: &[Hold],
-        cadence: Cadence,
         books: Books<'_>,
     ) -> Vec<Fresh> {
         let Books { agreement, mut validity, gaps } = books;
@@ -219,16 +229,11 @@ impl Nodes {
         let mut fresh = Vec::new();
         self.read_lags.see(log.now_ms, &observed.host);
         for (index, node) in self.list.iter_mut().enumerate() {
-            // As a rule both are in the same order.
-            let mut candidates = observed.nodes.get(index).into_iter().chain(&observed.nodes);
-            let seen = candidates.find(|seen| seen.name == node.name).unwrap_or(&gone);
+            let seen = observed.node(index, &node.name).unwrap_or(&gone);
             let hold = holds.get(index).copied().unwrap_or_default();
             let new_exits = node.new_exits(seen);
             for new in new_exits {
                 self.exits.add(log, &node.name, &new.exit, hold.is_ended);
-            }
-            if node.up && (!seen.up || node.has_restarted(seen)) {
-                node.polls.see_end(log.now_ms, cadence.block_interval_ms);
             }
             node.see(log, seen, new_exits, hold);
             node.is_light |= seen.conduct == ConductObserved::Light;
@@ -264,8 +269,15 @@ impl Nodes {
                     let at_ms = block.at_ms;
                     let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
                     let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    let lag = node.polls.lag_of(block, self.read_lags.of(block), cadence.depth);
-                    fresh.push(Fresh { node: index, height: block.height, earliest_ms, at_ms, lag });
+                    let lag = node.polls.lag_of(block, self.read_lags.of(block));
+                    fresh.push(Fresh {
+                        node: index,
+                        height: block.height,
+                        earliest_ms,
+                        at_ms,
+                        lag,
+                        replayed: None,
+                    });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -275,6 +287,7 @@ impl Nodes {
                 validity.lost(lost);
             }
         }
+        self.mark_replayed(&mut fresh, holds);
         self.read_lags.prune(log.now_ms);
         let slowest =
             self.list.iter().filter(|node| node.is_honest()).map(|node| node.height).min().unwrap_or(0);
@@ -283,6 +296,31 @@ impl Nodes {
             validity.prune(slowest);
         }
         fresh
+    }
+
+    /// Whichever node shows a block may have fetched it from one that has replayed it after a fault.
+    fn mark_replayed(&self, fresh: &mut [Fresh], holds: &[Hold]) {
+        let replaying: Vec<(usize, &NodeState)> =
+            self.list.iter().enumerate().filter(|(_, node)| node.unseen.replay.is_some()).collect();
+        for block in fresh {
+            let is_source = |(index, node): &&(usize, &NodeState)| {
+                *index == block.node || (node.up && holds.get(*index).is_none_or(|hold| !hold.is_held))
+            };
+            let replayed = |&(index, node): &(usize, &NodeState)| {
+                let replay = node.unseen.replay_of(block.height)?;
+                let age_ms = block.at_ms.saturating_sub(replay.since_ms);
+                Some(Replayed { node: index, age_ms, unseen_ms: replay.lasted_ms })
+            };
+            block.replayed =
+                replaying.iter().filter(is_source).filter_map(replayed).max_by_key(|one| one.age_ms);
+        }
+    }
+
+    /// For how long the chain may have gone on unseen after its highest block.
+    pub fn unseen_ms(&self) -> u64 {
+        let replays =
+            self.list.iter().filter_map(|node| node.unseen.replay_of(self.height.saturating_add(1)));
+        replays.map(|replay| replay.lasted_ms).max().unwrap_or(0)
     }
 
     /// For each honest node, how late polls have lately shown its blocks; 0 if they were in time.
@@ -351,7 +389,7 @@ impl NodeState {
         }
     }
 
-    fn has_restarted(&self, seen: &NodeObserved) -> bool {
+    pub fn has_restarted(&self, seen: &NodeObserved) -> bool {
         seen.up && self.restarts.is_some_and(|before| seen.restarts > before)
     }
 
@@ -489,7 +527,7 @@ mod tests {
                 NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
             let observed = Observed { nodes: vec![node], ..Observed::default() };
             let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
-            let fresh = nodes.see(&mut log, &observed, &[], Cadence::default(), books).len();
+            let fresh = nodes.see(&mut log, &observed, &[], books).len();
             (fresh, agreement.uncompared())
         };
         assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");
@@ -512,7 +550,7 @@ mod tests {
         let books =
             Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
         let observed = Observed { nodes: vec![node], ..Observed::default() };
-        nodes.see(&mut Log::new(0), &observed, &[], Cadence::default(), books);
+        nodes.see(&mut Log::new(0), &observed, &[], books);
         let node = &nodes.list[0];
         assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
         assert!(!node.relays());

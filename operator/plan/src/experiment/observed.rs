@@ -291,6 +291,13 @@ pub struct FinalBlock {
     pub state_root: Option<String>,
 }
 
+impl Observed {
+    /// The node of this name. As a rule it has the same index as in the testnet.
+    pub(crate) fn node(&self, index: usize, name: &str) -> Option<&NodeObserved> {
+        self.nodes.get(index).into_iter().chain(&self.nodes).find(|seen| seen.name == name)
+    }
+}
+
 /// How many transactions of a load the nodes have accepted since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {

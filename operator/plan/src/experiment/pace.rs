@@ -11,6 +11,8 @@ use super::{
 };
 
 const PAUSES_KEPT: usize = 15;
+/// With fewer, a single batch of blocks could decide the median.
+const LEAST_INTERVALS: usize = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pace {
@@ -18,6 +20,9 @@ pub(crate) struct Pace {
     latest: Step,
     /// The latest pauses that no fault touched, oldest first.
     pauses_ms: Vec<u64>,
+    /// Each of those pauses, divided by the blocks of the step before it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    intervals_ms: Vec<u64>,
     /// The size of the first step, and the silence that was observed before it.
     first_blocks: u64,
     first_silence_ms: u64,
@@ -56,10 +61,8 @@ impl Pace {
                 self.first_silence_ms = block.earliest_ms.saturating_sub(silent_since_ms);
             }
             if is_timed && self.latest.is_timed && self.latest.at_ms >= calm_since_ms {
-                if self.pauses_ms.len() == PAUSES_KEPT {
-                    self.pauses_ms.remove(0);
-                }
-                self.pauses_ms.push(pause_ms);
+                keep(&mut self.pauses_ms, pause_ms);
+                keep(&mut self.intervals_ms, pause_ms / self.latest.blocks.max(1));
             }
             self.steps += 1;
             self.latest = Step { at_ms: block.at_ms, blocks: 0, is_timed };
@@ -84,19 +87,14 @@ impl Pace {
 
     /// The usual pause. It is an estimate until two steps have been seen without a fault between them.
     pub fn usual_pause_ms(&self, block_time_ms: u64) -> u64 {
-        self.median_pause_ms().unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
+        median(&self.pauses_ms).unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
     }
 
-    /// The block time, or less if the chain makes its blocks faster than that.
+    /// The usual time for one block, which may be shorter or longer than the block time.
     pub fn block_interval_ms(&self, block_time_ms: u64) -> u64 {
-        let measured_ms = self.median_pause_ms().map(|pause_ms| pause_ms / self.latest.blocks.max(1));
-        measured_ms.unwrap_or(block_time_ms).min(block_time_ms)
-    }
-
-    fn median_pause_ms(&self) -> Option<u64> {
-        let mut pauses_ms = self.pauses_ms.clone();
-        pauses_ms.sort_unstable();
-        pauses_ms.get(pauses_ms.len() / 2).copied()
+        median(&self.intervals_ms)
+            .filter(|_| self.intervals_ms.len() >= LEAST_INTERVALS)
+            .unwrap_or(block_time_ms)
     }
 
     /// The usual pause of a chain that finalizes several blocks at a time, and 0 for any other.
@@ -139,6 +137,19 @@ impl Pace {
     }
 }
 
+fn keep(latest: &mut Vec<u64>, value: u64) {
+    if latest.len() == PAUSES_KEPT {
+        latest.remove(0);
+    }
+    latest.push(value);
+}
+
+fn median(values: &[u64]) -> Option<u64> {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -166,6 +177,14 @@ mod tests {
         assert_eq!(usual_ms(0, &[(100, 1), (8_100, 1)]), 8_000);
         let quick: Vec<(u64, u64)> = (0..500).map(|n| (n * 10, 3)).collect();
         assert_eq!(usual_ms(0, &quick), BLOCK_MS);
+    }
+
+    #[test]
+    fn the_interval_of_blocks_is_measured_and_a_batch_does_not_change_it() {
+        let interval_ms = |batches: &[(u64, u64)]| pace(0, 0, batches).block_interval_ms(BLOCK_MS);
+        assert_eq!(interval_ms(&[(100, 150), (1_100, 1)]), BLOCK_MS);
+        assert_eq!(interval_ms(&[(100, 150), (1_100, 1), (2_100, 1), (3_100, 150)]), 1_000);
+        assert_eq!(interval_ms(&[(100, 4), (300, 4), (500, 4), (700, 4)]), 50);
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(crate) struct BlockLag {
     /// Because of slow polls alone. Unlike the host's lag, no overload accounts for it.
     pub poll_ms: u64,
     /// As `read_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold,
-    /// from a shutdown in which the node no longer answered, or replayed after a restart.
+    /// or from a shutdown in which the node no longer answered.
     pub across_hold_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl ReadLags {
 pub(crate) struct LaggedBlock {
     pub height: u64,
     pub at_ms: u64,
-    /// The node that has shown it, if it was read in time, and is in doubt only because a fault had held that node.
+    /// See [`Fresh::held_node`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<usize>,
 }
@@ -90,7 +90,7 @@ impl LaggedBlock {
         let new = fresh.iter().filter(is_lagged).map(|block| Self {
             height: block.height,
             at_ms: block.at_ms,
-            held: block.is_read_in_time(heal_ms).then_some(block.node),
+            held: block.held_node(heal_ms),
         });
         known.into_iter().chain(new).min_by_key(|block| Reverse(block.height))
     }

@@ -233,7 +233,7 @@ impl Record<'_> {
         let name = self.nodes.name(node);
         let text = format!(
             "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \
-             raise the limit by the time of the node's shutdown and of two steps of finality"
+             allow at least the time of the node's shutdown, of its start, and of two steps of finality"
         );
         Problem::new(Reason::NodeNotWatched, text)
     }

@@ -238,13 +238,15 @@ fn a_slow_start_after_a_hold_casts_no_doubt_on_a_stall() {
     assert_eq!(verdict(answering_late(untimed()), pause, "stall: {within: 5s}"), PASSED);
 }
 
-/// Polls are quick, but `validator-0` has answered none since `closed_ms`, until it was killed at 5 s.
+const KILL: &str = "{at: 5s, for: 15s, kill: [validator-0, validator-1]}";
+
+/// Polls are quick, but no node answers from `closed_ms` until the heal at 20 s.
 fn closing_api(closed_ms: u64, world: World) -> World {
     let inner = world.edit;
     let edit = move |now: u64, observed: &mut Observed| {
         inner(now, observed);
-        for (index, node) in observed.nodes.iter_mut().enumerate() {
-            let is_closed = !node.up || (index == 0 && (closed_ms..20_000).contains(&now));
+        for node in &mut observed.nodes {
+            let is_closed = !node.up || (closed_ms..20_000).contains(&now);
             node.read_until_ms = Some(if is_closed { 0 } else { EPOCH + now });
         }
     };
@@ -253,12 +255,11 @@ fn closing_api(closed_ms: u64, world: World) -> World {
 
 #[test]
 fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_its_last_answer() {
-    let kill = "{at: 5s, for: 15s, kill: [validator-0, validator-1]}";
     for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
         let after = |(closed_ms, dead_from_ms): (u64, u64)| {
             let world =
                 World { dead: Box::new(move |now| (dead_from_ms..26_500).contains(&now)), ..untimed() };
-            verdict(agreeing(closing_api(closed_ms, polled(60, world))), kill, expect)
+            verdict(agreeing(closing_api(closed_ms, polled(60, world))), KILL, expect)
         };
         assert_eq!([(5_000, 23_000), (5_000, 20_600)].map(after), [PASSED, not_watched()], "{expect}");
         assert_eq!([(2_000, 26_500), (2_000, 23_000)].map(after), [PASSED, not_watched()], "{expect}");
@@ -269,8 +270,18 @@ fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_i
 fn a_block_that_may_be_replayed_does_not_split_a_pause_that_exceeds_the_limit() {
     let progress = |dead_until_ms: u64| {
         let world = World { dead: Box::new(move |now| (20_600..dead_until_ms).contains(&now)), ..untimed() };
-        let kill = "{at: 5s, for: 15s, kill: [validator-0, validator-1]}";
-        verdict(closing_api(5_000, polled(60, world)), kill, "progress: {within: 18s}")
+        verdict(closing_api(5_000, polled(60, world)), KILL, "progress: {within: 18s}")
     };
     assert_eq!([21_500, 24_500].map(progress), [PASSED, overloaded()]);
+}
+
+#[test]
+fn a_pause_is_no_failure_if_the_chain_may_have_gone_on_unseen_in_a_part_of_it() {
+    let progress = |closed_ms: u64| {
+        verdict(closing_api(closed_ms, polled(60, untimed())), KILL, "progress: {within: 14s}")
+    };
+    assert_eq!(
+        [5_000, 2_000].map(progress),
+        [(Phase::Failed, vec![Reason::NoBlockFinalized]), not_watched()]
+    );
 }
