@@ -1,5 +1,7 @@
 //! One step of a run: the order in which its observations are added to the record, and then judged.
 
+use netsplit_spec::MAIN_PROCESS;
+
 use super::{
     Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
     ending::Troubles,
@@ -170,7 +172,8 @@ impl State {
     fn hold_of(&self, node: usize) -> Hold {
         let holding = || self.faults.iter().filter(|fault| fault.holds(node)).filter_map(FaultState::process);
         let is_ended = self.faults.iter().any(|fault| fault.ends(node));
-        let is_whole = holding().any(|fault| fault.process.is_none());
+        // No sidecar makes blocks without the node's own process.
+        let is_whole = holding().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
         let is_held = holding().next().is_some();
         Hold {
             is_held,

@@ -151,9 +151,9 @@ pub(crate) struct Hold {
     pub is_ended: bool,
     /// The same after this step, whose observations may have shown that the fault is over.
     pub stays_ended: bool,
-    /// All of its processes are paused.
+    /// It can make no block, although the fault does not end the whole node.
     pub is_frozen: bool,
-    /// Only some of its processes are killed or paused, so the others may go on.
+    /// Only sidecars are killed or paused, so the node may go on.
     pub is_partial: bool,
 }
 
@@ -396,6 +396,13 @@ impl NodeState {
     /// Whether a user has asked for its restart since the last step.
     pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
+    }
+
+    /// Whether this process has exited since the last step.
+    pub fn has_new_exit_of(&self, process: &str, seen: &NodeObserved) -> bool {
+        exits::after(self.last_exit_id, &seen.exits)
+            .iter()
+            .any(|new| new.exit.process == process && new.exit.child_of.is_none())
     }
 
     /// What is recorded before the node was first seen running, or before its exits were first known, is not from this run.

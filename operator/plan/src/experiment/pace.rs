@@ -90,11 +90,10 @@ impl Pace {
         median(&self.pauses_ms).unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
     }
 
-    /// The usual time for one block, which may be shorter or longer than the block time.
+    /// The block time, or less if the chain usually makes its blocks faster. A slower chain may speed up at any time.
     pub fn block_interval_ms(&self, block_time_ms: u64) -> u64 {
-        median(&self.intervals_ms)
-            .filter(|_| self.intervals_ms.len() >= LEAST_INTERVALS)
-            .unwrap_or(block_time_ms)
+        let measured_ms = median(&self.intervals_ms).filter(|_| self.intervals_ms.len() >= LEAST_INTERVALS);
+        measured_ms.unwrap_or(block_time_ms).min(block_time_ms)
     }
 
     /// The usual pause of a chain that finalizes several blocks at a time, and 0 for any other.
@@ -183,7 +182,7 @@ mod tests {
     fn the_interval_of_blocks_is_measured_and_a_batch_does_not_change_it() {
         let interval_ms = |batches: &[(u64, u64)]| pace(0, 0, batches).block_interval_ms(BLOCK_MS);
         assert_eq!(interval_ms(&[(100, 150), (1_100, 1)]), BLOCK_MS);
-        assert_eq!(interval_ms(&[(100, 150), (1_100, 1), (2_100, 1), (3_100, 150)]), 1_000);
+        assert_eq!(interval_ms(&[(100, 150), (1_100, 1), (2_100, 1), (3_100, 150)]), BLOCK_MS);
         assert_eq!(interval_ms(&[(100, 4), (300, 4), (500, 4), (700, 4)]), 50);
     }
 

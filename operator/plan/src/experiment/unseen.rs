@@ -4,6 +4,7 @@
 //! may answer with lower heights while it replays its blocks. These then look exactly like new ones, so only their heights and
 //! the chain's pace can tell them apart.
 
+use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -18,36 +19,49 @@ const UNREAD_MS: u64 = 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unseen {
-    /// The node's head at the last step.
-    head: u64,
+    /// The node's head, and when it got there.
+    latest: Mark,
+    /// The last time at which it is known how high the node's head was at most.
+    known: Mark,
+    /// The highest final height that it has shown.
+    known_final: u64,
     /// The latest time in which it could make no block, because it was paused or down. The time before the run is the first.
     idle: Span,
     /// Whether that time has ended.
     is_running: bool,
-    witnessed: Witnessed,
+    /// Its own process has exited while a fault holds one of its sidecars.
+    #[serde(default, skip_serializing_if = "is_default")]
+    has_exited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
 }
 
-/// The last step at which the node ran, and the chain could not get ahead unseen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Witnessed {
+struct Mark {
     at_ms: u64,
     head: u64,
 }
 
+impl Mark {
+    fn raise(&mut self, at_ms: u64, head: u64) {
+        *self = Self { at_ms: self.at_ms.max(at_ms), head: self.head.max(head) };
+    }
+}
+
 /// The blocks that a node may have made unseen, and may show as if they were new.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replay {
     /// They are from after this time.
     pub since_ms: u64,
     /// For how long the chain may have gone on unseen.
     pub lasted_ms: u64,
+    /// The blocks of that time are counted up to here.
+    counted_until_ms: u64,
     /// The highest of them, and the highest that can have been final.
     pub head: u64,
     highest_final: u64,
-    /// The final height that the node had shown before.
-    shown: u64,
+    /// The last step of finality that may be replayed is the first one above this height.
+    last_step_above: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     stage: Stage,
 }
@@ -76,8 +90,9 @@ pub(crate) struct Replayed {
 /// What limits the blocks that a node can have made unseen.
 #[derive(Clone, Copy)]
 struct Bounds {
-    /// The highest head that the final blocks of all nodes imply.
-    known_head: u64,
+    /// The highest head and final height that any node has shown.
+    chain_head: u64,
+    chain_final: u64,
     depth: u64,
     block_interval_ms: u64,
     /// Every quorum includes a node that is being read, so the chain cannot get ahead unseen.
@@ -90,15 +105,18 @@ impl State {
         if !self.nodes.are_polled {
             return;
         }
-        let is_unread = |node: &NodeState| node.polls.may_show_block_of(now_ms.saturating_sub(UNREAD_MS));
         let is_hidden = |index: &&usize| {
             let node = &self.nodes.list[**index];
-            node.unseen.is_running && (holds[**index].is_ended || is_unread(node))
+            node.unseen.is_running && (holds[**index].is_ended || node.is_unread(now_ms))
         };
         let hidden_makers = self.finality.makers.iter().filter(is_hidden).count();
         let depth = u64::from(self.finality.depth);
+        let heads = self.nodes.list.iter().map(|node| node.unseen.latest.head);
+        let has_fault =
+            self.faults.iter().any(|fault| fault.is_out() && fault.heal_requested_at_ms.is_none());
         let bounds = Bounds {
-            known_head: self.nodes.height.saturating_add(depth),
+            chain_head: heads.fold(self.nodes.height.saturating_add(depth), u64::max),
+            chain_final: self.nodes.height,
             depth,
             block_interval_ms: self.pace.block_interval_ms(self.block_time_ms),
             has_witness: hidden_makers < self.finality.quorum.unwrap_or(1),
@@ -109,55 +127,103 @@ impl State {
             let seen = observed.node(index, &node.name).unwrap_or(&gone);
             let has_ended = node.up && (!seen.up || node.has_restarted(seen));
             if bounds.has_witness && node.unseen.is_running {
-                node.unseen.witnessed = Witnessed { at_ms: now_ms, head: bounds.known_head };
+                // It takes a while to notice that a witness no longer answers.
+                node.unseen.know(now_ms, now_ms.saturating_sub(UNREAD_MS), bounds.chain_head);
             }
-            if has_ended || (hold.is_held && (is_unread(node) || !seen.up || !seen.following)) {
+            // A node may exit because it has lost its sidecar, and then stays down until the heal.
+            let has_exited = node.unseen.has_exited || node.has_new_exit_of(MAIN_PROCESS, seen);
+            node.unseen.has_exited = hold.is_partial && has_exited;
+            let is_silent = node.is_unread(now_ms) || !seen.up || !seen.following;
+            // An API that is slow to return also hides the blocks of the next fault.
+            let is_not_back = has_fault && node.is_unread(now_ms) && node.unseen.open_replay().is_some();
+            if has_ended || (hold.is_held && is_silent) || is_not_back {
                 let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
-                node.unseen.extend(unread, node.height, bounds);
+                node.unseen.extend(unread, bounds);
             }
             node.unseen.see(now_ms, seen, *hold, depth);
         }
     }
 }
 
+impl NodeState {
+    fn is_unread(&self, now_ms: u64) -> bool {
+        self.polls.may_show_block_of(now_ms.saturating_sub(UNREAD_MS))
+    }
+
+    /// Whether it may be making blocks that no poll shows.
+    pub fn runs_unread(&self, now_ms: u64) -> bool {
+        self.unseen.is_running && self.is_unread(now_ms)
+    }
+}
+
 impl Unseen {
-    /// The node has shown the final height `shown`, and has not been read since.
-    fn extend(&mut self, unread: Span, shown: u64, bounds: Bounds) {
-        // It takes a while to notice that a witness no longer answers.
-        let from_ms = unread.from_ms.max(self.witnessed.at_ms.saturating_sub(UNREAD_MS));
+    fn open_replay(&self) -> Option<Replay> {
+        self.replay.filter(|replay| replay.stage == Stage::Open)
+    }
+
+    /// Whether its head is still moving through blocks that it may have made unseen.
+    pub fn is_replaying(&self, now_ms: u64) -> bool {
+        self.open_replay().is_some() && now_ms < self.latest.at_ms + UNREAD_MS
+    }
+
+    /// Takes in the highest head that answers have shown by `at_ms`. Those of a node that replays do not tell how far it is.
+    fn know(&mut self, now_ms: u64, at_ms: u64, head: u64) {
+        if self.is_replaying(now_ms) {
+            return;
+        }
+        self.known.raise(at_ms, head);
+        if let Some(replay) = self.open_replay() {
+            self.known.raise(replay.counted_until_ms, replay.head.saturating_sub(1));
+        }
+    }
+
+    /// Adds the blocks that the node can have made by the end of a time in which it was not read.
+    fn extend(&mut self, unread: Span, bounds: Bounds) {
+        let from_ms = self.known.at_ms;
         let idle_until_ms = if self.is_running { self.idle.to_ms } else { unread.to_ms };
         let idle_ms = Span::new(self.idle.from_ms.max(from_ms), idle_until_ms).lasts_ms();
         let ran_ms = Span::new(from_ms, unread.to_ms).lasts_ms().saturating_sub(idle_ms);
         let lasted_ms = if bounds.has_witness { 0 } else { ran_ms };
         let made = lasted_ms / bounds.block_interval_ms.max(1);
-        // A node may be one block ahead of all others, whose reports from its last moments arrive a little later.
-        let has_just_run = self.is_running || unread.to_ms <= self.idle.from_ms + UNREAD_MS;
-        let known_head = if has_just_run { bounds.known_head } else { 0 };
-        let head = self.head.max(self.witnessed.head).saturating_add(made).max(known_head).saturating_add(1);
-        let new =
-            Replay { since_ms: unread.from_ms, lasted_ms, head, highest_final: 0, shown, stage: Stage::Open };
-        let mut replay = self.replay.filter(|earlier| earlier.stage == Stage::Open).unwrap_or(new);
+        let new = Replay { since_ms: unread.from_ms, ..Replay::default() };
+        let mut replay = self.open_replay().unwrap_or(new);
         replay.lasted_ms = replay.lasted_ms.max(lasted_ms);
-        replay.raise(head, shown, bounds.depth);
+        if !bounds.has_witness && self.is_running {
+            replay.counted_until_ms = unread.to_ms;
+        }
+        replay.raise(
+            self.known.head.saturating_add(made),
+            self.known_final.saturating_add(made),
+            bounds.depth,
+        );
+        // The other nodes' reports from this node's last moments arrive a little later.
+        if self.is_running || unread.to_ms <= self.idle.from_ms + UNREAD_MS {
+            replay.raise(bounds.chain_head, bounds.chain_final, bounds.depth);
+        }
         self.replay = Some(replay);
     }
 
     fn see(&mut self, now_ms: u64, seen: &NodeObserved, hold: Hold, depth: u64) {
-        self.head = seen.final_height.saturating_add(seen.unfinal_blocks);
+        let head = seen.final_height.saturating_add(seen.unfinal_blocks);
+        if head != self.latest.head {
+            self.latest = Mark { at_ms: now_ms, head };
+        }
         if let Some(replay) = &mut self.replay {
             match replay.stage {
                 // The last reports of the old process may arrive after its end.
-                Stage::Open if !seen.up => {
-                    replay.raise(self.head.saturating_add(1), seen.final_height, depth);
-                }
-                Stage::Open if self.head > replay.head && seen.final_height > replay.shown => {
+                Stage::Open if !seen.up => replay.raise(head, seen.final_height, depth),
+                Stage::Open if head > replay.head && seen.final_height > replay.last_step_above => {
                     replay.stage = Stage::Ending(now_ms);
                 }
                 Stage::Ending(at_ms) if seen.read_until_ms > Some(at_ms) => replay.stage = Stage::Over,
                 Stage::Open | Stage::Ending(_) | Stage::Over => {}
             }
         }
-        let is_idle = hold.is_frozen || (!seen.up && !hold.is_partial);
+        if let Some(at_ms) = seen.read_until_ms.filter(|at_ms| *at_ms > self.known.at_ms) {
+            self.know(now_ms, at_ms, head);
+        }
+        self.known_final = seen.final_height;
+        let is_idle = hold.is_frozen || self.has_exited || (!seen.up && !hold.is_partial);
         if !self.is_running {
             self.idle.to_ms = now_ms;
         } else if is_idle {
@@ -173,10 +239,11 @@ impl Unseen {
 }
 
 impl Replay {
-    fn raise(&mut self, head: u64, shown: u64, depth: u64) {
-        self.head = self.head.max(head);
+    /// The node may have had these heights, and one block and one step of finality more.
+    fn raise(&mut self, head: u64, final_height: u64, depth: u64) {
+        self.head = self.head.max(head.saturating_add(1));
         self.highest_final = self.head.saturating_sub(depth);
-        self.shown = self.shown.max(shown);
+        self.last_step_above = self.last_step_above.max(final_height);
     }
 }
 
@@ -184,7 +251,8 @@ impl Replay {
 mod tests {
     use super::*;
 
-    const BOUNDS: Bounds = Bounds { known_head: 0, depth: 0, block_interval_ms: 1_000, has_witness: false };
+    const BOUNDS: Bounds =
+        Bounds { chain_head: 0, chain_final: 0, depth: 0, block_interval_ms: 1_000, has_witness: false };
     const FREE: Hold =
         Hold { is_held: false, is_ended: false, stays_ended: false, is_frozen: false, is_partial: false };
     const HELD: Hold = Hold { is_held: true, ..FREE };
@@ -205,7 +273,7 @@ mod tests {
         let mut unseen = Unseen::default();
         unseen.see(1_000, &answer(14, 20), FREE, bounds.depth);
         unseen.see(held_at_ms, &NodeObserved { up, ..answer(14, 20) }, hold, bounds.depth);
-        unseen.extend(Span::new(1_000, 5_100), 14, bounds);
+        unseen.extend(Span::new(1_000, 5_100), bounds);
         (0..99).rfind(|height| unseen.replay_of(*height).is_some())
     }
 
@@ -221,15 +289,24 @@ mod tests {
 
     #[test]
     fn a_node_is_at_most_one_block_ahead_of_a_witness() {
-        let bounds = Bounds { known_head: 22, has_witness: true, ..BOUNDS };
+        let bounds = Bounds { chain_head: 22, has_witness: true, ..BOUNDS };
         assert_eq!(highest_replayed(HELD, 1_100, true, bounds), Some(23));
     }
 
     fn ended_at(final_height: u64, head: u64) -> Unseen {
         let mut unseen = Unseen::default();
         unseen.see(1_000, &answer(final_height, head), FREE, 0);
-        unseen.extend(Span::new(1_000, 1_100), final_height, BOUNDS);
+        unseen.extend(Span::new(1_000, 1_100), BOUNDS);
         unseen
+    }
+
+    #[test]
+    fn a_node_that_is_still_replaying_when_the_next_fault_comes_has_been_hidden_all_the_time() {
+        let mut unseen = ended_at(20, 20);
+        unseen.extend(Span::new(1_000, 9_000), BOUNDS);
+        unseen.see(12_000, &NodeObserved { read_until_ms: Some(12_000), ..answer(22, 22) }, FREE, 0);
+        unseen.extend(Span::new(12_000, 16_000), BOUNDS);
+        assert_eq!([36, 37].map(|height| unseen.replay_of(height).is_some()), [true, false]);
     }
 
     #[test]

@@ -257,8 +257,9 @@ fn closing_api(closed_ms: u64, world: World) -> World {
 fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_its_last_answer() {
     for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
         let after = |(closed_ms, dead_from_ms): (u64, u64)| {
-            let world =
-                World { dead: Box::new(move |now| (dead_from_ms..26_500).contains(&now)), ..untimed() };
+            let shows_none =
+                move |now| (closed_ms..5_000).contains(&now) || (dead_from_ms..26_500).contains(&now);
+            let world = World { dead: Box::new(shows_none), ..untimed() };
             verdict(agreeing(closing_api(closed_ms, polled(60, world))), KILL, expect)
         };
         assert_eq!([(5_000, 23_000), (5_000, 20_600)].map(after), [PASSED, not_watched()], "{expect}");
