@@ -1,6 +1,6 @@
 //! `stall`: finality stops `within` a fault's start, and stays stopped until its heal.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,9 @@ struct Seen {
     /// An honest node that runs and does not answer. Once that has lasted [`MUTE_MS`], it is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mute: Option<Mute>,
+    /// The nodes that ran unread after the limit. A node is removed once it has been read again for a while.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unread: BTreeMap<usize, Unread>,
     /// The highest block that was final on some node before both the limit and the fault's proof had come.
     #[serde(default)]
     proven_height: u64,
@@ -67,6 +70,13 @@ struct Seen {
 struct Mute {
     node: usize,
     during: Span,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Unread {
+    until_ms: u64,
+    /// Another fault has held the node since. Otherwise, its next answer shows its blocks with their lag.
+    was_held: bool,
 }
 
 impl Seen {
@@ -121,7 +131,30 @@ impl Seen {
             let text = format!("{name} did not answer, which may have stopped the chain");
             Some(Problem::new(Reason::NodeNotWatched, text).unless(record.excuse(during)))
         };
-        record.other_fault(fault).or_else(exited).or_else(hung)
+        let hidden = || {
+            let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_held)?.0);
+            let text = format!(
+                "{name} ran without answering, and another fault held it, so it may have finalized blocks unseen: \
+                 end that fault a few seconds before the one of the stall"
+            );
+            Some(Problem::new(Reason::NodeNotWatched, text))
+        };
+        record.other_fault(fault).or_else(exited).or_else(hung).or_else(hidden)
+    }
+
+    /// A node shows such blocks only when it answers again. After the heal, they look like new ones.
+    fn see_hidden(&mut self, record: &Record<'_>, fault: &FaultState) {
+        for (index, node) in record.honest().filter(|(index, _)| !fault.holds(*index)) {
+            if node.runs_unread(record.now_ms) {
+                self.unread.entry(index).or_default().until_ms = record.now_ms;
+            }
+        }
+        self.unread.retain(|index, unread| {
+            let node = &record.nodes.list[*index];
+            unread.was_held |= record.is_held(*index);
+            node.polls.may_show_block_of(unread.until_ms + REPORT_GRACE_MS)
+                || node.unseen.is_replaying(record.now_ms)
+        });
     }
 
     fn hung(&self) -> Option<Mute> {
@@ -255,6 +288,9 @@ impl Stall {
         seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
         if fault.is_active() {
             seen.see_mute(record, observed);
+        }
+        if (limit_ms..heal_ms).contains(&record.now_ms) {
+            seen.see_hidden(record, fault);
         }
     }
 

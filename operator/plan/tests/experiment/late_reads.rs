@@ -286,3 +286,23 @@ fn a_pause_is_no_failure_if_the_chain_may_have_gone_on_unseen_in_a_part_of_it() 
         [(Phase::Failed, vec![Reason::NoBlockFinalized]), not_watched()]
     );
 }
+
+#[test]
+fn a_stall_is_not_proven_on_a_node_that_ran_without_answering_until_another_fault_ended_it() {
+    let stall = |(closed_ms, lasts): (u64, &str)| {
+        let inner = polled(60, untimed()).edit;
+        let edit = move |now: u64, observed: &mut Observed| {
+            inner(now, observed);
+            for (index, node) in observed.nodes.iter_mut().enumerate() {
+                let is_closed = !node.up || (index == 4 && (closed_ms..12_500).contains(&now));
+                node.read_until_ms = Some(if is_closed { 0 } else { EPOCH + now });
+            }
+        };
+        let faults = format!(
+            "{}, {{at: 12s, for: {lasts}, kill: [full-0]}}",
+            SPLIT.replace("{at", "{name: split, at")
+        );
+        verdict(World { edit: Box::new(edit), ..untimed() }, &faults, "stall: {within: 5s, after: split}")
+    };
+    assert_eq!([(12_000, "9s"), (10_000, "2s"), (10_000, "9s")].map(stall), [PASSED, PASSED, not_watched()]);
+}
