@@ -39,6 +39,7 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
         });
     }
     environment.add_function(DIVISION, numbers::divide);
+    environment.add_filter("bool", to_bool);
     environment.add_filter("float", |state: &State, value: &Value, default: Option<Value>, named: Kwargs| {
         can_convert(value, default.as_ref(), &named)?;
         filters::float(state, value, default, named)
@@ -193,6 +194,19 @@ fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     }
 }
 
+/// In Jinja, every text that is not empty is true, including `"false"` and `"0"`.
+fn to_bool(state: &State, value: &Value) -> Result<bool, Error> {
+    match value.as_str().map(str::to_ascii_lowercase).as_deref() {
+        None => filters::bool(state, value),
+        Some("true") => Ok(true),
+        Some("false" | "") => Ok(false),
+        Some(_) => {
+            let text = "`bool` reads only the texts `true` and `false`; compare any other text with `==`";
+            Err(Error::new(ErrorKind::InvalidOperation, text))
+        }
+    }
+}
+
 fn mismatch(left: &Value, right: &Value) -> Error {
     let [left, right] = [left, right].map(|value| format!("{value:?}").chars().take(60).collect::<String>());
     let hint = "`| number` and `| float` read a text, and `| length` counts a list";
@@ -220,6 +234,7 @@ mod tests {
             "nine > ten",
             "null < 2",
             "null != 0",
+            "'0' | bool",
             "0 != null",
             "null != false",
             "null | float < 5",
@@ -263,6 +278,7 @@ mod tests {
                 "one is in [1] and one in range(3) and ([{'a': 2}, {'a': 1}] | min(attribute='a')).a == 1",
                 true,
             ),
+            ("'true' | bool and one | bool and not ('false' | bool)", true),
             ("nine | float == 9 and null | int(7) == 7 and [one, 3] | max == 3", true),
             ("null in [0, none] and one not in [] and '1' in ten and null is none and [one] < [2]", true),
             ("[one, null] | select('ne', none) | list | length == 1", true),
