@@ -23,8 +23,8 @@ pub(super) struct Failures {
 pub(super) struct Unmatched {
     /// OLD never failed in this way.
     pub new: Vec<String>,
-    /// OLD may have failed in this way: a report has no reason codes, the expectation was changed, or a panic may have
-    /// moved.
+    /// OLD may have failed in this way: a report has no reason codes, the expectation was changed, a panic may have
+    /// moved, or both have logged a forbidden line.
     pub uncertain: Vec<String>,
 }
 
@@ -57,10 +57,13 @@ impl Failures {
     /// Returns those of these failures that `old` does not have.
     pub fn unmatched_in(&self, old: &Self) -> Unmatched {
         let mut unmatched = Unmatched::default();
-        for symptom in self.symptoms.iter().filter(|symptom| !old.symptoms.contains(symptom)) {
+        // One pattern may match the lines of many bugs, and a report has only the beginning of the first such line.
+        let is_known =
+            |symptom: &Symptom| symptom.reason != Reason::LineLogged && old.symptoms.contains(symptom);
+        for symptom in self.symptoms.iter().filter(|symptom| !is_known(symptom)) {
             let Symptom { reason, what } = symptom;
             let title = if what.is_empty() { reason.to_string() } else { format!("{reason} ({what})") };
-            if old.may_have(symptom) {
+            if old.symptoms.contains(symptom) || old.may_have(symptom) {
                 unmatched.uncertain.push(title);
             } else {
                 unmatched.new.push(title);

@@ -90,6 +90,7 @@ fn failed(code: &str, reason: &str, missed: Option<&str>, line: &str) -> Value {
 fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
     let fork = |height: u32| failed("Fork", &format!("fork: at height {height}"), None, "");
     let logged = |text| failed("LineLogged", "a line", Some(text), "");
+    let unlogged = || failed("LineNotLogged", "no line", Some("log has `a`"), "");
     let exit = |how: &str, line: &str| failed("NodeExited", how, None, line);
     let crash = |line| exit("v-1 crashed in its shutdown, at 3.0 s: exited (101)", line);
     let known = || crash("panicked at src/store.rs:3:9:\nno block 7");
@@ -123,7 +124,13 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
             ExitCode::Passed,
         ),
         ("the same status during the run", crash(""), midway, ExitCode::Failed),
-        ("the same expectation", logged("log never `a`"), logged("log never `a`"), ExitCode::Passed),
+        ("the same expectation", unlogged(), unlogged(), ExitCode::Passed),
+        (
+            "a known line may hide another",
+            logged("log never `a`"),
+            logged("log never `a`"),
+            ExitCode::Invalid,
+        ),
         ("another expectation", logged("log never `a`"), logged("log never `b`"), ExitCode::Failed),
         ("a changed expectation", logged("log never `a`"), logged("log never `c`"), ExitCode::Invalid),
         ("a report without codes", without_codes(), fork(7), ExitCode::Invalid),
