@@ -135,7 +135,7 @@ impl Seen {
             let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_held)?.0);
             let text = format!(
                 "{name} ran without answering, and another fault held it, so it may have finalized blocks unseen: \
-                 end that fault a few seconds before the one of the stall"
+                 it has to answer again a few seconds before the heal"
             );
             Some(Problem::new(Reason::NodeNotWatched, text))
         };

@@ -16,6 +16,9 @@ use super::{
 
 /// A node that has not been read for this long has missed a status.
 const UNREAD_MS: u64 = 1_000;
+/// An API that returns may be behind its node for so many times as long as the chain went on unseen. That is enough if it
+/// catches up at one and a half times the chain's pace.
+const CATCH_UP_FACTOR: u64 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unseen {
@@ -29,6 +32,9 @@ pub(crate) struct Unseen {
     idle: Span,
     /// Whether that time has ended.
     is_running: bool,
+    /// Until when its API may still be catching up after a fault.
+    #[serde(default, skip_serializing_if = "is_default")]
+    may_lag_until_ms: u64,
     /// Its own process has exited while a fault holds one of its sidecars.
     #[serde(default, skip_serializing_if = "is_default")]
     has_exited: bool,
@@ -106,8 +112,9 @@ impl State {
             return;
         }
         let is_hidden = |index: &&usize| {
-            let node = &self.nodes.list[**index];
-            node.unseen.is_running && (holds[**index].is_ended || node.is_unread(now_ms))
+            let (node, hold) = (&self.nodes.list[**index], holds[**index]);
+            let is_stopping = hold.is_ended || hold.is_frozen;
+            node.unseen.is_running && (is_stopping || node.is_unread(now_ms) || node.unseen.may_lag(now_ms))
         };
         let hidden_makers = self.finality.makers.iter().filter(is_hidden).count();
         let depth = u64::from(self.finality.depth);
@@ -134,10 +141,15 @@ impl State {
             let has_exited = node.unseen.has_exited || node.has_new_exit_of(MAIN_PROCESS, seen);
             node.unseen.has_exited = hold.is_partial && has_exited;
             let is_silent = node.is_unread(now_ms) || !seen.up || !seen.following;
-            // An API that is slow to return also hides the blocks of the next fault.
-            let is_not_back = has_fault && node.is_unread(now_ms) && node.unseen.open_replay().is_some();
-            if has_ended || (hold.is_held && is_silent) || is_not_back {
-                let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
+            let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
+            // An API that is slow to return, or to catch up, also hides the blocks of the next fault.
+            let is_not_back = node.is_unread(now_ms) && node.unseen.open_replay().is_some();
+            if has_ended || hold.is_frozen || (hold.is_held && is_silent) {
+                node.unseen.extend(unread, bounds);
+                if hold.is_partial {
+                    node.unseen.allow_to_catch_up(unread);
+                }
+            } else if has_fault && (is_not_back || node.unseen.may_lag(now_ms)) {
                 node.unseen.extend(unread, bounds);
             }
             node.unseen.see(now_ms, seen, *hold, depth);
@@ -161,6 +173,19 @@ impl Unseen {
         self.replay.filter(|replay| replay.stage == Stage::Open)
     }
 
+    /// A sidecar that a fault has held may have to fetch the blocks of that time from its node.
+    fn allow_to_catch_up(&mut self, unread: Span) {
+        let lasted_ms = self.replay.map_or(0, |replay| replay.lasted_ms).min(unread.lasts_ms());
+        // A shorter time is only the distance between two polls.
+        if lasted_ms > 2 * UNREAD_MS {
+            self.may_lag_until_ms = self.may_lag_until_ms.max(unread.to_ms + CATCH_UP_FACTOR * lasted_ms);
+        }
+    }
+
+    fn may_lag(&self, now_ms: u64) -> bool {
+        now_ms < self.may_lag_until_ms
+    }
+
     /// Whether its head is still moving through blocks that it may have made unseen.
     pub fn is_replaying(&self, now_ms: u64) -> bool {
         self.open_replay().is_some() && now_ms < self.latest.at_ms + UNREAD_MS
@@ -168,7 +193,7 @@ impl Unseen {
 
     /// Takes in the highest head that answers have shown by `at_ms`. Those of a node that replays do not tell how far it is.
     fn know(&mut self, now_ms: u64, at_ms: u64, head: u64) {
-        if self.is_replaying(now_ms) {
+        if self.is_replaying(now_ms) || self.may_lag(now_ms) {
             return;
         }
         self.known.raise(at_ms, head);
@@ -185,7 +210,10 @@ impl Unseen {
         let ran_ms = Span::new(from_ms, unread.to_ms).lasts_ms().saturating_sub(idle_ms);
         let lasted_ms = if bounds.has_witness { 0 } else { ran_ms };
         let made = lasted_ms / bounds.block_interval_ms.max(1);
-        let new = Replay { since_ms: unread.from_ms, ..Replay::default() };
+        let new = Replay {
+            since_ms: if self.may_lag(unread.to_ms) { from_ms } else { unread.from_ms },
+            ..Replay::default()
+        };
         let mut replay = self.open_replay().unwrap_or(new);
         replay.lasted_ms = replay.lasted_ms.max(lasted_ms);
         if !bounds.has_witness && self.is_running {
@@ -219,7 +247,11 @@ impl Unseen {
                 Stage::Open | Stage::Ending(_) | Stage::Over => {}
             }
         }
-        if let Some(at_ms) = seen.read_until_ms.filter(|at_ms| *at_ms > self.known.at_ms) {
+        // A sidecar that serves the API may learn of blocks only now and then, and of none once its node shuts down.
+        let trusted_ms = |read_ms: u64| if hold.is_ended { 0 } else { read_ms.saturating_sub(UNREAD_MS) };
+        let current_ms =
+            seen.read_until_ms.map(|read_ms| read_ms.min(self.latest.at_ms.max(trusted_ms(read_ms))));
+        if let Some(at_ms) = current_ms.filter(|at_ms| *at_ms > self.known.at_ms) {
             self.know(now_ms, at_ms, head);
         }
         self.known_final = seen.final_height;
@@ -307,6 +339,31 @@ mod tests {
         unseen.see(12_000, &NodeObserved { read_until_ms: Some(12_000), ..answer(22, 22) }, FREE, 0);
         unseen.extend(Span::new(12_000, 16_000), BOUNDS);
         assert_eq!([36, 37].map(|height| unseen.replay_of(height).is_some()), [true, false]);
+    }
+
+    #[test]
+    fn answers_with_the_same_height_during_a_shutdown_do_not_show_that_the_node_has_stopped() {
+        let highest = |hold: Hold| {
+            let mut unseen = Unseen::default();
+            unseen.see(1_000, &answer(20, 20), FREE, 0);
+            unseen.see(9_000, &NodeObserved { read_until_ms: Some(9_000), ..answer(20, 20) }, hold, 0);
+            unseen.extend(Span::new(9_000, 9_100), BOUNDS);
+            unseen.replay.map(|replay| replay.head)
+        };
+        assert_eq!([FREE, Hold { is_ended: true, ..HELD }].map(highest), [Some(22), Some(29)]);
+    }
+
+    #[test]
+    fn an_api_is_not_believed_while_it_may_be_catching_up() {
+        let highest = |read_ms: u64| {
+            let mut unseen = ended_at(20, 20);
+            unseen.extend(Span::new(1_000, 6_000), BOUNDS);
+            unseen.allow_to_catch_up(Span::new(1_000, 6_000));
+            unseen.see(read_ms, &NodeObserved { read_until_ms: Some(read_ms), ..answer(27, 27) }, FREE, 0);
+            unseen.extend(Span::new(read_ms, read_ms), BOUNDS);
+            unseen.replay.map(|replay| replay.head)
+        };
+        assert_eq!([15_000, 17_000].map(highest), [Some(35), Some(28)]);
     }
 
     #[test]
