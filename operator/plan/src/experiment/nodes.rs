@@ -1,7 +1,10 @@
 //! The observed state of the nodes, and their new blocks.
 
+mod fresh;
+
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::fresh::Fresh;
 use super::agreement::Agreement;
 use super::exits::{self, ExitCause, ExitLog, ExitObserved, ProcessExit};
 use super::gaps::{Gap, Gaps};
@@ -9,9 +12,9 @@ use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
 use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::polls::Polls;
-use super::read_lag::{BlockLag, ReadLags};
+use super::read_lag::ReadLags;
 use super::span::Span;
-use super::unseen::{Replayed, Unseen};
+use super::unseen::Unseen;
 use super::validity::Validity;
 use super::verdict::TimelineKind;
 
@@ -164,37 +167,6 @@ pub(crate) struct Books<'a> {
     pub gaps: &'a mut Gaps,
 }
 
-/// A block above every height that its node has reported before.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Fresh {
-    pub node: usize,
-    pub height: u64,
-    /// It became final no sooner than this, which is `at_ms` unless its time is not known.
-    pub earliest_ms: u64,
-    pub at_ms: u64,
-    /// By how much both times may be too late.
-    pub lag: BlockLag,
-    pub replayed: Option<Replayed>,
-}
-
-impl Fresh {
-    /// How old it may be if it is replayed, and 0 if it cannot be.
-    pub fn replay_lag_ms(&self) -> u64 {
-        self.replayed.map_or(0, |replayed| replayed.age_ms)
-    }
-
-    /// How much too late it may be dated for any reason, including a fault that has held a node.
-    pub fn longest_lag_ms(&self) -> u64 {
-        self.lag.across_hold_ms.max(self.replay_lag_ms())
-    }
-
-    /// If it was read in time to be from after this heal, the node that may nevertheless have had it during a fault.
-    pub fn held_node(&self, heal_ms: u64) -> Option<usize> {
-        let is_read_in_time = self.at_ms >= heal_ms.saturating_add(self.lag.read_ms);
-        is_read_in_time.then(|| self.replayed.map_or(self.node, |replayed| replayed.node))
-    }
-}
-
 impl Nodes {
     pub fn new(names: &[String]) -> Self {
         let list =
@@ -296,31 +268,6 @@ impl Nodes {
             validity.prune(slowest);
         }
         fresh
-    }
-
-    /// Whichever node shows a block may have fetched it from one that has replayed it after a fault.
-    fn mark_replayed(&self, fresh: &mut [Fresh], holds: &[Hold]) {
-        let replaying: Vec<(usize, &NodeState)> =
-            self.list.iter().enumerate().filter(|(_, node)| node.unseen.replay.is_some()).collect();
-        for block in fresh {
-            let is_source = |(index, node): &&(usize, &NodeState)| {
-                *index == block.node || (node.up && holds.get(*index).is_none_or(|hold| !hold.is_held))
-            };
-            let replayed = |&(index, node): &(usize, &NodeState)| {
-                let replay = node.unseen.replay_of(block.height)?;
-                let age_ms = block.at_ms.saturating_sub(replay.since_ms);
-                Some(Replayed { node: index, age_ms, unseen_ms: replay.lasted_ms })
-            };
-            block.replayed =
-                replaying.iter().filter(is_source).filter_map(replayed).max_by_key(|one| one.age_ms);
-        }
-    }
-
-    /// For how long the chain may have gone on unseen after its highest block.
-    pub fn unseen_ms(&self) -> u64 {
-        let replays =
-            self.list.iter().filter_map(|node| node.unseen.replay_of(self.height.saturating_add(1)));
-        replays.map(|replay| replay.lasted_ms).max().unwrap_or(0)
     }
 
     /// For each honest node, how late polls have lately shown its blocks; 0 if they were in time.
@@ -512,54 +459,4 @@ impl NodeState {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::experiment::observed::FinalBlock;
-
-    /// Heights are contiguous: between 1 and 5 three blocks are missing.
-    #[test]
-    fn heights_left_out_are_blocks_that_were_not_compared() {
-        let mut nodes = Nodes::new(&["a-0".to_owned()]);
-        let mut agreement = Agreement::default();
-        let mut log = Log::new(1_000);
-        let mut report = |heights: &[u64], lost_blocks: u64| {
-            let block = |height: &u64| FinalBlock {
-                height: *height,
-                id: height.to_string(),
-                at_ms: 900,
-                ..FinalBlock::default()
-            };
-            let new_blocks = heights.iter().map(block).collect();
-            let node =
-                NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
-            let observed = Observed { nodes: vec![node], ..Observed::default() };
-            let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
-            let fresh = nodes.see(&mut log, &observed, &[], books).len();
-            (fresh, agreement.uncompared())
-        };
-        assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");
-        assert_eq!(report(&[42, 43], 0), (1, 0), "a block reported twice is new once");
-        assert_eq!(report(&[47], 0), (1, 3));
-        assert_eq!(report(&[50], 2), (1, 5), "a gap that the observer has counted is counted once");
-        assert_eq!(report(&[], 1), (0, 6));
-    }
-
-    #[test]
-    fn a_light_node_that_left_blocks_out_has_reported_only_those_since() {
-        let mut nodes = Nodes::new(&["a-0".to_owned()]);
-        let block = |height| FinalBlock { height, ..FinalBlock::default() };
-        let node = NodeObserved {
-            name: "a-0".to_owned(),
-            conduct: ConductObserved::Light,
-            new_blocks: [3, 4, 7, 8].map(block).into(),
-            ..NodeObserved::default()
-        };
-        let books =
-            Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
-        let observed = Observed { nodes: vec![node], ..Observed::default() };
-        nodes.see(&mut Log::new(0), &observed, &[], books);
-        let node = &nodes.list[0];
-        assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
-        assert!(!node.relays());
-    }
-}
+mod tests;

@@ -1,0 +1,48 @@
+use super::*;
+use crate::experiment::observed::FinalBlock;
+
+/// Heights are contiguous: between 1 and 5 three blocks are missing.
+#[test]
+fn heights_left_out_are_blocks_that_were_not_compared() {
+    let mut nodes = Nodes::new(&["a-0".to_owned()]);
+    let mut agreement = Agreement::default();
+    let mut log = Log::new(1_000);
+    let mut report = |heights: &[u64], lost_blocks: u64| {
+        let block = |height: &u64| FinalBlock {
+            height: *height,
+            id: height.to_string(),
+            at_ms: 900,
+            ..FinalBlock::default()
+        };
+        let new_blocks = heights.iter().map(block).collect();
+        let node =
+            NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
+        let observed = Observed { nodes: vec![node], ..Observed::default() };
+        let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
+        let fresh = nodes.see(&mut log, &observed, &[], books).len();
+        (fresh, agreement.uncompared())
+    };
+    assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");
+    assert_eq!(report(&[42, 43], 0), (1, 0), "a block reported twice is new once");
+    assert_eq!(report(&[47], 0), (1, 3));
+    assert_eq!(report(&[50], 2), (1, 5), "a gap that the observer has counted is counted once");
+    assert_eq!(report(&[], 1), (0, 6));
+}
+
+#[test]
+fn a_light_node_that_left_blocks_out_has_reported_only_those_since() {
+    let mut nodes = Nodes::new(&["a-0".to_owned()]);
+    let block = |height| FinalBlock { height, ..FinalBlock::default() };
+    let node = NodeObserved {
+        name: "a-0".to_owned(),
+        conduct: ConductObserved::Light,
+        new_blocks: [3, 4, 7, 8].map(block).into(),
+        ..NodeObserved::default()
+    };
+    let books = Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
+    let observed = Observed { nodes: vec![node], ..Observed::default() };
+    nodes.see(&mut Log::new(0), &observed, &[], books);
+    let node = &nodes.list[0];
+    assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
+    assert!(!node.relays());
+}
