@@ -277,7 +277,8 @@ impl Stall {
         for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < end_ms) {
             let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
             let lag_ms = block.lag.poll_ms.max(block.replay_lag_ms());
-            if block.earliest_ms <= limit_ms.saturating_add(lag_ms) || block.at_ms >= heal_ms {
+            let may_be_old = record.nodes.list[block.node].unseen.is_catching_up(block.at_ms);
+            if may_be_old || block.earliest_ms <= limit_ms.saturating_add(lag_ms) || block.at_ms >= heal_ms {
                 seen.untimed = seen.untimed.max(Some((block.height, block.node)));
             } else if block.height > seen.allowed_height {
                 self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);

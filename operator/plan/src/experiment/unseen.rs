@@ -32,9 +32,11 @@ pub(crate) struct Unseen {
     idle: Span,
     /// Whether that time has ended.
     is_running: bool,
-    /// Until when its API may still be catching up after a fault.
     #[serde(default, skip_serializing_if = "is_default")]
-    may_lag_until_ms: u64,
+    outage: Outage,
+    /// Since when it is shutting down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shutdown_since_ms: Option<u64>,
     /// Its own process has exited while a fault holds one of its sidecars.
     #[serde(default, skip_serializing_if = "is_default")]
     has_exited: bool,
@@ -52,6 +54,17 @@ impl Mark {
     fn raise(&mut self, at_ms: u64, head: u64) {
         *self = Self { at_ms: self.at_ms.max(at_ms), head: self.head.max(head) };
     }
+}
+
+/// The time in which a fault on a sidecar kept the API from answering. That sidecar then has to fetch the node's blocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Outage {
+    /// The API has not answered yet. It may take long to start after the heal.
+    goes_on: bool,
+    /// Until when it may be catching up.
+    lags_until_ms: u64,
+    /// The chain had no witness meanwhile, so it may be ahead of all nodes' answers.
+    has_hidden_chain: bool,
 }
 
 /// The blocks that a node may have made unseen, and may show as if they were new.
@@ -144,13 +157,14 @@ impl State {
             let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
             // An API that is slow to return, or to catch up, also hides the blocks of the next fault.
             let is_not_back = node.is_unread(now_ms) && node.unseen.open_replay().is_some();
-            if has_ended || hold.is_frozen || (hold.is_held && is_silent) {
+            let is_still_behind = has_fault && (is_not_back || node.unseen.may_lag(now_ms));
+            if has_ended || hold.is_frozen || (hold.is_held && is_silent) || is_still_behind {
                 node.unseen.extend(unread, bounds);
-                if hold.is_partial {
-                    node.unseen.allow_to_catch_up(unread);
-                }
-            } else if has_fault && (is_not_back || node.unseen.may_lag(now_ms)) {
-                node.unseen.extend(unread, bounds);
+            }
+            let was_out = hold.is_partial || node.unseen.outage.goes_on;
+            node.unseen.outage.goes_on = was_out && is_silent;
+            if was_out && node.runs_unread(now_ms) {
+                node.unseen.allow_to_catch_up(unread, bounds.has_witness);
             }
             node.unseen.see(now_ms, seen, *hold, depth);
         }
@@ -164,7 +178,10 @@ impl NodeState {
 
     /// Whether it may be making blocks that no poll shows.
     pub fn runs_unread(&self, now_ms: u64) -> bool {
-        self.unseen.is_running && self.is_unread(now_ms)
+        // A sidecar may answer for a node that is shutting down.
+        let is_in_long_shutdown =
+            self.unseen.shutdown_since_ms.is_some_and(|since_ms| now_ms > since_ms + UNREAD_MS);
+        self.unseen.is_running && (self.is_unread(now_ms) || is_in_long_shutdown)
     }
 }
 
@@ -173,17 +190,25 @@ impl Unseen {
         self.replay.filter(|replay| replay.stage == Stage::Open)
     }
 
-    /// A sidecar that a fault has held may have to fetch the blocks of that time from its node.
-    fn allow_to_catch_up(&mut self, unread: Span) {
-        let lasted_ms = self.replay.map_or(0, |replay| replay.lasted_ms).min(unread.lasts_ms());
-        // A shorter time is only the distance between two polls.
+    fn allow_to_catch_up(&mut self, unread: Span, has_witness: bool) {
+        let since_ms = unread.from_ms.max(self.idle.to_ms);
+        let lasted_ms = unread.to_ms.saturating_sub(since_ms);
+        // A shorter time may be only the distance between two polls.
         if lasted_ms > 2 * UNREAD_MS {
-            self.may_lag_until_ms = self.may_lag_until_ms.max(unread.to_ms + CATCH_UP_FACTOR * lasted_ms);
+            self.outage.has_hidden_chain = self.may_lag(unread.to_ms) || !has_witness;
+            self.outage.lags_until_ms =
+                self.outage.lags_until_ms.max(unread.to_ms + CATCH_UP_FACTOR * lasted_ms);
         }
     }
 
+    /// Whether its API may still show old blocks after a fault on a sidecar.
+    pub fn is_catching_up(&self, now_ms: u64) -> bool {
+        now_ms < self.outage.lags_until_ms
+    }
+
+    /// The same, if no other node has shown those blocks.
     fn may_lag(&self, now_ms: u64) -> bool {
-        now_ms < self.may_lag_until_ms
+        self.outage.has_hidden_chain && self.is_catching_up(now_ms)
     }
 
     /// Whether its head is still moving through blocks that it may have made unseen.
@@ -255,6 +280,7 @@ impl Unseen {
             self.know(now_ms, at_ms, head);
         }
         self.known_final = seen.final_height;
+        self.shutdown_since_ms = (hold.is_ended && seen.up).then(|| self.shutdown_since_ms.unwrap_or(now_ms));
         let is_idle = hold.is_frozen || self.has_exited || (!seen.up && !hold.is_partial);
         if !self.is_running {
             self.idle.to_ms = now_ms;
@@ -358,12 +384,19 @@ mod tests {
         let highest = |read_ms: u64| {
             let mut unseen = ended_at(20, 20);
             unseen.extend(Span::new(1_000, 6_000), BOUNDS);
-            unseen.allow_to_catch_up(Span::new(1_000, 6_000));
+            unseen.allow_to_catch_up(Span::new(1_000, 6_000), false);
             unseen.see(read_ms, &NodeObserved { read_until_ms: Some(read_ms), ..answer(27, 27) }, FREE, 0);
             unseen.extend(Span::new(read_ms, read_ms), BOUNDS);
             unseen.replay.map(|replay| replay.head)
         };
         assert_eq!([15_000, 17_000].map(highest), [Some(35), Some(28)]);
+    }
+
+    #[test]
+    fn a_node_in_a_long_shutdown_runs_unread_even_if_its_api_answers() {
+        let mut node = NodeState::default();
+        node.unseen.see(1_000, &answer(20, 20), Hold { is_ended: true, ..HELD }, 0);
+        assert_eq!([1_500, 2_500].map(|now_ms| node.runs_unread(now_ms)), [false, true]);
     }
 
     #[test]
