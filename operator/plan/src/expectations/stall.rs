@@ -134,8 +134,8 @@ impl Seen {
         let hidden = || {
             let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_held)?.0);
             let text = format!(
-                "{name} ran without answering, and another fault held it, so it may have finalized blocks unseen: \
-                 it has to answer again a few seconds before the heal"
+                "{name} did not answer, or may have been catching up, because of another fault, so it may have finalized \
+                 blocks unseen: leave more time between the two faults"
             );
             Some(Problem::new(Reason::NodeNotWatched, text))
         };
@@ -147,6 +147,10 @@ impl Seen {
         for (index, node) in record.honest().filter(|(index, _)| !fault.holds(*index)) {
             if node.runs_unread(record.now_ms) {
                 self.unread.entry(index).or_default().until_ms = record.now_ms;
+            }
+            // The silence of an API that may be behind proves as little as its blocks.
+            if node.unseen.is_catching_up(record.now_ms) {
+                self.unread.insert(index, Unread { until_ms: record.now_ms, was_held: true });
             }
         }
         self.unread.retain(|index, unread| {

@@ -345,11 +345,10 @@ impl NodeState {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
-    /// Whether this process has exited since the last step.
-    pub fn has_new_exit_of(&self, process: &str, seen: &NodeObserved) -> bool {
-        exits::after(self.last_exit_id, &seen.exits)
-            .iter()
-            .any(|new| new.exit.process == process && new.exit.child_of.is_none())
+    /// Its own process and its sidecars, as far as they have exited since the last step.
+    pub fn newly_exited<'a>(&self, seen: &'a NodeObserved) -> impl Iterator<Item = &'a str> + use<'a> {
+        let new = exits::after(self.last_exit_id, &seen.exits).iter();
+        new.filter(|new| new.exit.child_of.is_none()).map(|new| new.exit.process.as_str())
     }
 
     /// What is recorded before the node was first seen running, or before its exits were first known, is not from this run.

@@ -56,7 +56,8 @@ impl Mark {
     }
 }
 
-/// The time in which a fault on a sidecar kept the API from answering. That sidecar then has to fetch the node's blocks.
+/// The time in which the API did not answer because a fault had paused or ended a sidecar.
+/// That sidecar then has to fetch the node's blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Outage {
     /// The API has not answered yet. It may take long to start after the heal.
@@ -127,7 +128,8 @@ impl State {
         let is_hidden = |index: &&usize| {
             let (node, hold) = (&self.nodes.list[**index], holds[**index]);
             let is_stopping = hold.is_ended || hold.is_frozen;
-            node.unseen.is_running && (is_stopping || node.is_unread(now_ms) || node.unseen.may_lag(now_ms))
+            node.unseen.is_running
+                && (is_stopping || node.is_unread(now_ms) || node.unseen.is_catching_up(now_ms))
         };
         let hidden_makers = self.finality.makers.iter().filter(is_hidden).count();
         let depth = u64::from(self.finality.depth);
@@ -151,7 +153,8 @@ impl State {
                 node.unseen.know(now_ms, now_ms.saturating_sub(UNREAD_MS), bounds.chain_head);
             }
             // A node may exit because it has lost its sidecar, and then stays down until the heal.
-            let has_exited = node.unseen.has_exited || node.has_new_exit_of(MAIN_PROCESS, seen);
+            let has_exited =
+                node.unseen.has_exited || node.newly_exited(seen).any(|process| process == MAIN_PROCESS);
             node.unseen.has_exited = hold.is_partial && has_exited;
             let is_silent = node.is_unread(now_ms) || !seen.up || !seen.following;
             let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
@@ -161,7 +164,9 @@ impl State {
             if has_ended || hold.is_frozen || (hold.is_held && is_silent) || is_still_behind {
                 node.unseen.extend(unread, bounds);
             }
-            let was_out = hold.is_partial || node.unseen.outage.goes_on;
+            let has_lost_sidecar =
+                hold.is_ended && node.newly_exited(seen).any(|process| process != MAIN_PROCESS);
+            let was_out = hold.is_partial || has_lost_sidecar || node.unseen.outage.goes_on;
             node.unseen.outage.goes_on = was_out && is_silent;
             if was_out && node.runs_unread(now_ms) {
                 node.unseen.allow_to_catch_up(unread, bounds.has_witness);
