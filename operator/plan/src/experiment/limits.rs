@@ -18,7 +18,10 @@ pub const SLOW_SHUTDOWN_MS: u64 = 500;
 pub const EARLY_MS: u64 = 500;
 /// All nodes must run, with connected block streams, within this time of the start.
 pub const PENDING_MS: u64 = 60_000;
-/// After so much of that time the timeline says what the run waits for.
+/// The start also waits this long for blocks that polled nodes had before the run. A node that stays behind for longer is
+/// judged by its lag.
+pub const EARLIER_BLOCKS_MS: u64 = 3_000;
+/// After so much of [`PENDING_MS`] the timeline says what the run waits for.
 pub const PENDING_NOTE_MS: u64 = 2_000;
 /// The baseline waits this much longer than configured for progress; at least 20 block times.
 pub const BASELINE_WAIT_MS: u64 = 30_000;

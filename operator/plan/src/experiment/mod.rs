@@ -111,6 +111,9 @@ pub struct State {
     /// When the run's clock was zero, from which faults are timed; known once the baseline has begun, and
     /// moved on while the baseline waits for progress.
     zero_ms: Option<u64>,
+    /// Since when the start has waited only for blocks from before the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reading_since_ms: Option<u64>,
     /// Each node's height when the baseline began.
     baseline_heights: Vec<u64>,
     baseline_ms: u64,
@@ -208,6 +211,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         started_ms: now_ms,
         last_step_ms: now_ms,
         zero_ms: None,
+        reading_since_ms: None,
         baseline_heights: Vec::new(),
         baseline_ms: experiment.baseline.as_millis() as u64,
         settle_ms: experiment.settle.as_millis() as u64,

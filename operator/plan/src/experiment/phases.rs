@@ -4,7 +4,7 @@ use super::ending::End;
 use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
-use super::limits::{EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
+use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
 use super::observed::{Observed, OtherFault};
 use super::others::Others;
@@ -56,13 +56,19 @@ impl State {
                 let why = format!("{} {what} within {}", node.name, seconds(PENDING_MS));
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
             }
-        } else {
+        } else if !self.awaits_earlier_blocks(now_ms) {
             self.zero_ms = Some(now_ms);
             self.baseline_heights = self.nodes.list.iter().map(|node| node.height).collect();
             self.nodes.forget_exits(now_ms);
             self.closing.need(self.nodes.height + 1);
             self.enter(log, Phase::Baseline, "all nodes up; waiting for finalized blocks");
         }
+    }
+
+    /// Polls deliver a node's earlier blocks in batches. In the baseline, these would count as progress and as the chain's pace.
+    fn awaits_earlier_blocks(&mut self, now_ms: u64) -> bool {
+        let is_reading = self.nodes.list.iter().any(|node| node.polls.has_never_caught_up());
+        is_reading && now_ms < *self.reading_since_ms.get_or_insert(now_ms) + EARLIER_BLOCKS_MS
     }
 
     /// Describes a node that has exited and that only a user would start again, so that waiting is of no use.

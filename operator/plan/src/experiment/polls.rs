@@ -55,6 +55,11 @@ impl Polls {
         BlockLag { read_ms, poll_ms, across_hold_ms }
     }
 
+    /// Whether the node has had unread blocks in every step so far.
+    pub fn has_never_caught_up(&self) -> bool {
+        self.read_until_ms == Some(0)
+    }
+
     /// Whether a poll may still show a block that was final at this time.
     pub fn may_show_block_of(&self, at_ms: u64) -> bool {
         self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)

@@ -306,3 +306,25 @@ fn a_stall_is_not_proven_on_a_node_that_ran_without_answering_until_another_faul
     };
     assert_eq!([(12_000, "9s"), (10_000, "2s"), (10_000, "9s")].map(stall), [PASSED, PASSED, not_watched()]);
 }
+
+#[test]
+fn blocks_from_before_the_run_are_no_progress_in_the_baseline() {
+    let verdict = |dead_from_ms: u64, read_at_ms: u64| {
+        let edit = move |now: u64, observed: &mut Observed| {
+            for node in &mut observed.nodes {
+                node.read_until_ms = Some(if now < read_at_ms { 0 } else { EPOCH + now });
+            }
+        };
+        let mut world = World {
+            dead: Box::new(move |now| now >= dead_from_ms),
+            edit: Box::new(edit),
+            ..World::default()
+        };
+        let verdict =
+            world.run(&experiment("baseline: 1s\n  settle: 1s\n  expect: [agreement]"), &|_| false).verdict;
+        (verdict.phase, verdict.reason_codes)
+    };
+    assert_eq!(verdict(1_800, 2_000), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
+    assert_eq!(verdict(u64::MAX, 2_000), PASSED);
+    assert_eq!(verdict(u64::MAX, u64::MAX), PASSED, "a node that stays behind does not hold up the run");
+}
