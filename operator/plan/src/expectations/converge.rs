@@ -181,7 +181,7 @@ impl Converge {
     /// Where the final height does not tell the head, as with epochs, only polls show when a block was made.
     fn see_first_polls(&mut self, record: &Record<'_>, observed: &Observed, healed_ms: u64) {
         for (index, node) in record.honest() {
-            if let Some(seen) = observed.nodes.iter().find(|seen| seen.name == node.name)
+            if let Some(seen) = observed.node(index, &node.name)
                 && let Some(asked_at_ms) = seen.branch_asked_at_ms
                 && !self.polled.contains(&index)
             {
@@ -219,8 +219,7 @@ impl Converge {
         if all_agree || group.len() == record.honest().count() {
             return all_agree;
         }
-        let find =
-            |node: &NodeIndex| observed.nodes.iter().find(|seen| seen.name == record.nodes.name(*node));
+        let find = |node: &NodeIndex| observed.node(*node, record.nodes.name(*node));
         let group: Vec<&NodeObserved> = group.iter().filter_map(find).collect();
         let mut new_blocks =
             group.iter().take(1).flat_map(|first| &first.branch).filter(|block| block.height > target);

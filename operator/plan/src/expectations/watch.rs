@@ -99,7 +99,7 @@ impl Watch {
         }
         self.elapsed_ms += step_ms;
         for (index, node) in record.honest() {
-            let seen = observed.nodes.iter().find(|seen| seen.name == node.name);
+            let seen = observed.node(index, &node.name);
             let conditions = self.conditions.entry(index).or_default();
             if !node.is_watched() || seen.is_none_or(|seen| seen.is_mute) {
                 conditions.unanswered_ms += step_ms;

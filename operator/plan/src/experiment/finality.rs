@@ -61,10 +61,10 @@ impl State {
             // Nodes may report blocks out of order; the time of the last one must not decrease.
             let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
             let earliest_ms = block.earliest_ms.max(earliest_before_ms);
-            // A long lag is already a part of the time in which the block may have become final.
             // Whatever a fault has hidden, no block is older than the one before it.
             let oldest_ms = block.at_ms.saturating_sub(earliest_before_ms) + self.nodes.advanced_lag_ms;
             let whole_lag_ms = block.lag.read_ms.max(block.longest_lag_ms().min(oldest_ms));
+            // A long lag is already a part of the time in which the block may have become final.
             let further_lag_ms = whole_lag_ms.saturating_sub(block.at_ms - block.earliest_ms);
             let lag_ms = std::mem::replace(&mut self.nodes.advanced_lag_ms, further_lag_ms);
             self.nodes.advanced_at_ms = Some(at_ms);
