@@ -2,9 +2,12 @@
 
 use std::{cell::RefCell, collections::VecDeque};
 
-use netsplit_plan::experiment::{FinalBlock, HostPressure, Observed, Phase, Reason};
+use netsplit_plan::experiment::{ExitCause, ExitObserved, FinalBlock, HostPressure, Observed, Phase, Reason};
 
-use crate::world::{EPOCH, World, experiment};
+use crate::{
+    shutdowns::exit,
+    world::{EPOCH, World, experiment},
+};
 
 /// It is healed at 20 s.
 const SPLIT: &str =
@@ -327,4 +330,27 @@ fn blocks_from_before_the_run_are_no_progress_in_the_baseline() {
     assert_eq!(verdict(1_800, 2_000), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
     assert_eq!(verdict(u64::MAX, 2_000), PASSED);
     assert_eq!(verdict(u64::MAX, u64::MAX), PASSED, "a node that stays behind does not hold up the run");
+}
+
+#[test]
+fn a_stall_is_not_proven_by_the_silence_of_an_api_whose_sidecar_may_be_catching_up() {
+    let stall = |(process, closed_until_ms): (&'static str, u64)| {
+        let inner = polled(60, untimed()).edit;
+        let edit = move |now: u64, observed: &mut Observed| {
+            inner(now, observed);
+            for (index, node) in observed.nodes.iter_mut().enumerate() {
+                let is_closed = !node.up || (index == 4 && (8_500..closed_until_ms).contains(&now));
+                node.read_until_ms = Some(if is_closed { 0 } else { EPOCH + now });
+            }
+            let ended = || ExitObserved { id: 1, exit: exit(process, ExitCause::Shutdown, false) };
+            observed.nodes[4].exits.extend((now >= 8_500).then(ended));
+        };
+        let faults =
+            format!("{}, {{at: 8s, for: 1s, kill: [full-0]}}", SPLIT.replace("{at", "{name: split, at"));
+        verdict(World { edit: Box::new(edit), ..untimed() }, &faults, "stall: {within: 5s, after: split}")
+    };
+    assert_eq!(
+        [("node", 15_000), ("api", 10_000), ("api", 15_000)].map(stall),
+        [PASSED, PASSED, not_watched()]
+    );
 }

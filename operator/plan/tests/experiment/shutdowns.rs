@@ -38,7 +38,7 @@ fn a_fault_waits_for_a_shutdown_as_long_as_the_grace_periods_allow() {
     assert_eq!([0, 25].map(phase), [Phase::Invalid, Phase::Passed]);
 }
 
-fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
+pub fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
     ProcessExit {
         process: process.to_owned(),
         child_of: None,
