@@ -87,6 +87,8 @@ struct Load;
 impl Collector for Load {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
         observed.accepted.clone_from(&look.accepted);
+        observed.committed_by_height =
+            look.load.as_ref().map(|load| load.committed_by_height.clone()).unwrap_or_default();
         observed.load = look.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             failed: load.failed,

@@ -103,6 +103,11 @@ impl Player {
             branches: self.branches(&nodes),
             nodes,
             load: self.load.as_ref().map(|load| load.observed.clone()),
+            committed_by_height: self
+                .load
+                .as_ref()
+                .map(|load| load.committed_by_height.clone())
+                .unwrap_or_default(),
             accepted: self.load.as_ref().map(|load| load.accepted.clone()),
             host: overload.map(|overload| overload.pressure(self.now_ms)).unwrap_or_default(),
             ..Observed::default()

@@ -351,6 +351,7 @@ impl Judge {
             Rule::Check(_) => false,
             Rule::Progress(rule) => rule.can_end(record),
             Rule::Latency(limits) => latency::can_end(record, limits),
+            Rule::Throughput { .. } => throughput::can_end(record),
             _ => true,
         }
     }

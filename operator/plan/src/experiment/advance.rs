@@ -117,6 +117,7 @@ impl State {
         }
         let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(now_ms));
         self.load.see_silence(silent_ms, observed.load.as_ref(), is_closing);
+        self.load.see_heights(self.heights(observed), &observed.committed_by_height, is_closing);
         self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
     }
 

@@ -4,6 +4,7 @@ use super::{
     Phase, State, TimelineKind,
     limits::REPORT_GRACE_MS,
     log::{Log, seconds},
+    made_blocks::Heights,
     nodes::Fresh,
     observed::{ConductObserved, NodeObserved, Observed},
     span::{Pause, Span},
@@ -38,6 +39,16 @@ impl State {
     pub(super) fn note_head(&mut self, now_ms: u64, observed: &Observed) {
         let unfinal = followed_honest(observed).map(|seen| seen.unfinal_blocks).max().unwrap_or(0);
         self.pace.see_head(now_ms, unfinal.saturating_sub(self.finality.depth.into()));
+    }
+
+    pub(super) fn heights(&self, observed: &Observed) -> Heights {
+        let (final_height, depth) = (self.nodes.height, u64::from(self.finality.depth));
+        let head = if depth > 0 {
+            final_height.saturating_add(depth)
+        } else {
+            highest_head(observed).max(final_height)
+        };
+        Heights { final_height, head, widest_distance: depth.saturating_add(self.pace.most_unfinal()) }
     }
 
     /// When the last fault ended, including faults from outside the run. `u64::MAX` while one of the run is in force.

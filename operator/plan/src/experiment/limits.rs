@@ -98,6 +98,8 @@ pub const WATCH_LIMITS: u64 = 3;
 pub const WATCH_LEAST_MS: u64 = 30_000;
 pub const WATCH_MOST_MS: u64 = 600_000;
 
+/// The figures of a load may be this old when they are observed.
+pub const STALE_LOAD_MS: u64 = 300;
 /// A node may refuse transactions for so long after a fault: it may still be starting, or have a full mempool.
 pub const REFUSAL_GRACE_MS: u64 = 5_000;
 

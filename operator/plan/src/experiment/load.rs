@@ -2,16 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::limits::UNWATCHED_MS;
+use super::limits::{STALE_LOAD_MS, UNWATCHED_MS};
+use super::made_blocks::{Heights, MadeBlocks};
 use super::nodes::Nodes;
-use super::observed::LoadObserved;
+use super::observed::{CommittedAt, LoadObserved};
 use super::reason::{Problem, Reason};
 use super::send_errors::SendErrorsSeen;
 use super::span::Span;
 use super::spread::Spread;
-
-/// The figures of a load may be this old when they are observed.
-const STALE_MS: u64 = 300;
 
 /// The first and the last observation of the load, from the baseline's end until the run begins to close.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +30,8 @@ pub(crate) struct LoadSeen {
     send_errors: SendErrorsSeen,
     #[serde(default, skip_serializing_if = "super::is_default")]
     lost: Lost,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    made_blocks: Option<MadeBlocks>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +98,8 @@ pub(crate) struct Window {
     pub span: Span,
     /// Finalized transfers.
     pub committed: u64,
+    /// Finality trails the head, so `committed` counts those in the blocks that were made in this time.
+    pub is_by_made_blocks: bool,
     /// Those that have failed in their blocks, and count neither here nor among the latencies.
     pub failed: u64,
     /// The transfers that the chain got, or would have got had it finalized those before.
@@ -155,6 +157,21 @@ impl LoadSeen {
         self.unsent.open_ms = silent_ms;
     }
 
+    /// To be called at each step, before [`Self::see`].
+    pub(super) fn see_heights(&mut self, heights: Heights, counts: &[CommittedAt], is_closing: bool) {
+        if self.first.is_none() {
+            self.made_blocks = MadeBlocks::begin(heights, counts);
+        }
+        if let Some(made) = &mut self.made_blocks {
+            made.see(heights, counts, is_closing);
+        }
+    }
+
+    /// See [`MadeBlocks::awaited_distance`].
+    pub fn awaited_distance(&self) -> Option<u64> {
+        self.made_blocks.as_ref().filter(|_| !self.is_broken)?.awaited_distance()
+    }
+
     /// `closing_ms`: when the run began to close.
     pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, closing_ms: Option<u64>) {
         let Some(seen) = seen else {
@@ -165,7 +182,7 @@ impl LoadSeen {
         self.is_broken |=
             before.is_some_and(|before| seen.committed < before.committed || seen.offered < before.offered);
         let longest_ms = self.longest_ms(now_ms);
-        let least_ms = closing_ms.map_or(0, |closing_ms| now_ms.saturating_sub(closing_ms + STALE_MS));
+        let least_ms = closing_ms.map_or(0, |closing_ms| now_ms.saturating_sub(closing_ms + STALE_LOAD_MS));
         if before.is_some() {
             let new = seen.lost.since(&self.lost.seen).unwrap_or_default();
             self.lost.count += new.at_least_ms(least_ms).at_most_ms(longest_ms).total();
@@ -213,7 +230,7 @@ impl LoadSeen {
 
     /// The greatest age that a transfer can have which was sent after the first observation.
     fn longest_ms(&self, now_ms: u64) -> u64 {
-        self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_MS
+        self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_LOAD_MS
     }
 
     /// Whether a transfer from before the closing has become final since this time.
@@ -252,9 +269,11 @@ impl LoadSeen {
         spread.add(&stragglers);
         let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
         let slow_failures = last.slow_failures.total().saturating_sub(first.slow_failures.total());
+        let in_made_blocks = self.made_blocks.as_ref().map(MadeBlocks::transfers);
         Ok(Window {
             span: Span::new(*from_ms, *to_ms),
-            committed: last.committed.saturating_sub(first.committed),
+            committed: in_made_blocks.unwrap_or(last.committed.saturating_sub(first.committed)),
+            is_by_made_blocks: in_made_blocks.is_some(),
             failed: last.failed.saturating_sub(first.failed),
             offered: offered(last).saturating_sub(offered(first)),
             waiting: waiting.total(),
@@ -263,7 +282,7 @@ impl LoadSeen {
             refused_under_faults: self.send_errors.explained_refusals,
             unusable,
             unanswered: slow_failures.min(self.send_errors.unexplained.unusable) + last.open_calls.total(),
-            unread_at_end_ms: last.unread_ms,
+            unread_at_end_ms: if in_made_blocks.is_some() { 0 } else { last.unread_ms },
             unread_ms: self.stragglers.as_ref().map_or(last.unread_ms, |left| left.unread_ms),
             blamed_on_load: self.send_errors.unexplained.blamed_on_load,
             most_frequent_error: last.most_frequent_error.clone(),
@@ -306,6 +325,11 @@ impl Window {
         self.lost + self.refused
     }
 
+    /// The offered transfers that no node has refused or lost.
+    pub fn kept(&self) -> u64 {
+        self.offered.saturating_sub(self.never_final() + self.refused_under_faults)
+    }
+
     /// The transfers that count against `latency` and are not final.
     pub fn unfinished(&self) -> u64 {
         self.never_final() + self.waiting
@@ -324,14 +348,19 @@ impl Window {
     /// The transfers that are missing from `committed` only because the chain was late: it has finalized them since the
     /// closing began, or its backlog kept them from being sent.
     pub fn delayed(&self) -> u64 {
-        self.stragglers.total() - self.waiting + self.held_back
+        let late = if self.is_by_made_blocks {
+            (self.spread.total() - self.waiting).saturating_sub(self.committed)
+        } else {
+            self.stragglers.total() - self.waiting
+        };
+        late + self.held_back
     }
 
     /// The transfers that may have become final within the window without being counted, because their call gave no id by
     /// then or their block was not read yet. Unread blocks are taken to be as full as the others.
     pub fn maybe_committed(&self, block_time_ms: u64) -> u64 {
         let unread_ms =
-            if self.unread_at_end_ms > STALE_MS { self.unread_at_end_ms + block_time_ms } else { 0 };
+            if self.unread_at_end_ms > STALE_LOAD_MS { self.unread_at_end_ms + block_time_ms } else { 0 };
         self.unanswered + self.committed * unread_ms / self.span.lasts_ms().max(1)
     }
 

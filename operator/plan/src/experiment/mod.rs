@@ -46,6 +46,7 @@ mod late_links;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
+mod made_blocks;
 pub(crate) mod nodes;
 mod observed;
 mod others;
@@ -73,8 +74,8 @@ pub use checked::{
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use observed::{
-    Accepted, Audited, BlockField, BranchBlock, Branches, ConductObserved, CpuWait, Downloaded, Fall,
-    FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
+    Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
+    Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
     OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};

@@ -31,6 +31,9 @@ pub struct Observed {
     /// The testnet's own load since it started, if there is one.
     #[serde(default)]
     pub load: Option<LoadObserved>,
+    /// One for each of the latest blocks that this load has read, ascending. Unlike `load`, the run's state keeps no copy of it.
+    #[serde(default)]
+    pub committed_by_height: Vec<CommittedAt>,
     /// Present whenever the testnet's own load runs, also if no expectation needs `load`.
     #[serde(default)]
     pub accepted: Option<Accepted>,
@@ -296,6 +299,13 @@ impl Observed {
     pub(crate) fn node(&self, index: usize, name: &str) -> Option<&NodeObserved> {
         self.nodes.get(index).into_iter().chain(&self.nodes).find(|seen| seen.name == name)
     }
+}
+
+/// How many transfers of a load were final with the block of this height.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommittedAt {
+    pub height: u64,
+    pub committed: u64,
 }
 
 /// How many transactions of a load the nodes have accepted since its start.

@@ -85,6 +85,11 @@ impl Pace {
         (block_time_ms / 2).min(STEP_SPREAD_MS).max(reading_ms)
     }
 
+    /// The widest distance between head and final height in the run, without the depth of finality.
+    pub fn most_unfinal(&self) -> u64 {
+        self.most_unfinal
+    }
+
     /// The usual pause. It is an estimate until two steps have been seen without a fault between them.
     pub fn usual_pause_ms(&self, block_time_ms: u64) -> u64 {
         median(&self.pauses_ms).unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)

@@ -4,8 +4,8 @@ mod load;
 mod refusals;
 
 use netsplit_plan::experiment::{
-    BranchBlock, Branches, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved, Observed,
-    SendErrors, Speeds,
+    BranchBlock, Branches, CommittedAt, ConductObserved, Downloaded, Guesses, HostPressure, LoadObserved,
+    Observed, SendErrors, Speeds,
 };
 use netsplit_spec::{Share, ValidExpectation, ValidExperiment};
 

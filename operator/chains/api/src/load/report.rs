@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use netsplit_plan::experiment::{SendErrors, Spread};
+use netsplit_plan::experiment::{CommittedAt, SendErrors, Spread};
 use serde::Serialize;
 
 use super::RefusalKind;
@@ -72,6 +72,9 @@ pub struct LoadReport {
     /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
     #[serde(skip)]
     pub unread_ms: u64,
+    /// What `committed` was after each of the latest blocks, ascending.
+    #[serde(skip)]
+    pub committed_by_height: Vec<CommittedAt>,
     /// Such calls that have failed, but not at once, by how long they took.
     #[serde(skip)]
     pub slow_failures: Spread,

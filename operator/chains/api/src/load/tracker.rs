@@ -1,11 +1,11 @@
 //! Matches sent transfers with final blocks, and keeps the counts.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use netsplit_plan::experiment::Spread;
+use netsplit_plan::experiment::{CommittedAt, Spread};
 use tokio::time::Instant;
 
 use super::hang::FAILS_WITHIN;
@@ -21,6 +21,8 @@ const LATE: Duration = Duration::from_mins(1);
 /// How long the answer with a transaction's id may come after its block, and how many such ids are kept.
 const UNCLAIMED_FOR: Duration = Duration::from_secs(6);
 const MAX_UNCLAIMED: usize = 500_000;
+/// More blocks than become final between two steps of a run, even when finality resumes after a long fault.
+const COUNTED_HEIGHTS: usize = 4_096;
 /// One that a node has made is given up when it is [`LATE`], and so many later blocks lack it.
 const LOST_AFTER_BLOCKS: u64 = 300;
 
@@ -89,6 +91,7 @@ struct State {
     /// When a node reported the oldest block whose transactions are not read yet.
     unread_since: Option<Instant>,
     counters: Counters,
+    committed_by_height: VecDeque<CommittedAt>,
 }
 
 /// Shared by the lanes, which report what they send, and the follower, which reports blocks. Locked once a
@@ -120,6 +123,7 @@ impl Tracker {
                 open_calls: BTreeMap::new(),
                 unread_since: None,
                 counters: Counters::new(),
+                committed_by_height: VecDeque::new(),
             }),
             confirmed: (0..source.accounts()).map(|_| AtomicU64::new(0)).collect(),
             height: AtomicU64::new(0),
@@ -166,6 +170,7 @@ impl Tracker {
             waiting,
             open_calls,
             unread_ms: state.unread_since.map_or(0, |since| age_us(since) / 1_000),
+            committed_by_height: state.committed_by_height.iter().copied().collect(),
             ..state.counters.report(offered, ran, self.signatures_checked)
         }
     }
@@ -296,6 +301,11 @@ impl Tracker {
                 state.counters.commit_of(kind, final_at - flight.sent);
             }
         }
+        if state.committed_by_height.len() == COUNTED_HEIGHTS {
+            state.committed_by_height.pop_front();
+        }
+        let count = CommittedAt { height: block.height, committed: state.counters.committed };
+        state.committed_by_height.push_back(count);
         drop(state);
         self.height.fetch_max(block.height, Ordering::Relaxed);
     }
@@ -336,6 +346,34 @@ mod tests {
         let counts = report.transactions;
         assert_eq!((counts.lost, counts.pending, counts.not_sent, report.not_sent()), (1, 1, 0, 0));
         assert_eq!(report.lost.at_least_ms(60_000).total(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_report_has_the_count_after_each_of_the_latest_blocks() {
+        let source =
+            LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
+        let tracker = Tracker::new(&source, Finals::default());
+        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]));
+        for height in 1..=COUNTED_HEIGHTS as u64 + 1 {
+            let block = BlockSeen {
+                height,
+                id: Id([0; 32]),
+                time_ms: 0,
+                final_at_ms: None,
+                poll_lag_ms: 0,
+                state_root: None,
+                transactions: u32::from(height == 3),
+                transaction_ids: if height == 3 { vec![Id([1; 32])] } else { Vec::new() },
+                failed: Vec::new(),
+            };
+            tracker.block(&block, Instant::now());
+        }
+        let counts = tracker.report(1, LATE).committed_by_height;
+        assert_eq!(counts.len(), COUNTED_HEIGHTS);
+        assert_eq!(
+            counts[..2],
+            [CommittedAt { height: 2, committed: 0 }, CommittedAt { height: 3, committed: 1 }]
+        );
     }
 
     #[tokio::test(start_paused = true)]

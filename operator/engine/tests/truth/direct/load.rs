@@ -1,10 +1,10 @@
 //! A load that sends ten transfers a second to the model, and counts them as the engine's load does.
 
-use netsplit_plan::experiment::{Accepted, LoadObserved, Spread};
+use netsplit_plan::experiment::{Accepted, CommittedAt, LoadObserved, Spread};
 
 use crate::{
     chain::Chain,
-    history::Fate,
+    history::{Fate, Transfer},
     world::{NODES, STEP_MS, name},
 };
 
@@ -15,6 +15,7 @@ const GIVE_UP_MS: u64 = 4_000;
 pub struct Load {
     pub observed: LoadObserved,
     pub accepted: Accepted,
+    pub committed_by_height: Vec<CommittedAt>,
     /// Places among the history's transfers.
     pending: Vec<usize>,
     /// By node, for how long it has been paused.
@@ -64,6 +65,12 @@ impl Load {
 
     fn count_pending(&mut self, chain: &Chain, now_ms: u64) {
         let final_height = chain.nodes.iter().map(|node| node.height).max().unwrap_or(0);
+        let counted_height = self.committed_by_height.last().map_or(0, |count| count.height);
+        for height in counted_height + 1..=final_height {
+            let is_included = |transfer: &&Transfer| transfer.height.is_some_and(|own| own <= height);
+            let committed = chain.history.transfers.iter().filter(is_included).count() as u64;
+            self.committed_by_height.push(CommittedAt { height, committed });
+        }
         let observed = &mut self.observed;
         observed.waiting = Spread::default();
         self.pending.retain(|place| {

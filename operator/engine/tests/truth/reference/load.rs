@@ -64,14 +64,26 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
     let sent_times = |counts: fn(Fate) -> bool| {
         Times::of(transfers.iter().filter(|transfer| counts(transfer.fate)).map(|transfer| transfer.sent_ms))
     };
-    let finals = Times::of(transfers.iter().filter_map(|transfer| past.final_ms(transfer)));
+    // A transfer counts at the time when its block was made, provided that the block has become final.
+    let final_heights = transfers
+        .iter()
+        .filter(|transfer| past.final_ms(transfer).is_some())
+        .filter_map(|transfer| transfer.height);
+    let finals = Times::of(final_heights.map(|height| past.made_ms(height)));
     let taken = sent_times(|fate| fate == Fate::Taken);
     let offered = sent_times(|fate| fate != Fate::RefusedAsDuplicate);
     let is_too_low = |count: u64, in_ms: u64| count * 1_000 < u64::from(at_least) * in_ms;
 
     // The measurement may end at any time after `settle`, and each of its ends may or may not include a block.
     let from_ms = past.from_ms;
-    let ends = || steps(past.settled_ms.min(past.end_ms)..past.end_ms + STEP_MS);
+    // As long as the chain goes on, the run waits until the measured blocks are final.
+    let goes_on = past.silences().last().is_some_and(|last| last.end - last.start <= 2 * BLOCK_MS);
+    let last_ms = if goes_on && past.world.depth > 0 {
+        (past.made_ms(past.final_height_before(past.end_ms)) + BLOCK_MS).max(past.settled_ms).min(past.end_ms)
+    } else {
+        past.end_ms
+    };
+    let ends = || steps(past.settled_ms.min(past.end_ms)..last_ms + STEP_MS);
     let early_ms = from_ms.saturating_sub(BLOCK_MS);
     let most_final = |until_ms: u64| finals.count(early_ms..until_ms + BLOCK_MS);
     let least_final = |until_ms: u64| finals.count(from_ms + BLOCK_MS..until_ms.saturating_sub(BLOCK_MS));
@@ -81,12 +93,13 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
 
     let is_violated =
         past.settled_ms <= past.end_ms && ends().all(|at_ms| is_too_low(most_final(at_ms), length_ms(at_ms)));
-    let may_be_missed = ends().any(|at_ms| is_too_low(least_final(at_ms), length_ms(at_ms)));
     // No host, however quiet, would have finalized the transfers that nodes have lost or refused.
     let dropped = sent_times(|fate| matches!(fate, Fate::Lost | Fate::Refused | Fate::RefusedWhenCutOff));
     let has_dropped_too_many = |at_ms: u64| {
         dropped.count(from_ms..at_ms) > 0 && is_too_low(taken.count(from_ms..at_ms), length_ms(at_ms))
     };
+    let may_be_missed =
+        ends().any(|at_ms| has_dropped_too_many(at_ms) || is_too_low(least_final(at_ms), length_ms(at_ms)));
     let may_fail = ends().any(|at_ms| {
         has_dropped_too_many(at_ms)
             || is_too_low(least_final(at_ms), length_ms(at_ms) - past.delayed_ms(from_ms..at_ms))

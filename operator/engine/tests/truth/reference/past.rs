@@ -84,6 +84,11 @@ impl<'a> Past<'a> {
         self.firsts.get(&transfer.height?).copied()
     }
 
+    /// When the block of this height was made, in a chain whose blocks are final at a depth; 0 if that was before the run.
+    pub fn made_ms(&self, height: u64) -> u64 {
+        self.firsts.get(&height.saturating_sub(self.world.depth)).copied().unwrap_or(0)
+    }
+
     /// Whether the defect has stopped the chain, which will never make a block again.
     pub fn has_stopped_for_good(&self) -> bool {
         matches!(&self.world.defect, Some(Defect::Stall(during)) if during.start <= self.end_ms && during.end == NEVER)

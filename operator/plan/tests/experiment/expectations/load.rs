@@ -188,3 +188,27 @@ fn latency_does_not_blame_a_chain_whose_transfers_are_all_unknown() {
     let result = said(world, LATENCY);
     assert!(result.starts_with("Invalid LoadNotSent: no transfer could be measured"), "{result}");
 }
+
+/// Blocks become final 6 s after they are made. They have all transfers that are sent until `included_until_ms`.
+fn trailing(included_until_ms: u64) -> World {
+    edited(move |now, observed| {
+        let committed = now.saturating_sub(6_000).min(included_until_ms) / 50;
+        observed.committed_by_height =
+            vec![CommittedAt { height: observed.nodes[0].final_height, committed }];
+        observed.load = Some(LoadObserved { offered: now / 50, committed, ..LoadObserved::default() });
+        observed.nodes.iter_mut().for_each(|node| node.unfinal_blocks = 12);
+    })
+}
+
+#[test]
+fn throughput_counts_the_blocks_that_were_made_after_the_baseline_if_finality_trails_the_head() {
+    let judged = |world: World, baseline: &str| {
+        let fields =
+            format!("baseline: {baseline}\n  settle: 4s\n  expect: [{{throughput: {{atLeast: 17/s}}}}]");
+        said_with(world, &experiment(&fields), 0).split(':').next().unwrap_or_default().to_owned()
+    };
+    assert_eq!(judged(trailing(u64::MAX), "3s"), "Passed met");
+    assert_eq!(judged(trailing(8_000), "8s"), "Failed ThroughputTooLow");
+    let halts = World { dead: Box::new(|now| now > 13_000), ..trailing(8_000) };
+    assert_eq!(judged(halts, "8s"), "Failed ThroughputTooLow");
+}

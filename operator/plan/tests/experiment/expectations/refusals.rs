@@ -63,3 +63,17 @@ fn refusals_that_blame_the_load_are_shown_and_excuse_less_than_half_of_it() {
     );
     assert!(most.starts_with("Invalid LoadNotSent"), "{most}");
 }
+
+#[test]
+fn a_backlog_from_the_baseline_does_not_make_up_for_refused_transfers() {
+    let with = |refused_percent: u64| {
+        let world = loaded(move |now, due, load| {
+            let refused = due * refused_percent / 100;
+            load.committed = if now < 6_000 { 0 } else { 2 * due };
+            load.send_errors.insert("full-0".to_owned(), SendErrors { refused, ..SendErrors::default() });
+        });
+        said(world, "throughput: {atLeast: 15/s}")
+    };
+    assert!(with(50).starts_with("Failed ThroughputTooLow: 10.0/s: the chain took only 72"), "{}", with(50));
+    assert!(with(20).starts_with("Passed"), "{}", with(20));
+}
