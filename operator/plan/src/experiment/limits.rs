@@ -102,6 +102,8 @@ pub const WATCH_MOST_MS: u64 = 600_000;
 pub const STALE_LOAD_MS: u64 = 300;
 /// A node may refuse transactions for so long after a fault: it may still be starting, or have a full mempool.
 pub const REFUSAL_GRACE_MS: u64 = 5_000;
+/// If it does, `latency` is measured for at least this much longer, to see whether the refusals end.
+pub const AFTER_REFUSAL_GRACE_MS: u64 = 2_000;
 
 /// A `metric` needs a sample of each node that no fault holds at least this often.
 pub const UNSAMPLED_MS: u64 = 5_000;

@@ -145,6 +145,11 @@ impl LoadSeen {
         }
     }
 
+    /// Whether it is too early to tell if a node that has refused transfers after its fault will accept them again.
+    pub fn awaits_end_of_refusals(&self, now_ms: u64) -> bool {
+        now_ms < self.send_errors.measure_until_ms
+    }
+
     /// To be called at each step, before [`Self::see`]. `silent_ms`: the age of the chain's last block.
     pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_closing: bool) {
         let (Some((_, before)), Some(seen)) = (&self.last, seen) else { return };

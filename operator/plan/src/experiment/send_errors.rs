@@ -6,7 +6,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    limits::REFUSAL_GRACE_MS,
+    limits::{AFTER_REFUSAL_GRACE_MS, REFUSAL_GRACE_MS},
     nodes::Nodes,
     observed::{LoadObserved, SendErrors},
 };
@@ -17,6 +17,9 @@ pub(super) struct SendErrorsSeen {
     pub unexplained: SendErrors,
     /// The refusals of the other nodes.
     pub explained_refusals: u64,
+    /// Until when the load has to be measured, because a node has refused transfers after its fault.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub measure_until_ms: u64,
     /// The last step at which a fault affected each node.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
 }
@@ -37,9 +40,15 @@ impl SendErrorsSeen {
             let refused = errors.refused.saturating_sub(earlier.refused);
             let is_recovering =
                 |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || node.last_final_at_ms < Some(*at_ms);
-            // Nothing is expected of an attacker.
-            if !node.is_honest() || self.affected_at_ms.get(&index).is_some_and(is_recovering) {
+            if !node.is_honest() {
+                // Nothing is expected of an attacker.
                 explained += refused;
+            } else if let Some(at_ms) = self.affected_at_ms.get(&index).copied().filter(is_recovering) {
+                explained += refused;
+                if refused > 0 && at_ms < now_ms {
+                    let until_ms = at_ms + REFUSAL_GRACE_MS + AFTER_REFUSAL_GRACE_MS;
+                    self.measure_until_ms = self.measure_until_ms.max(until_ms);
+                }
             } else {
                 self.unexplained.refused += refused;
                 self.unexplained.unusable += errors.unusable.saturating_sub(earlier.unusable);

@@ -36,6 +36,14 @@ fn a_node_may_refuse_transfers_during_its_fault_and_for_five_seconds_after_it() 
 }
 
 #[test]
+fn a_short_settle_does_not_hide_refusals_that_outlast_the_fault() {
+    let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
+    let until = |to_ms| said_with(refusing("full-0", 6_000, to_ms), &valid, 0);
+    assert!(until(60_000).starts_with("Failed LatencyTooHigh"), "{}", until(60_000));
+    assert!(until(10_000).starts_with("Passed"), "{}", until(10_000));
+}
+
+#[test]
 fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
     let world = loaded(|_, due, load| {
         load.send_errors
