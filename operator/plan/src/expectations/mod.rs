@@ -175,6 +175,13 @@ impl Judge {
         }
     }
 
+    /// At each step of the baseline.
+    pub fn see_baseline(&mut self, record: &Record<'_>, observed: &Observed) {
+        if let Some(check) = self.check_mut().filter(|check| check.forbids_lines()) {
+            check.see(record, observed);
+        }
+    }
+
     /// The chain's highest final height rose after this pause.
     pub fn advanced(&mut self, pause: Pause) {
         if let Rule::Progress(progress) = &mut self.rule {
@@ -304,6 +311,12 @@ impl Judge {
             let is_in_time = |ruling: &Ruling| ruling.missed_at_ms(record.now_ms) <= Some(by_ms);
             self.decide(progress.failure_so_far(record).filter(is_in_time), record);
         }
+    }
+
+    /// For a run that ends early, possibly in its baseline.
+    pub fn fail_for_forbidden_line(&mut self, record: &Record<'_>) {
+        let ruling = self.check().filter(|check| check.forbids_lines()).and_then(|check| check.judge(record));
+        self.decide(ruling.filter(Ruling::has_failed), record);
     }
 
     /// Makes a failure Invalid if it happened after the time from which this problem may have existed.

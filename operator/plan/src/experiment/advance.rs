@@ -69,6 +69,8 @@ impl State {
             self.see_load(log.now_ms, observed);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
             self.see_watches(log, observed, watched_ms);
+        } else if self.phase == Phase::Baseline {
+            self.with_judges(log.now_ms, false, |judge, record| judge.see_baseline(record, observed));
         }
         invalid.extend(self.without_effect());
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));

@@ -121,7 +121,7 @@ impl State {
                 },
             };
             let problem = self.lack_of_progress(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
-            self.end(End::Invalid(vec![problem]));
+            self.end_invalid(now_ms, vec![problem]);
         }
     }
 

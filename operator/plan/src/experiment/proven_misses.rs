@@ -9,6 +9,7 @@ use super::{
     limits::UNNOTICED_MS,
     reason::{Problem, Reason},
 };
+use crate::expectations::Judge;
 
 /// A problem, and the earliest time at which it can have affected the chain.
 struct Unsound {
@@ -44,6 +45,7 @@ impl State {
             let sound_until_ms = unsound.as_ref().map_or(now_ms, |unsound| unsound.since_ms);
             self.with_judges(now_ms, false, |judge, record| judge.fail_if_missed_by(record, sound_until_ms));
         }
+        self.with_judges(now_ms, false, Judge::fail_for_forbidden_line);
         if let Some(Unsound { since_ms, problem }) = &unsound {
             self.expect.iter_mut().for_each(|judge| judge.invalidate_after(*since_ms, problem));
         }

@@ -111,6 +111,20 @@ fn a_forbidden_line_fails_also_in_the_baseline_and_in_a_log_with_holes() {
 }
 
 #[test]
+fn a_forbidden_line_fails_a_run_that_ends_in_its_baseline() {
+    let halting = |own_ms: &'static [u64]| {
+        let world = World { dead: Box::new(|now| now > 1_000), ..World::default() };
+        run_in(world, "log: {never: panic}", 0, logs(None, own_ms, |_| ())).verdict
+    };
+    let (logged, silent) = (halting(&[1_000]), halting(&[]));
+    assert_eq!(
+        (logged.phase, logged.reason_codes),
+        (Phase::Failed, vec![Reason::LineLogged, Reason::NoProgressInBaseline])
+    );
+    assert_eq!((silent.phase, silent.reason_codes), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
+}
+
+#[test]
 fn the_criteria_of_the_user_fail_on_a_busy_host_and_the_verdict_says_that_it_was_busy() {
     let host = HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() };
     let busy = || World { host: Box::new(move |_| host), ..World::default() };

@@ -133,6 +133,11 @@ impl Check {
         }
     }
 
+    /// Whether it is a `log` check with `never`, which also covers the baseline.
+    pub fn forbids_lines(&self) -> bool {
+        matches!(&self.kind, Kind::Log(log) if !log.has_deadline())
+    }
+
     /// When the caller began its work.
     pub fn due_ms(&self) -> Option<u64> {
         self.due_ms
