@@ -103,7 +103,7 @@ impl Expression {
     /// That of an experiment's `query`. The error is a sentence.
     pub fn of_query(text: &str) -> Result<Self, String> {
         let expression = Self::compile(QUERY, text, &[])?;
-        let names = expression.compiled.undeclared_variables(false);
+        let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
         if !calls::CALLS.iter().any(|call| names.contains(*call)) {
             return Err(format!("asks no node: use one of the calls {}", calls::CALLS.join(", ")));
         }
@@ -131,7 +131,8 @@ impl Expression {
             return Err(format!("`{unknown}` is not known here{hint}"));
         }
         let asks = |name: &String| name == "it" || calls::CALLS.contains(&name.as_str());
-        if COMPARED.contains(&field) && !compiled.undeclared_variables(false).iter().any(asks) {
+        let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
+        if COMPARED.contains(&field) && !names.iter().any(asks) {
             return Err("uses neither `it` nor a call, so all nodes would seem to agree".to_owned());
         }
         Ok(Self { field, text: text.trim().to_owned(), place: String::new(), strict, compiled })

@@ -5,6 +5,8 @@
 //! `a.b|__required("the field `b`") is true`. Only the input of `default` and `defined` gets no guard, so a missing
 //! value reaches no other filter, test, operator or list.
 
+use std::collections::HashSet;
+
 use minijinja::{
     Error, Value,
     machinery::{
@@ -27,6 +29,8 @@ pub(super) struct Rewritten {
     pub wrong_call: Option<(String, usize)>,
     /// The number of line breaks in `source`.
     lines: usize,
+    /// Slices are printed as `a[[start, stop, step]]`. See [`variables_of_expression`].
+    has_slices_as_items: bool,
 }
 
 /// What may be missing in a value, because its consumer handles that.
@@ -57,6 +61,22 @@ pub(super) fn template(text: &str) -> Result<Rewritten, Error> {
     let mut rewritten = Rewritten::default();
     rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
     Ok(rewritten)
+}
+
+/// The variables and functions that an expression uses.
+///
+/// MiniJinja's own list omits everything that is sliced, such as `a` in `a[1:]`. So it gets a source without slices.
+pub(super) fn variables_of_expression(text: &str) -> Result<HashSet<String>, Error> {
+    let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
+    let source = rewritten.print(&machinery::parse_expr(text)?, Optional::Value, Binding::Operator);
+    Ok(TEMPLATES.compile_expression_owned(source)?.undeclared_variables(false))
+}
+
+/// The same for a template, without the variables that it sets itself.
+pub(super) fn variables_of_template(text: &str) -> Result<HashSet<String>, Error> {
+    let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
+    rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
+    Ok(TEMPLATES.template_from_str(&rewritten.source)?.undeclared_variables(false))
 }
 
 impl Rewritten {
@@ -95,7 +115,11 @@ impl Rewritten {
                 let bounds = [&slice.start, &slice.stop, &slice.step].map(|bound| {
                     bound.as_ref().map_or_else(|| "none".to_owned(), |bound| self.operand(bound))
                 });
-                format!("{base}[{}]", bounds.join(":"))
+                if self.has_slices_as_items {
+                    format!("{base}[[{}]]", bounds.join(", "))
+                } else {
+                    format!("{base}[{}]", bounds.join(":"))
+                }
             }
             Expr::UnaryOp(unary) => {
                 let sign = if matches!(unary.op, UnaryOpKind::Not) { "not " } else { "-" };
@@ -463,5 +487,16 @@ mod tests {
             EXPRESSIONS.render_str(&rewritten.source, scope()).unwrap(),
             TEMPLATES.render_str(text, scope()).unwrap()
         );
+    }
+
+    #[test]
+    fn what_is_sliced_counts_as_used() {
+        use crate::language::{Expression, templates::Templates};
+
+        assert!(Expression::of_query("get('/q').a[1:] | length == 1").is_ok());
+        assert!(Expression::of_query("node.name[1:]").is_err());
+        assert!(Expression::compile("block.id", "it.hash[2:]", &["it"]).is_ok());
+        assert!(!Templates::is_common("{{ node.name[2:] }}"));
+        assert!(Templates::is_common("{% for node in nodes[1:] %}{{ node.name[2:] }}{% endfor %}"));
     }
 }

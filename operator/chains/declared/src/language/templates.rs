@@ -87,7 +87,7 @@ impl<'a> Templates<'a> {
 
     /// Whether a template gives the same for every node.
     pub fn is_common(template: &str) -> bool {
-        TEMPLATES.template_from_str(template).is_ok_and(|it| !it.undeclared_variables(false).contains("node"))
+        rewrite::variables_of_template(template).is_ok_and(|names| !names.contains("node"))
     }
 
     /// `field` is where the template stands, below `spec`.
