@@ -22,13 +22,25 @@ pub(super) struct SendErrorsSeen {
     pub measure_until_ms: u64,
     /// The last step at which a fault affected each node.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    after_faults: BTreeMap<NodeIndex, RefusalsAfterFault>,
+}
+
+/// The refusals of one node since the end of its last fault. The fault explains them only if they end in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct RefusalsAfterFault {
+    count: u64,
+    last_at_ms: u64,
 }
 
 impl SendErrorsSeen {
     /// `affected` is by node.
     pub fn see_faults(&mut self, now_ms: u64, affected: &[bool]) {
         let nodes = affected.iter().enumerate().filter(|(_, is_affected)| **is_affected);
-        self.affected_at_ms.extend(nodes.map(|(node, _)| (node, now_ms)));
+        for (node, _) in nodes {
+            self.affected_at_ms.insert(node, now_ms);
+            self.after_faults.remove(&node);
+        }
     }
 
     /// Counts the errors between two observations. Returns the new refusals that a fault explains.
@@ -48,8 +60,14 @@ impl SendErrorsSeen {
                 if refused > 0 && at_ms < now_ms {
                     let until_ms = at_ms + REFUSAL_GRACE_MS + AFTER_REFUSAL_GRACE_MS;
                     self.measure_until_ms = self.measure_until_ms.max(until_ms);
+                    let after_fault = self.after_faults.entry(index).or_default();
+                    after_fault.count += refused;
+                    after_fault.last_at_ms = now_ms;
                 }
             } else {
+                if refused > 0 {
+                    self.count_refusals_after_fault(now_ms, index);
+                }
                 self.unexplained.refused += refused;
                 self.unexplained.unusable += errors.unusable.saturating_sub(earlier.unusable);
                 self.unexplained.blamed_on_load +=
@@ -58,5 +76,15 @@ impl SendErrorsSeen {
         }
         self.explained_refusals += explained;
         explained
+    }
+
+    /// To be called when a node refuses a transfer although it should have recovered. If it has been refusing since its
+    /// fault, those earlier refusals were no temporary effect of the fault either.
+    fn count_refusals_after_fault(&mut self, now_ms: u64, node: NodeIndex) {
+        let is_continued = |earlier: &RefusalsAfterFault| now_ms <= earlier.last_at_ms + REFUSAL_GRACE_MS;
+        if let Some(earlier) = self.after_faults.remove(&node).filter(is_continued) {
+            self.explained_refusals -= earlier.count;
+            self.unexplained.refused += earlier.count;
+        }
     }
 }

@@ -44,6 +44,15 @@ fn a_short_settle_does_not_hide_refusals_that_outlast_the_fault() {
 }
 
 #[test]
+fn refusals_that_do_not_end_count_from_the_end_of_the_fault() {
+    // The 20 refusals after the exemption alone would be few enough.
+    let valid = experiment("faults: [{at: 25s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p90: 1s}}]");
+    let until = |to_ms| said_with(refusing("full-0", 26_000, to_ms), &valid, 0);
+    assert!(until(60_000).starts_with("Failed LatencyTooHigh"), "{}", until(60_000));
+    assert!(until(30_000).starts_with("Passed"), "{}", until(30_000));
+}
+
+#[test]
 fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
     let world = loaded(|_, due, load| {
         load.send_errors
