@@ -28,6 +28,9 @@ const WRONG_NONCE: [&str; 8] = [
     "replacement transaction underpriced",
 ];
 
+/// A node that is out of room may list statistics, in which one of the phrases above is not the reason.
+const NO_ROOM: [&str; 3] = ["is full", "pool full", "out of memory"];
+
 /// What the load needs of a node beside its blocks.
 #[async_trait]
 pub trait Submitter: ChainClient {
@@ -85,7 +88,9 @@ impl RefusalKind {
         let answer = message.rsplit_once(" was answered with ").map_or(message, |(_, answer)| answer);
         let answer = answer.to_lowercase().replace(['-', '_'], " ");
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
-        if has_any(&DUPLICATE) {
+        if has_any(&NO_ROOM) {
+            Self::Other
+        } else if has_any(&DUPLICATE) {
             Self::Duplicate
         } else if has_any(&WRONG_NONCE) {
             Self::StaleNonce
@@ -132,6 +137,7 @@ mod tests {
             ("cannot read the nonce: database is closed", RefusalKind::Other),
             ("a compaction is already in progress", RefusalKind::Other),
             ("duplicate key in the index", RefusalKind::Other),
+            ("mempool is full; duplicate transactions dropped: 0", RefusalKind::Other),
         ] {
             assert_eq!(RefusalKind::of_message(answer), kind, "{answer}");
         }
