@@ -14,6 +14,8 @@ const IN_SHUTDOWN: &str = "in its shutdown";
 pub(super) struct Failures {
     /// Each appears once.
     symptoms: Vec<Symptom>,
+    /// Those of the symptoms whose report shows only the first of possibly several problems.
+    partial: Vec<Symptom>,
     /// The texts of the expectations of the runs that failed.
     expectations: Vec<String>,
 }
@@ -24,7 +26,7 @@ pub(super) struct Unmatched {
     /// OLD never failed in this way.
     pub new: Vec<String>,
     /// OLD may have failed in this way: a report has no reason codes, the expectation was changed, a panic may have
-    /// moved, or both have logged a forbidden line.
+    /// moved, or a known line or series may hide a new one.
     pub uncertain: Vec<String>,
 }
 
@@ -42,6 +44,9 @@ impl Failures {
         let lines_of = |node: &str| logs.iter().find(|(name, _)| *name == node).map(|(_, lines)| &lines[..]);
         if let Trial::Failed(failures) = Trial::of(&verdict).with_crash_messages_of_any_build(lines_of) {
             for failure in failures {
+                if may_hide_others(&failure) && !self.partial.contains(&failure.symptom) {
+                    self.partial.push(failure.symptom.clone());
+                }
                 self.insert(symptom_of(failure));
             }
         }
@@ -57,9 +62,7 @@ impl Failures {
     /// Returns those of these failures that `old` does not have.
     pub fn unmatched_in(&self, old: &Self) -> Unmatched {
         let mut unmatched = Unmatched::default();
-        // One pattern may match the lines of many bugs, and a report has only the beginning of the first such line.
-        let is_known =
-            |symptom: &Symptom| symptom.reason != Reason::LineLogged && old.symptoms.contains(symptom);
+        let is_known = |symptom: &Symptom| old.symptoms.contains(symptom) && !self.partial.contains(symptom);
         for symptom in self.symptoms.iter().filter(|symptom| !is_known(symptom)) {
             let Symptom { reason, what } = symptom;
             let title = if what.is_empty() { reason.to_string() } else { format!("{reason} ({what})") };
@@ -80,6 +83,19 @@ impl Failures {
             [&own.reason, &other.reason].contains(&&Reason::Unspecified)
                 || (own.reason == other.reason && (is_changed_expectation || may_be_one(own, other)))
         })
+    }
+}
+
+/// One pattern may match the lines of many bugs, and one selector many series. A report has only the first of them.
+fn may_hide_others(failure: &Failure) -> bool {
+    match failure.symptom.reason {
+        Reason::LineLogged => true,
+        // The detail begins with the series and all its labels, and the expectation quotes the selector.
+        Reason::MetricOutOfBounds => failure
+            .detail
+            .split_once(" was ")
+            .is_none_or(|(series, _)| !failure.symptom.what.contains(&format!("`{series}`"))),
+        _ => false,
     }
 }
 

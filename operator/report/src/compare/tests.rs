@@ -143,6 +143,18 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
 }
 
 #[test]
+fn a_known_series_out_of_bounds_may_hide_another_one_of_its_selector() {
+    let gate = |selector: &str| {
+        let text = format!("metric `{selector}` at most 0 at the end");
+        let mut run = failed("MetricOutOfBounds", "a series", Some(&text), "");
+        run["verdict"]["expectations"][1]["detail"] = r#"errors{kind="a"} was 9 on v-1 at 3.0s"#.into();
+        gated(&vec![run.clone(); 3], &vec![run; 3], &["50%"])
+    };
+    assert_eq!(gate("errors"), ExitCode::Invalid);
+    assert_eq!(gate(r#"errors{kind="a"}"#), ExitCode::Passed);
+}
+
+#[test]
 fn panics_with_the_same_first_line_are_told_apart() {
     let crash = |(line, text): (u32, &str)| {
         let log = format!("panicked at src/db.rs:{line}:9:\n{text}\nINFO line {line}");
