@@ -139,6 +139,7 @@ fn add_guards(program: &mut Instructions<'_>) {
 
 /// Numbers in texts would be ordered by their first digits.
 fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
+    numbers::can_compare(left, right)?;
     let spells_number = |text: &str| text.starts_with("0x") || text.parse::<f64>().is_ok();
     let has_order = |value: &Value| match value.kind() {
         ValueKind::Number => !f64::try_from(value.clone()).is_ok_and(f64::is_nan),
@@ -182,6 +183,7 @@ fn can_order_all(items: &Value, named: &Kwargs) -> Result<(), Error> {
 /// written `none`.
 fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
+    numbers::can_compare(left, right)?;
     let never_equals = |one: &Value, other: &Value| match one.kind() {
         Number => matches!(other.kind(), String | Seq | Iterable | Map | ValueKind::None),
         Bool => other.is_none() || matches!(other.as_str(), Some("true" | "false")),

@@ -68,6 +68,20 @@ pub(super) fn align(left: Value, right: Value) -> (Value, Value) {
     (from_float(&left).unwrap_or(left), from_float(&right).unwrap_or(right))
 }
 
+/// Refuses to compare a large whole number with a float that it would be rounded to. They may or may not be equal.
+pub(super) fn can_compare(left: &Value, right: &Value) -> Result<(), Error> {
+    for (whole, float) in [(left, right), (right, left)] {
+        if is_large_integer(whole)
+            && is_float(float)
+            && as_float(whole) == as_float(float)
+            && from_float(float).as_ref() != Some(whole)
+        {
+            return Err(would_round(whole));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses an operation that would round a whole number. A number that is out of range is a text of digits, which
 /// `+` would concatenate and `*` would repeat.
 pub(super) fn can_calculate(left: &Value, right: &Value) -> Result<(), Error> {
@@ -197,6 +211,9 @@ mod tests {
             "it.beyond * 2",
             "it.top * 4",
             "it.more + 0.5",
+            "it.more + 123456789 == (it.more + 123456790) | float",
+            "it.more + 123456789 >= (it.more + 123456790) | float",
+            "it.more in [1e20]",
             "it.more * 0.9",
             "it.more / 2",
             "it.seven / 0",
