@@ -5,10 +5,14 @@ use std::{path::PathBuf, time::Duration};
 use netsplit_node_shim::cpu_wait::CpuWait;
 use tokio::sync::watch;
 
+/// How much of a log's beginning [`LogSink::opened`] gets.
+pub(crate) const LOG_BEGINNING_BYTES: u32 = 256 << 10;
+
 /// Takes what a node logs. No method may block.
 pub trait LogSink: Send + Sync {
-    /// Each line from now on is passed, and no earlier one. `has_earlier`: the log is not empty.
-    fn opened(&self, has_earlier: bool);
+    /// Each line from now on is passed, and no earlier one. `beginning` has the first 256 KiB of the log, or `None` if
+    /// nothing was ever logged.
+    fn opened(&self, beginning: Option<&[u8]>);
 
     /// The next bytes, which need not end with a line.
     fn text(&self, bytes: &[u8]);

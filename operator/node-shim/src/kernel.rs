@@ -80,12 +80,27 @@ impl ProcessTable {
 
 /// Whether some socket of this network listens on a TCP port, at any address. A connection would disturb it.
 pub(crate) fn listens(port: u16) -> bool {
+    listeners().iter().any(|listener| listener.port == port)
+}
+
+/// Returns the inodes of the listening TCP sockets of this network.
+pub(crate) fn listening_sockets() -> Vec<u64> {
+    listeners().iter().map(|listener| listener.inode).collect()
+}
+
+struct Listener {
+    port: u16,
+    inode: u64,
+}
+
+fn listeners() -> Vec<Listener> {
     const LISTEN: &str = "0A";
-    let end = format!(":{port:04X}");
-    let is_it = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().take(4).collect();
-        matches!(fields[..], [_, local, _, LISTEN] if local.ends_with(&end))
+    let listener = |line: &str| {
+        let fields: Vec<&str> = line.split_whitespace().take(10).collect();
+        let [_, local, _, LISTEN, _, _, _, _, _, inode] = fields[..] else { return None };
+        let port = u16::from_str_radix(local.rsplit_once(':')?.1, 16).ok()?;
+        Some(Listener { port, inode: inode.parse().ok()? })
     };
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].into_iter().flat_map(fs::read_to_string);
-    tables.into_iter().any(|table| table.lines().any(is_it))
+    tables.flat_map(|table| table.lines().filter_map(listener).collect::<Vec<_>>()).collect()
 }

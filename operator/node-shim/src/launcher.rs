@@ -141,7 +141,8 @@ impl Launcher<'_> {
                 // No fault is about a single process of a node without sidecars.
                 next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
             }
-            self.wait(next_tick)?;
+            let next_check = self.members.iter_mut().filter_map(Member::check_redirection).min();
+            self.wait(next_tick.into_iter().chain(next_check).min())?;
         }
         Ok(())
     }

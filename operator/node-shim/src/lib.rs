@@ -22,6 +22,7 @@ pub mod output;
 pub mod processes;
 mod reaper;
 mod records;
+pub mod redirection;
 mod relays;
 mod shutdown_evidence;
 pub mod upgrade;

@@ -3,7 +3,7 @@
 use std::{
     io::{self, ErrorKind, PipeReader, Read as _, Write as _},
     os::{
-        fd::{AsFd as _, BorrowedFd},
+        fd::{AsFd as _, AsRawFd as _, BorrowedFd},
         unix::process::CommandExt as _,
     },
     process::{Command, ExitStatus},
@@ -25,7 +25,8 @@ use crate::{
     launch::not_started,
     output::Tail,
     processes::{Held, Process},
-    relays::Readers,
+    redirection::RedirectionCheck,
+    relays::{Channel, Readers},
     shutdown_evidence::ShutdownEvidence,
 };
 
@@ -44,6 +45,7 @@ pub(crate) struct Member {
     pub tail: Tail,
     /// Empty until the shutdown.
     pub evidence: ShutdownEvidence,
+    redirection: Option<RedirectionCheck>,
     /// When output was last received.
     pub wrote_at: Instant,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
@@ -80,6 +82,7 @@ impl Member {
             output,
             tail: Tail::default(),
             evidence: ShutdownEvidence::default(),
+            redirection: None,
             wrote_at: Instant::now(),
             pid: None,
             last_pid: None,
@@ -98,7 +101,23 @@ impl Member {
 
     /// `pids` are its processes, and `readers` the relays among them.
     pub fn follow_outputs(&mut self, pids: &[Pid], readers: &Readers) {
-        self.evidence.follow(pids, self.output.as_fd(), readers);
+        self.evidence.follow(pids, self.captured(), readers);
+    }
+
+    /// The pipe from which the launcher reads the output.
+    fn captured(&self) -> Option<Channel> {
+        Channel::of(format!("/proc/self/fd/{}", self.output.as_raw_fd()))
+    }
+
+    /// Writes a notice into the node's log if the process's output does not get there. Returns when to call it again.
+    pub fn check_redirection(&mut self) -> Option<Instant> {
+        self.redirection.as_ref()?.due_at?;
+        let captured = self.captured();
+        let check = self.redirection.as_mut()?;
+        if let Some(notice) = check.run(Instant::now(), self.pid?, captured) {
+            write_to_log(format!("{notice}\n").as_bytes());
+        }
+        check.due_at
     }
 
     /// Copies what the process has written to the node's log.
@@ -114,9 +133,7 @@ impl Member {
             relayed += bytes.len();
             self.tail.push(bytes);
             self.wrote_at = Instant::now();
-            let mut log = io::stdout();
-            // A full disk must not end the node, and the log is the only place where the error could be reported.
-            log.write_all(bytes).and_then(|()| log.flush()).ok();
+            write_to_log(bytes);
         }
         Ok(())
     }
@@ -152,6 +169,7 @@ impl Member {
             self.pid = Some(Pid::from_raw(child.id().cast_signed()));
             self.last_pid = self.pid;
             self.tail = Tail::default();
+            self.redirection = Some(RedirectionCheck::new(Instant::now()));
             self.starts += 1;
             self.is_killed = false;
             self.starting_since = Some(Instant::now());
@@ -178,6 +196,12 @@ impl Member {
             pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),
         }
     }
+}
+
+fn write_to_log(bytes: &[u8]) {
+    let mut log = io::stdout();
+    // A full disk must not end the node, and the log is the only place where the error could be reported.
+    log.write_all(bytes).and_then(|()| log.flush()).ok();
 }
 
 /// Both streams share one pipe, which keeps their order. The command keeps the writing end for each of its starts.

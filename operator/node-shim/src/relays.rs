@@ -99,6 +99,12 @@ pub(crate) fn writable(pid: Pid) -> impl Iterator<Item = PathBuf> {
     descriptors(pid).filter_map(|(path, is_writable)| is_writable.then_some(path))
 }
 
+/// Whether a process has one of the sockets with these inodes open.
+pub(crate) fn has_socket(pid: Pid, inodes: &[u64]) -> bool {
+    let mut files = descriptors(pid).filter_map(|(path, _)| fs::metadata(path).ok());
+    files.any(|file| file.file_type().is_socket() && inodes.contains(&file.ino()))
+}
+
 /// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
 /// its own helpers that way, and must not have to wait for them.
 fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
@@ -136,7 +142,7 @@ impl Readers {
     }
 
     /// The first one that reads this channel.
-    fn of(&self, channel: Channel) -> Option<Pid> {
+    pub fn of(&self, channel: Channel) -> Option<Pid> {
         self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
     }
 

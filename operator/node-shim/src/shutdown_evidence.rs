@@ -6,10 +6,7 @@
 
 use std::{
     fs,
-    os::{
-        fd::{AsRawFd as _, BorrowedFd},
-        unix::process::ExitStatusExt as _,
-    },
+    os::unix::process::ExitStatusExt as _,
     path::{Path, PathBuf},
     process::ExitStatus,
 };
@@ -62,8 +59,7 @@ pub(crate) struct ShutdownEvidence {
 
 impl ShutdownEvidence {
     /// To be called before the processes can exit. `captured` is the pipe from which the launcher reads their output.
-    pub fn follow(&mut self, pids: &[Pid], captured: BorrowedFd<'_>, readers: &Readers) {
-        let captured = Channel::of(format!("/proc/self/fd/{}", captured.as_raw_fd()));
+    pub fn follow(&mut self, pids: &[Pid], captured: Option<Channel>, readers: &Readers) {
         for &pid in pids {
             if self.route(pid).is_none()
                 && let Some(route) = self.follow_process(pid, captured, readers)

@@ -13,7 +13,7 @@ use netsplit_node_shim::{
     control,
     exits::{self, Cause, Exit},
     launch::{Launch, Sidecar},
-    processes,
+    processes, redirection,
 };
 use netsplit_testkit::until_some;
 use nix::{
@@ -484,4 +484,31 @@ fn a_failing_exit_may_be_a_crash_if_its_output_is_compressed() {
         exits.iter().any(Exit::may_be_crash)
     };
     assert_eq!(["gzip", "cat"].map(may_be_crash), [true, false]);
+}
+
+#[test]
+fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
+    let server = "python3 -c 'import socket, signal; s = socket.create_server((\"127.0.0.1\", 0)); \
+                  open(\"listens\", \"w\"); signal.pause()'";
+    let start = |script: &str| {
+        let node = Node::start(&launch(&script.replace("SERVER", server), &[]), &[]);
+        until_some("the server listens", LIMIT, || node.folder.path().join("listens").exists().then_some(()));
+        node
+    };
+    let complete = [
+        "SERVER 2>&1 | tee own",
+        ": >own; tail -f own & exec SERVER >>own 2>&1",
+        "sleep 60 >own & exec SERVER",
+    ];
+    let complete = complete.map(start);
+    // These start later, so a notice of the others would have been written by the time that they have theirs.
+    let incomplete = ["exec SERVER >own", "SERVER 2>/dev/null; :", "SERVER 2>&1 | cat >own"].map(start);
+    for mut node in incomplete {
+        node.until_logged(redirection::NOTICE);
+        node.stop();
+    }
+    for mut node in complete {
+        node.stop();
+        assert!(!node.log().contains(redirection::NOTICE), "{}", node.log());
+    }
 }

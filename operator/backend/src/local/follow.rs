@@ -11,7 +11,7 @@ use std::{
 use tokio::time::sleep;
 
 use super::{client::io_error, logs::aside};
-use crate::{BackendError, LogAsks, LogSink};
+use crate::{BackendError, LogAsks, LogSink, checks::LOG_BEGINNING_BYTES};
 
 /// A line is timed when it is read, so up to this much late.
 const EVERY: Duration = Duration::from_millis(50);
@@ -35,10 +35,12 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     }
     let aside = aside(log);
     let mut rotated = changed_at(&aside)?;
+    let mut beginning = Vec::new();
     let mut offset = file.seek(SeekFrom::End(0))?;
+    File::open(log)?.take(offset.min(LOG_BEGINNING_BYTES.into())).read_to_end(&mut beginning)?;
     let mut piece = vec![0; PIECE_BYTES];
     let mut tail = before(&file, offset)?;
-    sink.opened(offset > 0 || rotated.is_some());
+    sink.opened((offset > 0 || rotated.is_some()).then_some(&beginning));
     while asks.has_changed().is_ok() {
         let asked = *asks.borrow();
         let length = file.metadata()?.len();
@@ -106,7 +108,7 @@ mod tests {
     }
 
     impl LogSink for Heard {
-        fn opened(&self, _: bool) {}
+        fn opened(&self, _: Option<&[u8]>) {}
 
         fn text(&self, bytes: &[u8]) {
             self.text.lock().unwrap().extend(bytes);

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::LogSink;
+use netsplit_backend::{INCOMPLETE_LOG_NOTICE, LogSink};
 use netsplit_plan::experiment::{Checked, LogLine, LogRead};
 use netsplit_spec::{NodeIndex, ValidExperiment, checks::ValidCheck};
 use regex::bytes::Regex;
@@ -26,6 +26,10 @@ const MUTE: &str = "it has never written to its standard output or error, which 
 /// Colours stand between the words of many logs, where a user does not see them.
 static COLOURS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\x1b(\[[0-9;:?]*[A-Za-z]|\(B)").expect("it is a pattern"));
+
+static NOTICE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!("{}(.*)", regex::escape(INCOMPLETE_LOG_NOTICE))).expect("it is a pattern")
+});
 
 /// All that one run follows; each once, whatever the number of its patterns.
 pub(super) struct Logs {
@@ -130,10 +134,11 @@ impl Log {
 }
 
 impl LogSink for Log {
-    fn opened(&self, has_earlier: bool) {
+    fn opened(&self, beginning: Option<&[u8]>) {
         let mut scan = self.scan();
         scan.is_open = true;
-        scan.has_logged = has_earlier;
+        scan.has_logged = beginning.is_some();
+        note_redirection(&mut scan.lost, beginning.unwrap_or_default());
     }
 
     fn text(&self, bytes: &[u8]) {
@@ -142,6 +147,7 @@ impl LogSink for Log {
         unfinished.extend_from_slice(bytes);
         if let Some(after) = bytes.iter().rev().position(|byte| *byte == b'\n') {
             let end = unfinished.len() - after;
+            note_redirection(lost, &unfinished[..end]);
             match_lines(patterns, &unfinished[..end - 1]);
             unfinished.drain(..end);
         }
@@ -164,11 +170,21 @@ impl LogSink for Log {
     }
 }
 
+/// Marks the log as incomplete if these lines have the launcher's notice that the node's output goes elsewhere.
+fn note_redirection(lost: &mut Option<String>, lines: &[u8]) {
+    if let Some(found) = NOTICE.captures(lines) {
+        let what = String::from_utf8_lossy(&found[1]);
+        lost.get_or_insert_with(|| format!("{what}: remove that redirection, or write `2>&1 | tee FILE`"));
+    }
+}
+
 /// `lines` lacks the end of the last one.
 fn match_lines(patterns: &mut [Pattern], lines: &[u8]) {
     // `.` matches no byte that is not UTF-8.
     let text = String::from_utf8_lossy(lines);
-    let plain = COLOURS.replace_all(text.as_bytes(), b"");
+    // The notice is not the node's, and may name a file such as `error.log`.
+    let own = NOTICE.replace_all(text.as_bytes(), b"");
+    let plain = COLOURS.replace_all(&own, b"");
     // A progress bar ends its lines with a carriage return alone.
     let lines = || {
         let whole = plain.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
@@ -214,6 +230,17 @@ mod tests {
         }
         assert_eq!(first(&scanned("^$", &[b"a\r\nb\r\n"])), None);
         assert_eq!(first(&scanned(r"a\sb", &[b"a\nb\n"])), None);
+    }
+
+    #[test]
+    fn a_redirection_before_or_during_the_run_is_a_loss_and_no_line_of_the_node() {
+        let notice = format!("starting\n{INCOMPLETE_LOG_NOTICE}output of `node` goes to error.log\n");
+        let before = scanned("error", &[]);
+        before.opened(Some(notice.as_bytes()));
+        for log in [before, scanned("error", &[notice.as_bytes()])] {
+            assert_eq!(first(&log), None);
+            assert!(log.scan().lost.as_ref().unwrap().starts_with("output of `node` goes to error.log: "));
+        }
     }
 
     #[test]

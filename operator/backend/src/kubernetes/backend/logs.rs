@@ -14,7 +14,9 @@ use tokio::{
 };
 
 use super::pods::{Incarnation, Pods};
-use crate::{LogAsks, LogSink, kubernetes::config::NODE_CONTAINER, local::chain};
+use crate::{
+    LogAsks, LogSink, checks::LOG_BEGINNING_BYTES, kubernetes::config::NODE_CONTAINER, local::chain,
+};
 
 /// A longer line is passed on in pieces.
 const PIECE_BYTES: u64 = 64 << 10;
@@ -72,6 +74,7 @@ impl Follower<'_> {
         let mut pods = self.pods.clone();
         pods.wait_for(|pods| pods.listed).await.ok()?;
         let mut place = None;
+        let mut beginning = Vec::new();
         if let Some(container) = self.running() {
             let ends = tokio::try_join!(self.stamp(None), self.stamp(Some(1)));
             let (first, last) = ends.unwrap_or_else(|why| {
@@ -79,9 +82,14 @@ impl Follower<'_> {
                 // Lines from before the run must not count.
                 (None, Some(Timestamp::now()))
             });
+            // This is read afterwards, so that no line falls between it and the stream.
+            match self.read(None, LOG_BEGINNING_BYTES.into()).await {
+                Ok(bytes) => beginning = bytes,
+                Err(why) => self.sink.lost(why),
+            }
             place = Some(Place { container, first, last });
         }
-        self.sink.opened(place.as_ref().is_some_and(|place| place.last.is_some()));
+        self.sink.opened(place.as_ref().and_then(|place| place.last).map(|_| beginning.as_slice()));
         loop {
             let before = place.as_ref().map(|place| place.container.clone());
             if let Some(place) = place {
@@ -169,13 +177,19 @@ impl Follower<'_> {
 
     /// The time of the first line that is kept, or of the first of the last few.
     async fn stamp(&self, tail_lines: Option<i64>) -> Result<Option<Timestamp>, String> {
-        let params = LogParams { tail_lines, limit_bytes: Some(STAMP_BYTES), ..params() };
+        let bytes = self.read(tail_lines, STAMP_BYTES).await?;
+        let said = || format!("the kubelet said: {}", String::from_utf8_lossy(&bytes).trim());
+        (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
+    }
+
+    /// The beginning of the log, or of its last few lines.
+    async fn read(&self, tail_lines: Option<i64>, limit_bytes: i64) -> Result<Vec<u8>, String> {
+        let params = LogParams { tail_lines, limit_bytes: Some(limit_bytes), ..params() };
         let read = async {
             let stream = self.api.log_stream(&self.pod, &params).await.map_err(|error| unread(&error))?;
             let mut bytes = Vec::new();
             std::pin::pin!(stream).read_to_end(&mut bytes).await.map_err(|error| unread(&error))?;
-            let said = || format!("the kubelet said: {}", String::from_utf8_lossy(&bytes).trim());
-            (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
+            Ok(bytes)
         };
         timeout(ANSWER_LIMIT, read).await.map_err(|error| unread(&error))?
     }
