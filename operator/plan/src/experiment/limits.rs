@@ -100,10 +100,13 @@ pub const WATCH_MOST_MS: u64 = 600_000;
 
 /// The figures of a load may be this old when they are observed.
 pub const STALE_LOAD_MS: u64 = 300;
-/// A node may refuse transactions for so long after a fault: it may still be starting, or have a full mempool.
+/// A node may refuse transactions for so long after it has come back from a fault: it may still be catching up, or have a full
+/// mempool.
 pub const REFUSAL_GRACE_MS: u64 = 5_000;
-/// If it does, `latency` is measured for at least this much longer, to see whether the refusals end.
+/// `latency` is measured for at least this long after a node has come back, and after that time if the node has used it.
 pub const AFTER_REFUSAL_GRACE_MS: u64 = 2_000;
+/// How long the measurement of `latency` waits for a node to answer again after a fault.
+pub const RESTART_AWAITED_MS: u64 = 60_000;
 
 /// A `metric` needs a sample of each node that no fault holds at least this often.
 pub const UNSAMPLED_MS: u64 = 5_000;

@@ -138,16 +138,16 @@ pub(crate) struct Window {
 impl LoadSeen {
     /// To be called at each step until the closing, before [`Self::see_silence`]. `affected` is by node.
     pub fn see_send_errors(&mut self, now_ms: u64, seen: &LoadObserved, nodes: &Nodes, affected: &[bool]) {
-        self.send_errors.see_faults(now_ms, affected);
+        self.send_errors.see_faults(now_ms, nodes, affected);
         if let Some((_, before)) = &self.last {
             // These are no misses, but in a pause of the chain they might have been the slow ones.
             self.unsent.in_open_pause += self.send_errors.see(now_ms, before, seen, nodes);
         }
     }
 
-    /// Whether it is too early to tell if a node that has refused transfers after its fault will accept them again.
-    pub fn awaits_end_of_refusals(&self, now_ms: u64) -> bool {
-        now_ms < self.send_errors.measure_until_ms
+    /// See [`SendErrorsSeen::awaits_recovery`].
+    pub fn awaits_recovery(&self, now_ms: u64, nodes: &Nodes) -> bool {
+        self.send_errors.awaits_recovery(now_ms, nodes)
     }
 
     /// To be called at each step, before [`Self::see`]. `silent_ms`: the age of the chain's last block.

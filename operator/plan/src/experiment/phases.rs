@@ -163,8 +163,9 @@ impl State {
         let over = self.faults.iter().all(FaultState::is_over);
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let from_ms = healed_ms.unwrap_or(zero_ms + self.baseline_ms);
-        let awaits_refusals =
-            self.load.awaits_end_of_refusals(log.now_ms) && self.expect.iter().any(Judge::is_of_latency);
+        let awaits_refusals = self.closing.began_ms.is_none()
+            && self.load.awaits_recovery(log.now_ms, &self.nodes)
+            && self.expect.iter().any(Judge::is_of_latency);
         let settled = over && !awaits_refusals && log.now_ms >= from_ms.saturating_add(self.settle_ms);
         if self.record(log.now_ms, false).catches_up() {
             return;

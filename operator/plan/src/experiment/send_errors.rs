@@ -6,7 +6,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    limits::{AFTER_REFUSAL_GRACE_MS, REFUSAL_GRACE_MS},
+    limits::{AFTER_REFUSAL_GRACE_MS, REFUSAL_GRACE_MS, RESTART_AWAITED_MS},
     nodes::Nodes,
     observed::{LoadObserved, SendErrors},
 };
@@ -17,11 +17,14 @@ pub(super) struct SendErrorsSeen {
     pub unexplained: SendErrors,
     /// The refusals of the other nodes.
     pub explained_refusals: u64,
-    /// Until when the load has to be measured, because a node has refused transfers after its fault.
+    /// Until when the load has to be measured, because a node has just started again or has refused transfers after its fault.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    pub measure_until_ms: u64,
-    /// The last step at which a fault affected each node.
+    measure_until_ms: u64,
+    /// The last step at which a fault affected each node, or at which the node had not answered since that fault.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
+    /// The nodes that have not answered since a fault, each with the last step of that fault.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    silent_since_ms: BTreeMap<NodeIndex, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     after_faults: BTreeMap<NodeIndex, RefusalsAfterFault>,
 }
@@ -34,13 +37,30 @@ struct RefusalsAfterFault {
 }
 
 impl SendErrorsSeen {
-    /// `affected` is by node.
-    pub fn see_faults(&mut self, now_ms: u64, affected: &[bool]) {
-        let nodes = affected.iter().enumerate().filter(|(_, is_affected)| **is_affected);
-        for (node, _) in nodes {
-            self.affected_at_ms.insert(node, now_ms);
-            self.after_faults.remove(&node);
+    /// `affected` is by node. A real node needs seconds to start, so a fault affects it until it answers again.
+    pub fn see_faults(&mut self, now_ms: u64, nodes: &Nodes, affected: &[bool]) {
+        for (index, (node, is_affected)) in nodes.list.iter().zip(affected).enumerate() {
+            if node.is_watched() {
+                if self.silent_since_ms.remove(&index).is_some() && node.is_honest() {
+                    self.measure_until_ms = self.measure_until_ms.max(now_ms + AFTER_REFUSAL_GRACE_MS);
+                }
+            } else if *is_affected {
+                self.silent_since_ms.insert(index, now_ms);
+            }
+            if *is_affected || self.silent_since_ms.contains_key(&index) {
+                self.affected_at_ms.insert(index, now_ms);
+                self.after_faults.remove(&index);
+            }
         }
+    }
+
+    /// Whether it is too early to tell if every node accepts transfers again after its fault.
+    pub fn awaits_recovery(&self, now_ms: u64, nodes: &Nodes) -> bool {
+        let is_starting = |(index, since_ms): (&NodeIndex, &u64)| {
+            let node = &nodes.list[*index];
+            node.up && node.is_honest() && now_ms < since_ms + RESTART_AWAITED_MS
+        };
+        now_ms < self.measure_until_ms || self.silent_since_ms.iter().any(is_starting)
     }
 
     /// Counts the errors between two observations. Returns the new refusals that a fault explains.
@@ -58,7 +78,9 @@ impl SendErrorsSeen {
             } else if let Some(at_ms) = self.affected_at_ms.get(&index).copied().filter(is_recovering) {
                 explained += refused;
                 if refused > 0 && at_ms < now_ms {
-                    let until_ms = at_ms + REFUSAL_GRACE_MS + AFTER_REFUSAL_GRACE_MS;
+                    // The exemption lasts longer for a node that has no new block yet.
+                    let exempt_until_ms = now_ms.clamp(at_ms + REFUSAL_GRACE_MS, at_ms + RESTART_AWAITED_MS);
+                    let until_ms = exempt_until_ms + AFTER_REFUSAL_GRACE_MS;
                     self.measure_until_ms = self.measure_until_ms.max(until_ms);
                     let after_fault = self.after_faults.entry(index).or_default();
                     after_fault.count += refused;

@@ -53,6 +53,18 @@ fn refusals_that_do_not_end_count_from_the_end_of_the_fault() {
 }
 
 #[test]
+fn a_slow_start_neither_uses_up_the_exemption_nor_hides_refusals() {
+    let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
+    let until = |to_ms| {
+        // The node answers 6 s after the fault.
+        let following = Box::new(|node, now| node != 4 || !(5_000..12_000).contains(&now));
+        said_with(World { following, ..refusing("full-0", 12_000, to_ms) }, &valid, 0)
+    };
+    assert!(until(60_000).starts_with("Failed LatencyTooHigh"), "{}", until(60_000));
+    assert!(until(14_000).starts_with("Passed"), "{}", until(14_000));
+}
+
+#[test]
 fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
     let world = loaded(|_, due, load| {
         load.send_errors
