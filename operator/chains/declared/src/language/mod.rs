@@ -10,6 +10,7 @@ mod rewrite;
 mod signatures;
 mod templates;
 
+pub(crate) use self::numbers::number;
 use std::sync::LazyLock;
 
 use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, Value, syntax::SyntaxConfig};

@@ -21,7 +21,7 @@ pub(super) fn parse(text: &str) -> Option<Value> {
 }
 
 /// The filter `number`: a whole number as APIs write it, such as `26`, `26.0`, `"26"` or `"0x1a"`.
-pub(super) fn number(value: &Value) -> Result<Value, Error> {
+pub(crate) fn number(value: &Value) -> Result<Value, Error> {
     let number = match value.as_str() {
         Some(text) => parse(text.trim()),
         None if value.is_integer() => parse(&value.to_string()),

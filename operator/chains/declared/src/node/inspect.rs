@@ -111,21 +111,22 @@ fn answer(value: &Value) -> Result<Answer, &'static str> {
     if has_content(value) != Some(true) {
         return Err(WANTED);
     }
-    let text = serde_json::to_string(&sorted(value)).map_err(|_| WANTED)?;
+    let text = serde_json::to_string(&canonical(value)).map_err(|_| WANTED)?;
     Ok(Answer::Value { shown: super::shorten(&text), digest: blake3::hash(text.as_bytes()).to_string() })
 }
 
-/// With the keys of each map in their order.
-fn sorted(value: &Value) -> Value {
+/// Sorts the keys of each map, and writes `1.0` as `1`, so that equal values have the same text.
+fn canonical(value: &Value) -> Value {
     let items = || value.try_iter().into_iter().flatten();
     match value.kind() {
         ValueKind::Seq | ValueKind::Iterable => {
-            Value::from(items().map(|item| sorted(&item)).collect::<Vec<_>>())
+            Value::from(items().map(|item| canonical(&item)).collect::<Vec<_>>())
         }
         ValueKind::Map => {
-            let field = |key: Value| (key.to_string(), sorted(&value.get_item(&key).unwrap_or_default()));
+            let field = |key: Value| (key.to_string(), canonical(&value.get_item(&key).unwrap_or_default()));
             Value::from(items().map(field).collect::<BTreeMap<_, _>>())
         }
+        ValueKind::Number => crate::language::number(value).unwrap_or_else(|_| value.clone()),
         _ => value.clone(),
     }
 }
@@ -173,6 +174,8 @@ mod tests {
             let balance = |last| of(&format!("{{\"a\": [-1, 0.5, \"x\", 1{}{last}]}}", "0".repeat(zeros)));
             assert_ne!(balance(1).unwrap(), balance(2).unwrap());
         }
+        assert_eq!(of("[1.0, 1e18]"), of("[1, 1000000000000000000]"));
+        assert_ne!(of("1.5"), of("1"));
         assert_eq!(of("{\"a\": 1, \"b\": 2}"), of("{\"b\": 2, \"a\": 1}"));
     }
 }
