@@ -90,6 +90,8 @@ impl Failures {
 fn may_hide_others(failure: &Failure) -> bool {
     match failure.symptom.reason {
         Reason::LineLogged => true,
+        // A series may be too high in one version and too low in the other.
+        Reason::MetricOutOfBounds if failure.symptom.what.contains(" and at most ") => true,
         // The detail begins with the series and all its labels, and the expectation quotes the selector.
         Reason::MetricOutOfBounds => failure
             .detail

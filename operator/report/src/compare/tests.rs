@@ -144,14 +144,15 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
 
 #[test]
 fn a_known_series_out_of_bounds_may_hide_another_one_of_its_selector() {
-    let gate = |selector: &str| {
-        let text = format!("metric `{selector}` at most 0 at the end");
+    let gate = |selector: &str, bounds: &str| {
+        let text = format!("metric `{selector}` {bounds} at the end");
         let mut run = failed("MetricOutOfBounds", "a series", Some(&text), "");
         run["verdict"]["expectations"][1]["detail"] = r#"errors{kind="a"} was 9 on v-1 at 3.0s"#.into();
         gated(&vec![run.clone(); 3], &vec![run; 3], &["50%"])
     };
-    assert_eq!(gate("errors"), ExitCode::Invalid);
-    assert_eq!(gate(r#"errors{kind="a"}"#), ExitCode::Passed);
+    assert_eq!(gate("errors", "at most 0"), ExitCode::Invalid);
+    assert_eq!(gate(r#"errors{kind="a"}"#, "at most 0"), ExitCode::Passed);
+    assert_eq!(gate(r#"errors{kind="a"}"#, "at least 1 and at most 5"), ExitCode::Invalid);
 }
 
 #[test]
