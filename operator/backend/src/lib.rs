@@ -24,7 +24,7 @@ pub use netsplit_node_shim::{
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     launch::Sidecar,
-    redirection::NOTICE as INCOMPLETE_LOG_NOTICE,
+    redirection::{INCOMPLETE_LOG, REPEATING_LOG},
 };
 pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade};
 pub use words::first_few;

@@ -36,7 +36,7 @@ use crate::{
     member::{Member, say, send},
     processes::{self, Process},
     reaper,
-    relays::{self, Readers},
+    relays::{self, Channel, Readers},
 };
 
 /// How often the holds of single processes are read, SIGKILL is repeated, and the outputs of a shutdown are inspected.
@@ -133,6 +133,7 @@ impl Launcher<'_> {
     }
 
     fn supervise(&mut self) -> Result<(), String> {
+        let captured: Vec<Channel> = self.members.iter().filter_map(Member::captured).collect();
         let mut next_tick = Some(Instant::now());
         while self.phase == Phase::Running {
             if next_tick.is_some_and(|at| at <= Instant::now()) {
@@ -141,7 +142,8 @@ impl Launcher<'_> {
                 // No fault is about a single process of a node without sidecars.
                 next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
             }
-            let next_check = self.members.iter_mut().filter_map(Member::check_redirection).min();
+            let next_check =
+                self.members.iter_mut().filter_map(|member| member.check_redirection(&captured)).min();
             self.wait(next_tick.into_iter().chain(next_check).min())?;
         }
         Ok(())

@@ -105,17 +105,15 @@ impl Member {
     }
 
     /// The pipe from which the launcher reads the output.
-    fn captured(&self) -> Option<Channel> {
+    pub fn captured(&self) -> Option<Channel> {
         Channel::of(format!("/proc/self/fd/{}", self.output.as_raw_fd()))
     }
 
     /// Writes a notice into the node's log if the process's output does not get there. Returns when to call it again.
-    pub fn check_redirection(&mut self) -> Option<Instant> {
-        self.redirection.as_ref()?.due_at?;
-        let captured = self.captured();
+    pub fn check_redirection(&mut self, captured: &[Channel]) -> Option<Instant> {
         let check = self.redirection.as_mut()?;
         if let Some(notice) = check.run(Instant::now(), self.pid?, captured) {
-            write_to_log(format!("{notice}\n").as_bytes());
+            write_to_log(notice.as_bytes());
         }
         check.due_at
     }
@@ -134,6 +132,9 @@ impl Member {
             self.tail.push(bytes);
             self.wrote_at = Instant::now();
             write_to_log(bytes);
+            if let Some(notice) = self.redirection.as_mut().and_then(|check| check.repeat_after(bytes)) {
+                write_to_log(notice.as_bytes());
+            }
         }
         Ok(())
     }

@@ -1,89 +1,159 @@
-//! Finds out whether a start script has sent a server's output somewhere other than the node's log.
+//! Finds out whether a start script keeps a server's output from reaching the node's log promptly, and once.
 //!
-//! A search of that log could then miss any line, so the launcher writes a notice into it. Only processes that listen on a TCP
+//! A search of that log could then miss a line or find an old one, so the launcher writes a notice into it. Only processes that listen on a TCP
 //! port count. Scripts redirect the output of their setup steps and of small tools, and those are not the node.
 
 use std::{
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpid};
 
 use crate::{
     kernel,
-    relays::{self, Channel, Readers, output_descriptors},
+    relays::{self, Channel, output_descriptors},
 };
 
-/// The beginning of the notice, as it stands in the node's log.
-pub const NOTICE: &str = "netsplit: this log is incomplete: ";
+/// The beginning of the notice that lines may be missing from the node's log.
+pub const INCOMPLETE_LOG: &str = "netsplit: this log may be incomplete: ";
+/// The beginning of the notice that old lines may appear again after each restart of the node.
+pub const REPEATING_LOG: &str = "netsplit: this log may repeat lines: ";
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
 /// A relay may start after the server, and `tail -F` looks for a new file only once a second.
 const RELAY_WITHIN: Duration = Duration::from_millis(1_250);
-/// A process that has not listened for so long is taken to be no server.
-const LISTENS_WITHIN: Duration = Duration::from_mins(10);
+/// A script may run other servers before it starts the node, but hardly for longer than this.
+const INSPECTED_FOR: Duration = Duration::from_mins(10);
+const REPEAT_AFTER_BYTES: usize = 32 << 10;
 /// Relays that feed each other in a circle must not be followed for ever.
 const MAX_RELAYS: usize = 8;
 
-/// Inspects one start of a process, until it or one of its children listens.
+/// Inspects a process and its children from one start on, until it finds a flaw.
 pub(crate) struct RedirectionCheck {
     started_at: Instant,
     lost_since: Option<Instant>,
+    notice: Option<String>,
+    bytes_since_notice: usize,
     /// `None` once the check is over.
     pub due_at: Option<Instant>,
 }
 
 impl RedirectionCheck {
     pub fn new(now: Instant) -> Self {
-        Self { started_at: now, lost_since: None, due_at: Some(now + SHORTEST_PAUSE) }
+        Self {
+            started_at: now,
+            lost_since: None,
+            notice: None,
+            bytes_since_notice: 0,
+            due_at: Some(now + SHORTEST_PAUSE),
+        }
     }
 
-    /// Returns the notice, at most once. `captured` is the pipe from which the launcher reads the output of `pid`.
-    pub fn run(&mut self, now: Instant, pid: Pid, captured: Option<Channel>) -> Option<String> {
+    /// Returns the notice, at most once. `captured` has the pipes that the launcher reads.
+    pub fn run(&mut self, now: Instant, pid: Pid, captured: &[Channel]) -> Option<&str> {
         self.due_at.take_if(|due_at| *due_at <= now)?;
-        let family = kernel::family_of(pid);
-        let sockets = kernel::listening_sockets();
-        let servers: Vec<Pid> =
-            family.iter().copied().filter(|process| relays::has_socket(*process, &sockets)).collect();
-        if servers.is_empty() {
-            // Each inspection may read all of `/proc`, so they become rarer.
-            let age = now.duration_since(self.started_at);
-            self.due_at = (age < LISTENS_WITHIN).then(|| now + SHORTEST_PAUSE.max(age / 16));
+        // An inspection may read all of `/proc`, so they become rarer.
+        let age = now.duration_since(self.started_at);
+        self.due_at = (age < INSPECTED_FOR).then(|| now + SHORTEST_PAUSE.max(age / 8));
+        let Some((flaw, server)) = worst_flaw(pid, captured) else {
+            self.lost_since = None;
             return None;
-        }
-        let readers = Readers::among(&family);
-        let notice = servers.into_iter().find_map(|server| {
-            let outputs = output_descriptors(server);
-            let end = outputs.iter().find_map(|output| dead_end(output, captured, &readers))?;
-            let name = kernel::name_of_running(server)?;
-            Some(format!("{NOTICE}output of `{name}` goes to {end}"))
-        })?;
-        if now < *self.lost_since.get_or_insert(now) + RELAY_WITHIN {
-            self.due_at = Some(now + SHORTEST_PAUSE);
-            return None;
-        }
-        Some(notice)
+        };
+        let output = format!("the output of `{}`", kernel::name_of_running(server)?);
+        let notice = match flaw {
+            Flaw::Tailed => format!("{REPEATING_LOG}{output} passes through `tail`"),
+            _ if now < *self.lost_since.get_or_insert(now) + RELAY_WITHIN => {
+                self.due_at = Some(now + SHORTEST_PAUSE);
+                return None;
+            }
+            Flaw::EndsIn(file) => format!("{INCOMPLETE_LOG}{output} goes to {}", file.display()),
+            Flaw::Filtered(relay) => {
+                format!("{INCOMPLETE_LOG}{output} passes through {relay}, which may hold lines back")
+            }
+        };
+        self.due_at = None;
+        self.notice = Some(format!("{notice}\n"));
+        self.notice.as_deref()
+    }
+
+    /// To be called with all output. Returns the notice again from time to time, because a long log is rotated, and a run
+    /// reads only its beginning.
+    pub fn repeat_after(&mut self, output: &[u8]) -> Option<&str> {
+        let notice = self.notice.as_deref()?;
+        self.bytes_since_notice += output.len();
+        let is_due = self.bytes_since_notice >= REPEAT_AFTER_BYTES && output.ends_with(b"\n");
+        is_due.then(|| {
+            self.bytes_since_notice = 0;
+            notice
+        })
     }
 }
 
-/// Returns the file or device at which this output ends, unless it reaches the launcher. The reader of a pipe or socket that is
-/// no known relay is taken to pass the output on.
-fn dead_end(descriptor: &Path, captured: Option<Channel>, readers: &Readers) -> Option<String> {
-    let mut descriptor = descriptor.to_owned();
-    for _ in 0..MAX_RELAYS {
-        let channel = Channel::of(&descriptor);
-        if channel.is_some() && channel == captured {
-            return None;
-        }
-        if let Some(relay) = channel.and_then(|channel| readers.of(channel)) {
-            [descriptor, _] = output_descriptors(relay);
-        } else {
-            let target = fs::read_link(&descriptor).ok()?;
-            let is_lost = channel.is_some_and(|channel| channel.is_file) || target == Path::new("/dev/null");
-            return is_lost.then(|| target.display().to_string());
-        }
+/// Returns the worst flaw among the servers that descend from this process, and the server that has it.
+fn worst_flaw(pid: Pid, captured: &[Channel]) -> Option<(Flaw, Pid)> {
+    let mut redirected = kernel::family_of(pid);
+    redirected
+        .retain(|process| !output_descriptors(*process).iter().all(|output| is_among(output, captured)));
+    if redirected.is_empty() {
+        return None;
     }
-    None
+    let sockets = kernel::listening_sockets();
+    // The relay may be a sidecar.
+    let processes = kernel::family_of(getpid());
+    let servers = redirected.into_iter().filter(|process| relays::has_socket(*process, &sockets));
+    let flaws = servers.flat_map(|server| {
+        output_descriptors(server).map(|output| Some((flaw_of(&output, captured, &processes)?, server)))
+    });
+    flaws.flatten().min()
+}
+
+fn is_among(descriptor: &Path, channels: &[Channel]) -> bool {
+    Channel::of(descriptor).is_some_and(|channel| channels.contains(&channel))
+}
+
+/// What is wrong with the path of an output. The worst comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Flaw {
+    /// It ends in this file or device.
+    EndsIn(PathBuf),
+    /// It passes through this program. Most filters buffer their output if it is no terminal.
+    Filtered(String),
+    /// It passes through `tail`, which begins with the last lines that the file already has.
+    Tailed,
+}
+
+/// Follows an output through its relays, which are among `processes`.
+fn flaw_of(descriptor: &Path, captured: &[Channel], processes: &[Pid]) -> Option<Flaw> {
+    let mut descriptor = descriptor.to_owned();
+    let mut flaw = None;
+    for _ in 0..MAX_RELAYS {
+        if is_among(&descriptor, captured) {
+            break;
+        }
+        let target = fs::read_link(&descriptor).ok()?;
+        let Some(channel) = Channel::of(&descriptor) else { return Some(Flaw::EndsIn(target)) };
+        // A subshell shares its input with its child, which does the reading and comes later in the list.
+        let readers = processes.iter().rev().filter(|process| relays::reads(**process, channel));
+        let mut readers = readers.filter_map(|reader| Some((*reader, kernel::name_of_running(*reader)?)));
+        let Some((relay, name)) = readers.find(|(_, name)| !channel.is_file || name == "tail") else {
+            let unknown = || Flaw::Filtered("another process".to_owned());
+            return Some(if channel.is_file { Flaw::EndsIn(target) } else { unknown() });
+        };
+        match name.as_str() {
+            "cat" | "tee" => {}
+            "tail" => flaw = Some(Flaw::Tailed),
+            "sed" if has_argument(relay, &["-u", "--unbuffered"]) => {}
+            "grep" if has_argument(relay, &["--line-buffered"]) => {}
+            _ => return Some(Flaw::Filtered(format!("`{name}`"))),
+        }
+        [descriptor, _] = output_descriptors(relay);
+    }
+    flaw
+}
+
+fn has_argument(pid: Pid, wanted: &[&str]) -> bool {
+    let arguments = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    arguments.split('\0').any(|argument| wanted.contains(&argument))
 }

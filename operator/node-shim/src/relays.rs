@@ -114,6 +114,11 @@ fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
     read_only.filter(is_input).filter_map(|path| Some((Channel::of(&path)?, path)))
 }
 
+/// Whether the channel is one of a process's [`inputs`].
+pub(crate) fn reads(pid: Pid, channel: Channel) -> bool {
+    inputs(pid).any(|(input, _)| input == channel)
+}
+
 impl Readers {
     pub fn among(pids: &[Pid]) -> Self {
         let all_outputs: Vec<(Pid, Vec<Channel>)> = pids.iter().map(|pid| (*pid, outputs(*pid))).collect();
@@ -142,7 +147,7 @@ impl Readers {
     }
 
     /// The first one that reads this channel.
-    pub fn of(&self, channel: Channel) -> Option<Pid> {
+    fn of(&self, channel: Channel) -> Option<Pid> {
         self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
     }
 

@@ -496,19 +496,26 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
         node
     };
     let complete = [
-        "SERVER 2>&1 | tee own",
+        "SERVER 2>&1 | tee own | sed -u s/^/n/",
         ": >own; tail -f own & exec SERVER >>own 2>&1",
         "sleep 60 >own & exec SERVER",
     ];
     let complete = complete.map(start);
     // These start later, so a notice of the others would have been written by the time that they have theirs.
-    let incomplete = ["exec SERVER >own", "SERVER 2>/dev/null; :", "SERVER 2>&1 | cat >own"].map(start);
+    let incomplete = [
+        "SERVER & sleep 1; exec SERVER >own",
+        "SERVER 2>/dev/null; :",
+        "SERVER 2>&1 | cat >own",
+        "SERVER 2>&1 | sed s/^/n/",
+    ]
+    .map(start);
     for mut node in incomplete {
-        node.until_logged(redirection::NOTICE);
+        node.until_logged(redirection::INCOMPLETE_LOG);
         node.stop();
     }
+    complete[1].until_logged(redirection::REPEATING_LOG);
     for mut node in complete {
         node.stop();
-        assert!(!node.log().contains(redirection::NOTICE), "{}", node.log());
+        assert!(!node.log().contains(redirection::INCOMPLETE_LOG), "{}", node.log());
     }
 }

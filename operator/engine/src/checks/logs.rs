@@ -1,16 +1,17 @@
 //! Matches the nodes' logs against the patterns of `log`, as they arrive. Of a log only its unfinished line is kept.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashSet},
+    hash::BuildHasher as _,
     sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{INCOMPLETE_LOG_NOTICE, LogSink};
+use netsplit_backend::{INCOMPLETE_LOG, LogSink, REPEATING_LOG};
 use netsplit_plan::experiment::{Checked, LogLine, LogRead};
 use netsplit_spec::{NodeIndex, ValidExperiment, checks::ValidCheck};
-use regex::bytes::Regex;
+use regex::Regex;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use super::shown;
@@ -27,9 +28,10 @@ const MUTE: &str = "it has never written to its standard output or error, which 
 static COLOURS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\x1b(\[[0-9;:?]*[A-Za-z]|\(B)").expect("it is a pattern"));
 
-static NOTICE: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(&format!("{}(.*)", regex::escape(INCOMPLETE_LOG_NOTICE))).expect("it is a pattern")
-});
+const REPEATED: &str =
+    "a matching line may be an old one that `tail` has printed again: use `2>&1 | tee FILE`";
+/// How many matching lines of one pattern are remembered, to recognize those that are printed again.
+const MAX_KNOWN_LINES: usize = 1 << 16;
 
 /// All that one run follows; each once, whatever the number of its patterns.
 pub(super) struct Logs {
@@ -52,6 +54,8 @@ struct Scan {
     /// Also before the run.
     has_logged: bool,
     lost: Option<String>,
+    /// The node may print old lines again.
+    may_repeat: bool,
     whole: u64,
 }
 
@@ -61,6 +65,10 @@ struct Pattern {
     regex: Regex,
     first: Option<LogLine>,
     last: Option<LogLine>,
+    /// The hashes of the lines that have matched, also in the beginning of the log before the run.
+    known_lines: HashSet<u64>,
+    /// A matching line was left out, because it may have been an old one.
+    has_doubtful_line: bool,
 }
 
 impl Logs {
@@ -70,8 +78,7 @@ impl Logs {
             let ValidCheck::Log(wanted) = wanted else { continue };
             let regex = Regex::new(&wanted.pattern).context("a pattern of `log` is wrong")?;
             for node in &wanted.of {
-                let pattern = Pattern { check, regex: regex.clone(), first: None, last: None };
-                nodes.entry(*node).or_default().scan().patterns.push(pattern);
+                nodes.entry(*node).or_default().scan().patterns.push(Pattern::new(check, regex.clone()));
             }
         }
         let ask = watch::Sender::new(0);
@@ -115,11 +122,12 @@ impl Logs {
             let is_whole = self.asked.get(&check).is_some_and(|asked| scan.whole >= *asked);
             // One that logs into a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
+            let doubt = is_mute.then_some(MUTE).or(pattern.has_doubtful_line.then_some(REPEATED));
             Some(Checked::Log(LogRead {
                 node: *node,
                 first: pattern.first.clone(),
                 last: pattern.last.clone(),
-                lost: scan.lost.clone().or_else(|| is_mute.then(|| MUTE.to_owned())),
+                lost: scan.lost.clone().or(doubt.map(str::to_owned)),
                 is_whole,
             }))
         };
@@ -138,23 +146,29 @@ impl LogSink for Log {
         let mut scan = self.scan();
         scan.is_open = true;
         scan.has_logged = beginning.is_some();
-        note_redirection(&mut scan.lost, beginning.unwrap_or_default());
+        for line in lines_of(&plain(beginning.unwrap_or_default())) {
+            let line = scan.take_notice(line);
+            for pattern in scan.patterns.iter_mut().filter(|pattern| pattern.regex.is_match(line)) {
+                pattern.remember(line);
+            }
+        }
     }
 
     fn text(&self, bytes: &[u8]) {
-        let Scan { patterns, unfinished, lost, has_logged, .. } = &mut *self.scan();
-        *has_logged = true;
+        let mut scan = self.scan();
+        let mut unfinished = std::mem::take(&mut scan.unfinished);
+        scan.has_logged = true;
         unfinished.extend_from_slice(bytes);
         if let Some(after) = bytes.iter().rev().position(|byte| *byte == b'\n') {
             let end = unfinished.len() - after;
-            note_redirection(lost, &unfinished[..end]);
-            match_lines(patterns, &unfinished[..end - 1]);
+            scan.match_lines(&unfinished[..end - 1]);
             unfinished.drain(..end);
         }
         if unfinished.len() > MAX_LINE {
-            match_lines(patterns, &std::mem::take(unfinished));
-            lost.get_or_insert_with(|| format!("a line is longer than {} MiB", MAX_LINE >> 20));
+            scan.match_lines(&std::mem::take(&mut unfinished));
+            scan.lost.get_or_insert_with(|| format!("a line is longer than {} MiB", MAX_LINE >> 20));
         }
+        scan.unfinished = unfinished;
     }
 
     fn lost(&self, why: String) {
@@ -162,41 +176,82 @@ impl LogSink for Log {
     }
 
     fn whole(&self, number: u64) {
-        let Scan { patterns, unfinished, whole, .. } = &mut *self.scan();
+        let mut scan = self.scan();
         // A node's last words may lack the end of their line.
-        if std::mem::replace(whole, number) < number && !unfinished.is_empty() {
-            match_lines(patterns, unfinished);
+        if std::mem::replace(&mut scan.whole, number) < number && !scan.unfinished.is_empty() {
+            let unfinished = scan.unfinished.clone();
+            scan.match_lines(&unfinished);
         }
     }
 }
 
-/// Marks the log as incomplete if these lines have the launcher's notice that the node's output goes elsewhere.
-fn note_redirection(lost: &mut Option<String>, lines: &[u8]) {
-    if let Some(found) = NOTICE.captures(lines) {
-        let what = String::from_utf8_lossy(&found[1]);
-        lost.get_or_insert_with(|| format!("{what}: remove that redirection, or write `2>&1 | tee FILE`"));
+impl Scan {
+    /// Takes note of the launcher's notice about this log, if the line ends with one. Returns the node's own part of the line.
+    fn take_notice<'a>(&mut self, line: &'a str) -> &'a str {
+        if let Some((own, what)) = line.split_once(INCOMPLETE_LOG) {
+            let advice = "let the node write its output directly, or through `2>&1 | tee FILE`";
+            self.lost.get_or_insert_with(|| format!("{what}: {advice}"));
+            own
+        } else if let Some((own, _)) = line.split_once(REPEATING_LOG) {
+            self.may_repeat = true;
+            own
+        } else {
+            line
+        }
+    }
+
+    /// `text` lacks the end of its last line.
+    fn match_lines(&mut self, text: &[u8]) {
+        let text = plain(text);
+        let lines: Vec<&str> = lines_of(&text).map(|line| self.take_notice(line)).collect();
+        for pattern in &mut self.patterns {
+            pattern.match_lines(&lines, self.may_repeat);
+        }
     }
 }
 
-/// `lines` lacks the end of the last one.
-fn match_lines(patterns: &mut [Pattern], lines: &[u8]) {
-    // `.` matches no byte that is not UTF-8.
-    let text = String::from_utf8_lossy(lines);
-    // The notice is not the node's, and may name a file such as `error.log`.
-    let own = NOTICE.replace_all(text.as_bytes(), b"");
-    let plain = COLOURS.replace_all(&own, b"");
-    // A progress bar ends its lines with a carriage return alone.
-    let lines = || {
-        let whole = plain.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-        whole.flat_map(|line| line.split(|byte| *byte == b'\r'))
-    };
-    let timed = |line| LogLine { at_ms: unix_ms(), text: shown(line) };
-    for pattern in patterns {
-        let mut matching = lines().filter(|line| pattern.regex.is_match(line));
-        let Some(first) = matching.next() else { continue };
-        pattern.first.get_or_insert_with(|| timed(first));
-        pattern.last = Some(timed(matching.next_back().unwrap_or(first)));
+impl Pattern {
+    fn new(check: usize, regex: Regex) -> Self {
+        Self { check, regex, first: None, last: None, known_lines: HashSet::new(), has_doubtful_line: false }
     }
+
+    fn match_lines(&mut self, lines: &[&str], may_repeat: bool) {
+        let timed = |line: &str| LogLine { at_ms: unix_ms(), text: shown(line.as_bytes()) };
+        let mut last = None;
+        for &line in lines {
+            if !self.regex.is_match(line) {
+                continue;
+            }
+            if self.remember(line) || !may_repeat {
+                self.first.get_or_insert_with(|| timed(line));
+                last = Some(line);
+            } else {
+                self.has_doubtful_line = true;
+            }
+        }
+        if let Some(line) = last {
+            self.last = Some(timed(line));
+        }
+    }
+
+    /// Returns whether the line is new.
+    fn remember(&mut self, line: &str) -> bool {
+        if self.known_lines.len() >= MAX_KNOWN_LINES {
+            self.known_lines.clear();
+        }
+        let hash = self.known_lines.hasher().hash_one(line);
+        self.known_lines.insert(hash)
+    }
+}
+
+/// Returns the text as a user sees it: without colours, and with a replacement for each byte that is not UTF-8.
+fn plain(text: &[u8]) -> String {
+    COLOURS.replace_all(&String::from_utf8_lossy(text), "").into_owned()
+}
+
+/// A progress bar ends its lines with a carriage return alone.
+fn lines_of(text: &str) -> impl Iterator<Item = &str> {
+    text.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
 }
 
 #[cfg(test)]
@@ -205,12 +260,7 @@ mod tests {
 
     fn scanned(pattern: &str, pieces: &[&[u8]]) -> Log {
         let log = Log::default();
-        log.scan().patterns.push(Pattern {
-            check: 0,
-            regex: Regex::new(pattern).unwrap(),
-            first: None,
-            last: None,
-        });
+        log.scan().patterns.push(Pattern::new(0, Regex::new(pattern).unwrap()));
         for piece in pieces {
             log.text(piece);
         }
@@ -234,13 +284,24 @@ mod tests {
 
     #[test]
     fn a_redirection_before_or_during_the_run_is_a_loss_and_no_line_of_the_node() {
-        let notice = format!("starting\n{INCOMPLETE_LOG_NOTICE}output of `node` goes to error.log\n");
+        let notice = format!("starting\n{INCOMPLETE_LOG}output of `node` goes to error.log\n");
         let before = scanned("error", &[]);
         before.opened(Some(notice.as_bytes()));
         for log in [before, scanned("error", &[notice.as_bytes()])] {
             assert_eq!(first(&log), None);
             assert!(log.scan().lost.as_ref().unwrap().starts_with("output of `node` goes to error.log: "));
         }
+    }
+
+    #[test]
+    fn a_line_that_tail_may_have_printed_again_is_no_match() {
+        let log = scanned("ready", &[]);
+        log.opened(Some(format!("ready at 1\n{REPEATING_LOG}`tail`\n").as_bytes()));
+        log.text(b"ready at 1\n");
+        assert!(first(&log).is_none() && log.scan().patterns[0].has_doubtful_line);
+        log.text(b"ready at 2\nready at 3\nready at 2\n");
+        assert_eq!(first(&log).as_deref(), Some("ready at 2"));
+        assert_eq!(log.scan().patterns[0].last.as_ref().unwrap().text, "ready at 3");
     }
 
     #[test]

@@ -64,6 +64,12 @@ pub(super) async fn follow(
     }
 }
 
+/// Returns the lines up to this time, without their times. Later ones arrive through the stream.
+fn text_until(log: &[u8], last: Option<Timestamp>) -> Vec<u8> {
+    let lines = log.split_inclusive(|byte| *byte == b'\n').filter_map(Line::of);
+    lines.filter(|line| Some(line.stamp) <= last).flat_map(|line| line.text).copied().collect()
+}
+
 impl Follower<'_> {
     fn running(&self) -> Option<Incarnation> {
         self.pods.borrow().incarnation(&self.pod)
@@ -82,9 +88,8 @@ impl Follower<'_> {
                 // Lines from before the run must not count.
                 (None, Some(Timestamp::now()))
             });
-            // This is read afterwards, so that no line falls between it and the stream.
             match self.read(None, LOG_BEGINNING_BYTES.into()).await {
-                Ok(bytes) => beginning = bytes,
+                Ok(bytes) => beginning = text_until(&bytes, last),
                 Err(why) => self.sink.lost(why),
             }
             place = Some(Place { container, first, last });
