@@ -17,7 +17,7 @@ pub(super) struct SendErrorsSeen {
     pub unexplained: SendErrors,
     /// The refusals of the other nodes.
     pub explained_refusals: u64,
-    /// Until when the load has to be measured, because a node has just started again or has refused transfers after its fault.
+    /// Until when the load has to be measured, because a node has just started again or has not accepted transfers after its fault.
     #[serde(default, skip_serializing_if = "super::is_default")]
     measure_until_ms: u64,
     /// The last step at which a fault affected each node, or at which the node had not answered since that fault.
@@ -70,6 +70,7 @@ impl SendErrorsSeen {
             let Some(errors) = seen.send_errors.get(&node.name) else { continue };
             let earlier = before.send_errors.get(&node.name).copied().unwrap_or_default();
             let refused = errors.refused.saturating_sub(earlier.refused);
+            let unusable = errors.unusable.saturating_sub(earlier.unusable);
             let is_recovering =
                 |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || node.last_final_at_ms < Some(*at_ms);
             if !node.is_honest() {
@@ -77,11 +78,14 @@ impl SendErrorsSeen {
                 explained += refused;
             } else if let Some(at_ms) = self.affected_at_ms.get(&index).copied().filter(is_recovering) {
                 explained += refused;
-                if refused > 0 && at_ms < now_ms {
+                // The port that takes transfers may open later than the one that reports blocks.
+                if refused + unusable > 0 && at_ms < now_ms {
                     // The exemption lasts longer for a node that has no new block yet.
                     let exempt_until_ms = now_ms.clamp(at_ms + REFUSAL_GRACE_MS, at_ms + RESTART_AWAITED_MS);
                     let until_ms = exempt_until_ms + AFTER_REFUSAL_GRACE_MS;
                     self.measure_until_ms = self.measure_until_ms.max(until_ms);
+                }
+                if refused > 0 && at_ms < now_ms {
                     let after_fault = self.after_faults.entry(index).or_default();
                     after_fault.count += refused;
                     after_fault.last_at_ms = now_ms;
@@ -91,7 +95,7 @@ impl SendErrorsSeen {
                     self.count_refusals_after_fault(now_ms, index);
                 }
                 self.unexplained.refused += refused;
-                self.unexplained.unusable += errors.unusable.saturating_sub(earlier.unusable);
+                self.unexplained.unusable += unusable;
                 self.unexplained.blamed_on_load +=
                     errors.blamed_on_load.saturating_sub(earlier.blamed_on_load);
             }

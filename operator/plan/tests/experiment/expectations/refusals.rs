@@ -65,6 +65,18 @@ fn a_slow_start_neither_uses_up_the_exemption_nor_hides_refusals() {
 }
 
 #[test]
+fn a_port_that_opens_late_does_not_hide_the_refusals_that_follow() {
+    let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
+    let world = loaded(|now, _, load| {
+        let count = |from_ms: u64, to_ms: u64| (now.clamp(from_ms, to_ms) - from_ms) / 100;
+        let errors =
+            SendErrors { unusable: count(5_000, 10_000), refused: count(10_000, 60_000), blamed_on_load: 0 };
+        load.send_errors.insert("full-0".to_owned(), errors);
+    });
+    assert!(said_with(world, &valid, 0).starts_with("Failed LatencyTooHigh"));
+}
+
+#[test]
 fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
     let world = loaded(|_, due, load| {
         load.send_errors
