@@ -29,7 +29,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
-use netsplit_backend::local::{
+use netsplit_backend_local::{
     AGENT_COMMAND, SANDBOX_COMMAND, SWEEPER_COMMAND, run_agent, run_sandbox, run_sweeper,
 };
 

@@ -3,10 +3,8 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{
-    Backend as _, NodeArtifacts,
-    local::{LocalBackend, LocalConfig},
-};
+use netsplit_backend::{Backend as _, NodeArtifacts};
+use netsplit_backend_local::{LocalBackend, LocalConfig};
 use tempfile::TempDir;
 
 #[derive(Debug)]

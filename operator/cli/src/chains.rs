@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use netsplit_backend::local::{Check, CheckStatus, LocalConfig};
+use netsplit_backend_local::{Check, CheckStatus, LocalConfig};
 use netsplit_builtin::Netsplit;
 use netsplit_chains::{ArtifactsError, Chain, Program};
 use netsplit_declared::Declared;

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use netsplit_backend::local::is_program;
+use netsplit_backend_local::is_program;
 use netsplit_chains::{Connector, Network};
 use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::Script};
 

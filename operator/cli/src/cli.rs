@@ -233,44 +233,44 @@ pub enum Command {
     #[command(hide = true)]
     Agent,
     /// Resumes paused nodes when the sandbox hangs (started by `__inner`)
-    #[command(name = netsplit_backend::local::WATCHDOG_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_local::WATCHDOG_COMMAND, hide = true)]
     Watchdog,
     /// Ends what the nodes have left when the sandbox is gone (started by `__inner`)
-    #[command(name = netsplit_backend::local::SWEEPER_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_local::SWEEPER_COMMAND, hide = true)]
     Sweeper,
     /// Runs a user's script, and ends all its processes (started by `__outer`)
-    #[command(name = netsplit_backend::local::SCRIPT_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_local::SCRIPT_COMMAND, hide = true)]
     Script {
         #[arg(last = true)]
         words: Vec<String>,
     },
     /// Writes a node's files, runs its `init` and supervises its processes (started by `__inner`)
-    #[command(name = netsplit_backend::local::LAUNCH_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_local::LAUNCH_COMMAND, hide = true)]
     Launch {
         #[arg(last = true)]
         words: Vec<String>,
     },
     /// Runs a command of `setup` without a network (started by `__outer`)
-    #[command(name = netsplit_backend::local::ISOLATED_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_local::ISOLATED_COMMAND, hide = true)]
     Isolated {
         #[arg(last = true)]
         words: Vec<String>,
     },
     /// Copies the launcher into a pod without a link agent (started by Kubernetes)
-    #[command(name = netsplit_backend::kubernetes::INSTALL_COMMAND, hide = true)]
+    #[command(name = netsplit_backend_kubernetes::INSTALL_COMMAND, hide = true)]
     InstallShim { folder: PathBuf },
     /// The link agent of a pod (started by Kubernetes)
-    #[command(name = netsplit_backend::kubernetes::agent::COMMAND, hide = true)]
+    #[command(name = netsplit_backend_kubernetes::agent::COMMAND, hide = true)]
     PodAgent(crate::pod_agent::PodAgentArgs),
     /// Echoes UDP at a pod's address, or asks for the echo of another pod (started by `doctor`)
-    #[command(name = netsplit_backend::kubernetes::echo::COMMAND, hide = true)]
+    #[command(name = netsplit_backend_kubernetes::echo::COMMAND, hide = true)]
     PodEcho {
         address: std::net::IpAddr,
         #[arg(long)]
         ask: bool,
     },
     /// Joins the files of a pod that come in parts (started by Kubernetes)
-    #[command(name = netsplit_backend::kubernetes::parts::COMMAND, hide = true)]
+    #[command(name = netsplit_backend_kubernetes::parts::COMMAND, hide = true)]
     JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },
 }
 

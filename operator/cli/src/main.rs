@@ -28,7 +28,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Parser as _;
-use netsplit_backend::kubernetes::echo;
+use netsplit_backend_kubernetes::echo;
 use tracing_subscriber::EnvFilter;
 
 use crate::{
@@ -38,7 +38,7 @@ use crate::{
 };
 
 fn main() -> ExitCode {
-    netsplit_backend::local::raise_open_files();
+    netsplit_backend_local::raise_open_files();
     let ended = match Cli::try_parse() {
         Ok(cli) => dispatch(cli),
         Err(answer) => Ok(print_answer(&answer)),
@@ -72,13 +72,13 @@ fn print_answer(answer: &clap::Error) -> ExitCode {
 fn dispatch(cli: Cli) -> Result<ExitCode> {
     match cli.command {
         // Namespaces can only be entered before the first thread starts.
-        Command::Sandbox => netsplit_backend::local::run_sandbox().context("the sandbox failed")?,
-        Command::Agent => netsplit_backend::local::run_agent().context("the link agent failed")?,
-        Command::Watchdog => netsplit_backend::local::run_watchdog().context("the watchdog failed")?,
-        Command::Sweeper => netsplit_backend::local::run_sweeper().context("the sweeper failed")?,
-        Command::Script { words } => netsplit_backend::local::run_warden(&words)?,
-        Command::Launch { words } => return Ok(netsplit_backend::local::run_launcher(&words)?.into()),
-        Command::Isolated { words } => return Err(netsplit_backend::local::run_isolated(&words).into()),
+        Command::Sandbox => netsplit_backend_local::run_sandbox().context("the sandbox failed")?,
+        Command::Agent => netsplit_backend_local::run_agent().context("the link agent failed")?,
+        Command::Watchdog => netsplit_backend_local::run_watchdog().context("the watchdog failed")?,
+        Command::Sweeper => netsplit_backend_local::run_sweeper().context("the sweeper failed")?,
+        Command::Script { words } => netsplit_backend_local::run_warden(&words)?,
+        Command::Launch { words } => return Ok(netsplit_backend_local::run_launcher(&words)?.into()),
+        Command::Isolated { words } => return Err(netsplit_backend_local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {
             log_to_stderr();
@@ -95,7 +95,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::PodEcho { address, ask: false } => runtime()?.block_on(echo::serve(address))?,
         Command::PodEcho { address, ask: true } => runtime()?.block_on(echo::ask(address))?,
         Command::JoinFiles { from, to, prefix } => {
-            netsplit_backend::kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
+            netsplit_backend_kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
         }
         command => return dispatch_for_user(&cli.place, command),
     }

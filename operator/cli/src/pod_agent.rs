@@ -8,12 +8,12 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use netsplit_backend::kubernetes::{AGENT_PORT, SHIM_PROGRAM, SHIM_SOCKET, agent};
+use netsplit_backend_kubernetes::{AGENT_PORT, SHIM_PROGRAM, SHIM_SOCKET, agent};
 use netsplit_links::{Family, PeerPorts};
 
 use crate::shutdown::{Interrupt, Signal};
 
-/// Rendered into the pod by [`netsplit_backend::kubernetes::render`].
+/// Rendered into the pod by [`netsplit_backend_kubernetes::render`].
 #[derive(Clone, Debug, Args)]
 pub struct PodAgentArgs {
     /// The table server

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::local::LocalConfig;
+use netsplit_backend_local::LocalConfig;
 use netsplit_chains::Program;
 use netsplit_host::{
     disk,

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use netsplit_backend::local::Refusal;
+use netsplit_backend::Refusal;
 pub use netsplit_host::Usage;
 use netsplit_plan::experiment::ExitCode;
 

@@ -10,7 +10,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use kube::{Api, Client, api::PostParams};
-use netsplit_backend::kubernetes::TablesTls;
+use netsplit_backend_kubernetes::TablesTls;
 use netsplit_web::Token;
 
 const NAME: &str = "netsplit-tables-tls";

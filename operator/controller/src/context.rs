@@ -18,7 +18,7 @@ use kube::{
         watcher,
     },
 };
-use netsplit_backend::kubernetes::{TableHub, TablesAddress, WATCH_SECONDS};
+use netsplit_backend_kubernetes::{TableHub, TablesAddress, WATCH_SECONDS};
 use netsplit_spec::crd::{Condition, ConditionStatus};
 use serde::{
     Serialize,

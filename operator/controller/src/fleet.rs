@@ -10,7 +10,7 @@ use kube::{
     core::DeserializeGuard,
     runtime::reflector::{ObjectRef, Store},
 };
-use netsplit_backend::kubernetes::KubernetesBackend;
+use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_monitor::Monitor;
 use netsplit_spec::crd::{Experiment, Testnet};

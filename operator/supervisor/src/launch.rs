@@ -10,10 +10,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use netsplit_backend::{
-    NodePlace,
-    local::{ISOLATED_COMMAND, LocalConfig},
-};
+use netsplit_backend::NodePlace;
+use netsplit_backend_local::{ISOLATED_COMMAND, LocalConfig};
 use netsplit_chains::{ArtifactFile, Ceremony, CeremonyStep, Chain, NodeArtifacts, NodeHost};
 use netsplit_engine::for_backend;
 use netsplit_plan::TestnetPlan;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Result;
-use netsplit_backend::{Backend, NodePlace, local::LocalConfig};
+use netsplit_backend::{Backend, NodePlace};
+use netsplit_backend_local::LocalConfig;
 use netsplit_chains::Catalog;
 use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;

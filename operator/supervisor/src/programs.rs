@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use netsplit_backend::local::LocalConfig;
+use netsplit_backend_local::LocalConfig;
 use netsplit_chains::Program;
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},

@@ -8,10 +8,8 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use futures::FutureExt as _;
-use netsplit_backend::{
-    BackendError, NodeSignal, NodeState, NodeStatus,
-    local::{LocalBackend, LocalConfig},
-};
+use netsplit_backend::{BackendError, NodeSignal, NodeState, NodeStatus};
+use netsplit_backend_local::{LocalBackend, LocalConfig};
 use netsplit_chains::Catalog;
 use netsplit_engine::{
     Phase, Session, State,

@@ -1,7 +1,7 @@
 //! The programs that an experiment upgrades nodes to, found on this machine.
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::local::LocalConfig;
+use netsplit_backend_local::LocalConfig;
 use netsplit_chains::{Program, launch::is_own_file};
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::local;
+use netsplit_backend_local as local;
 use netsplit_links::{
     Cut, Family, LinkSet, PeerPorts,
     cuts::{CutTable, Renewal},

@@ -11,8 +11,8 @@ use std::{
 
 use netsplit_backend::{
     Backend, CutEvidence, CutRequest, ExecStdio, LinkSet, NodeArtifacts, NodeFile, NodePlace, NodeState,
-    local::{LocalBackend, LocalConfig},
 };
+use netsplit_backend_local::{LocalBackend, LocalConfig};
 use netsplit_links::Family;
 use nix::{
     sys::signal::{Signal, kill},

@@ -2,9 +2,8 @@
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_backend::{
-    Backend, LinkEvidence, LinkRequest, LinkState, LinksRequest, Parts as _, Share, local::LocalBackend,
-};
+use netsplit_backend::{Backend, LinkEvidence, LinkRequest, LinkState, LinksRequest, Parts as _, Share};
+use netsplit_backend_local::LocalBackend;
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use netsplit_backend::{
     CutState, LinkEvidence, LinkRequest, LinkState, LinksRequest, Parts as _, Settings, Share,
-    kubernetes::tables::TestnetLinks,
 };
+use netsplit_backend_kubernetes::tables::TestnetLinks;
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,

@@ -16,13 +16,12 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_backend::{
-    Backend, CutEvidence, CutRequest, CutState, ExecStdio, LinkSet, LinksRequest, Parts as _, Proof,
-    Settings,
-    kubernetes::{
-        PodIdentity, ReviewError, TableHub, TablesTls, TokenReviewer,
-        agent::{AgentOptions, run},
-        tables::{Member, TestnetLinks},
-    },
+    Backend, CutEvidence, CutRequest, CutState, ExecStdio, LinkSet, LinksRequest, Parts as _, Proof, Settings,
+};
+use netsplit_backend_kubernetes::{
+    PodIdentity, ReviewError, TableHub, TablesTls, TokenReviewer,
+    agent::{AgentOptions, run},
+    tables::{Member, TestnetLinks},
 };
 use netsplit_links::PeerPorts;
 use nix::sched::{CloneFlags, setns};

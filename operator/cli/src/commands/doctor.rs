@@ -1,7 +1,7 @@
 //! `netsplit doctor`.
 
 use anyhow::Result;
-use netsplit_backend::local::{Check, CheckStatus};
+use netsplit_backend_local::{Check, CheckStatus};
 use netsplit_engine::table;
 use netsplit_plan::experiment::ExitCode;
 

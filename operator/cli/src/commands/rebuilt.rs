@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use netsplit_backend::local::{LocalConfig, digest};
+use netsplit_backend_local::{LocalConfig, digest};
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::Node;
 use netsplit_spec::{Experiment, FaultKind, Testnet};

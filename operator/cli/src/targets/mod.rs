@@ -13,7 +13,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
-use netsplit_backend::local::Check;
+use netsplit_backend_local::Check;
 use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{

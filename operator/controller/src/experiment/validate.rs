@@ -7,7 +7,7 @@ use kube::{
     api::ObjectMeta,
     runtime::reflector::{ObjectRef, Store},
 };
-use netsplit_backend::kubernetes::KubernetesBackend;
+use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_spec::{
     Expectation, Place, ValidExperiment,

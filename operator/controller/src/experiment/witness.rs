@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use netsplit_backend::kubernetes::{KubernetesBackend, Pods};
+use netsplit_backend_kubernetes::{KubernetesBackend, Pods};
 use netsplit_plan::experiment::{Phase, Problem, Reason};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

@@ -7,9 +7,9 @@ use kube::{
     api::ListParams,
     runtime::{controller::Action, events::EventType},
 };
-use netsplit_backend::{
-    Backend,
-    kubernetes::{KubernetesBackend, PutBack, is_untouched, put_back, tables::AgentStatus, would_take},
+use netsplit_backend::Backend;
+use netsplit_backend_kubernetes::{
+    KubernetesBackend, PutBack, is_untouched, put_back, tables::AgentStatus, would_take,
 };
 use netsplit_engine::{Session, changes, experiment::left_by};
 use netsplit_plan::experiment::State;

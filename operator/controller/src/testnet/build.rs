@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use netsplit_backend::{
-    NodeArtifacts,
-    kubernetes::{Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render},
+use netsplit_backend::NodeArtifacts;
+use netsplit_backend_kubernetes::{
+    Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render,
 };
 use netsplit_chains::{AdminPlace, Chain, NodeHost, Pods};
 use netsplit_engine::{family, for_backend};

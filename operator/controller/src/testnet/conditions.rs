@@ -1,9 +1,7 @@
 //! What a testnet's conditions say, from what is known of it. Each is about the generation that it names.
 
-use netsplit_backend::{
-    first_few,
-    kubernetes::{AgentStatus, Trouble},
-};
+use netsplit_backend::first_few;
+use netsplit_backend_kubernetes::{AgentStatus, Trouble};
 use netsplit_spec::{
     crd::{Condition, ConditionStatus, Progress},
     format_duration,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use netsplit_backend::kubernetes::Versions;
+use netsplit_backend_kubernetes::Versions;
 use netsplit_spec::crd::{AcceptedSpec, TestnetStatus};
 use tokio::time::Instant;
 

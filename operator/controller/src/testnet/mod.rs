@@ -27,10 +27,8 @@ use kube::{
     Resource as _, ResourceExt as _,
     runtime::{Controller, controller::Action, reflector::Store},
 };
-use netsplit_backend::{
-    BackendError,
-    kubernetes::{Names, TESTNET_LABEL, delete_earlier, names},
-};
+use netsplit_backend::BackendError;
+use netsplit_backend_kubernetes::{Names, TESTNET_LABEL, delete_earlier, names};
 use netsplit_spec::crd::{Experiment, Testnet};
 
 pub use self::facts::Facts;

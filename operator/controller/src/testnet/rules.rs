@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use netsplit_backend::{BackendError, kubernetes::recorded_rules};
+use netsplit_backend::BackendError;
+use netsplit_backend_kubernetes::recorded_rules;
 use netsplit_spec::{Feature, Testnet, crd::AcceptedSpec};
 
 use super::{Error, refusal::Refusal, validate::Valid};

@@ -4,10 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Api, runtime::events::EventType};
-use netsplit_backend::{
-    NodeState,
-    kubernetes::{KubernetesBackend, Trouble, Troubles},
-};
+use netsplit_backend::NodeState;
+use netsplit_backend_kubernetes::{KubernetesBackend, Trouble, Troubles};
 use netsplit_engine::software::Ran;
 use netsplit_engine::{
     Session,

@@ -14,10 +14,8 @@ use kube::{
     Api, Client, Config, Resource,
     api::{DeleteParams, ListParams, LogParams, PostParams, Preconditions},
 };
-use netsplit_backend::{
-    NodeState,
-    kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state},
-};
+use netsplit_backend::NodeState;
+use netsplit_backend_kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state};
 use netsplit_chains::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
 use netsplit_host::nearest;

@@ -10,7 +10,7 @@ use kube::{
     Api,
     api::{ListParams, PostParams},
 };
-use netsplit_backend::local::{Check, CheckStatus};
+use netsplit_backend_local::{Check, CheckStatus};
 
 use super::{
     api::{Cluster, minor},

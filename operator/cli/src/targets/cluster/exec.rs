@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail};
 use futures::SinkExt as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::api::{AttachParams, AttachedProcess, TerminalSize};
-use netsplit_backend::kubernetes::NODE_CONTAINER;
+use netsplit_backend_kubernetes::NODE_CONTAINER;
 use nix::{
     poll::{PollFd, PollFlags, PollTimeout, poll},
     sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr},

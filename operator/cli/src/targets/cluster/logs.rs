@@ -8,7 +8,7 @@ use futures::{
 };
 use jiff::Timestamp;
 use kube::api::LogParams;
-use netsplit_backend::kubernetes::NODE_CONTAINER;
+use netsplit_backend_kubernetes::NODE_CONTAINER;
 
 use super::api::{Cluster, pod_name};
 use crate::targets::{LogEntry, Logged, Updates};

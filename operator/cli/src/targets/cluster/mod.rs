@@ -25,7 +25,8 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
-use netsplit_backend::{kubernetes::TESTNET_LABEL, local::Check};
+use netsplit_backend_kubernetes::TESTNET_LABEL;
+use netsplit_backend_local::Check;
 use netsplit_chains::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{

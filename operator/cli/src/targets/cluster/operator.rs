@@ -13,7 +13,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, Resource, ResourceExt as _, api::ListParams};
-use netsplit_backend::kubernetes::Trouble;
+use netsplit_backend_kubernetes::Trouble;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 

@@ -5,10 +5,8 @@ use std::{collections::HashMap, time::Duration};
 use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
-use netsplit_backend::{
-    NodeState,
-    kubernetes::{pod_address, pod_restarts, pod_state},
-};
+use netsplit_backend::NodeState;
+use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
 use netsplit_controller::plain::{MADE_BY, UNTIL_HEALED};
 use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use netsplit_backend::local::Demand;
+use netsplit_backend_local::Demand;
 use netsplit_engine::{
     changes::{self, Takes},
     family,
@@ -221,7 +221,7 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
         family: testnet.ip_family.map(family).unwrap_or_default(),
         links: testnet.links.is_some(),
     };
-    netsplit_backend::local::preflight(demand).await?;
+    netsplit_backend_local::preflight(demand).await?;
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
-use netsplit_backend::local::{Check, LocalConfig};
+use netsplit_backend_local::{Check, LocalConfig};
 use netsplit_chains::Connector;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
@@ -66,7 +66,7 @@ impl Target for Local {
     async fn doctor(&self) -> Result<Vec<Check>> {
         let scratch = std::env::temp_dir().join(format!("netsplit-doctor-{}", std::process::id()));
         let config = LocalConfig::new(scratch.clone())?;
-        let mut checks = netsplit_backend::local::doctor(config.clone()).await;
+        let mut checks = netsplit_backend_local::doctor(config.clone()).await;
         checks.extend(crate::chains::checks(&config)?);
         match std::fs::remove_dir_all(&scratch) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),

@@ -12,10 +12,8 @@ use kube::{
     Api, ResourceExt as _,
     api::{DeleteParams, ListParams},
 };
-use netsplit_backend::{
-    kubernetes::{Trouble, echo, pod_address},
-    local::{Check, CheckStatus},
-};
+use netsplit_backend_kubernetes::{Trouble, echo, pod_address};
+use netsplit_backend_local::{Check, CheckStatus};
 use netsplit_engine::unix_ms;
 use serde_json::json;
 use tokio::time::{Instant, sleep};

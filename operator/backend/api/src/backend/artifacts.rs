@@ -1,0 +1,106 @@
+//! What a node needs to run: its files and its command, with or without the launcher.
+
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use netsplit_node_shim::launch;
+
+/// One file of a node.
+#[derive(Clone, PartialEq, Eq)]
+pub struct NodeFile {
+    /// Relative to the node's directory; no `..`.
+    pub path: PathBuf,
+    pub contents: Vec<u8>,
+    /// Unix permission bits, such as `0o600` for a key.
+    pub mode: u32,
+}
+
+impl fmt::Debug for NodeFile {
+    /// Omits the contents, which may be a key.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NodeFile({}, {} bytes, {:o})", self.path.display(), self.contents.len(), self.mode)
+    }
+}
+
+/// What a node needs to run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeArtifacts {
+    pub node: String,
+    pub files: Vec<NodeFile>,
+    /// Program and arguments. A program without `/` is searched for.
+    pub command: Vec<String>,
+    /// Environment variables; they replace inherited ones.
+    pub environment: Vec<(String, String)>,
+    /// The Unix socket on which it serves `netsplit.admin.v1`, relative to its directory.
+    pub admin_socket: Option<PathBuf>,
+    /// Its one file is a launch file, and the backend has the command that reads it.
+    pub is_launched: bool,
+}
+
+/// Where a launch file is, in its node's directory.
+pub const LAUNCH_FILE: &str = ".netsplit/launch";
+
+impl NodeArtifacts {
+    /// The same node, started by the launcher, which runs `init` in a new directory first.
+    #[must_use]
+    pub fn launched(
+        self,
+        init: Vec<Vec<String>>,
+        sidecars: Vec<launch::Sidecar>,
+        grace: Option<Duration>,
+    ) -> Self {
+        let file = |file: NodeFile| launch::File {
+            path: file.path.to_string_lossy().into_owned(),
+            mode: file.mode,
+            contents: file.contents,
+        };
+        let mut environment = self.environment;
+        environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
+        let files = self.files.into_iter().map(file).collect();
+        let launch = launch::Launch {
+            files,
+            environment,
+            init,
+            sidecars,
+            command: self.command,
+            is_laid_out: false,
+            grace,
+        };
+        Self {
+            files: vec![launch_file(&launch)],
+            command: Vec::new(),
+            environment: Vec::new(),
+            is_launched: true,
+            ..self
+        }
+    }
+
+    /// The same node with the same files. If it has sidecars, the launcher starts them and the node.
+    #[must_use]
+    pub fn beside(mut self, sidecars: Vec<launch::Sidecar>) -> Self {
+        if !sidecars.is_empty() {
+            let command = std::mem::take(&mut self.command);
+            let launch = launch::Launch { sidecars, command, is_laid_out: true, ..launch::Launch::default() };
+            self.files.push(launch_file(&launch));
+        }
+        self
+    }
+
+    /// What its launcher reads, if it has one.
+    pub fn launch(&self) -> Option<launch::Launch> {
+        launch::Launch::decode(&self.files.iter().find(|file| file.path == Path::new(LAUNCH_FILE))?.contents)
+    }
+
+    /// The first word of the node's own command.
+    pub fn program(&self) -> Option<String> {
+        self.command.first().cloned().or_else(|| self.launch()?.command.into_iter().next())
+    }
+}
+
+/// It may hold keys, and is yet replaced when it changes.
+fn launch_file(launch: &launch::Launch) -> NodeFile {
+    NodeFile { path: LAUNCH_FILE.into(), contents: launch.encode(), mode: 0o640 }
+}

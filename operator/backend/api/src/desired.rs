@@ -1,0 +1,243 @@
+//! The whole desired state of a testnet's faults, and the order in which its parts are applied.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use tokio::sync::Mutex;
+
+use crate::backend::{
+    BackendError, CutEvidence, CutRequest, LinksRequest, NodeHold, NodeStatus, Settings, SettingsSeen,
+};
+use crate::software::ProcessHold;
+
+/// All active faults together. What is left out is healed.
+#[derive(Debug, Clone, Default)]
+pub struct Desired {
+    pub cuts: Vec<CutRequest>,
+    pub links: LinksRequest,
+    /// Nodes whose processes are paused or down; all others run.
+    pub holds: Vec<NodeHold>,
+    /// Single processes of nodes with sidecars, under the same lease. Backends apply them before the other parts.
+    pub processes: Vec<ProcessHold>,
+    /// Settings in nodes; all other nodes have none.
+    pub settings: Settings,
+    /// The lease of holds and settings. Cuts and links carry their own.
+    pub lease: Duration,
+}
+
+impl Desired {
+    /// Whether there is no fault and no shaped link.
+    pub fn is_empty(&self) -> bool {
+        let Self { cuts, links, holds, processes, settings, .. } = self;
+        cuts.is_empty() && links.is_empty() && holds.is_empty() && processes.is_empty() && settings.is_empty()
+    }
+}
+
+/// When parts of the desired state end at the latest. A part that is left out lasts as long as its lease.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ends {
+    /// By the cut's id.
+    pub cuts: BTreeMap<String, Instant>,
+    /// Of all faulted links.
+    pub links: Option<Instant>,
+    /// Of its hold and its setting, by node.
+    pub nodes: BTreeMap<String, Instant>,
+}
+
+impl Ends {
+    /// Whether some part ends sooner than it did `before`.
+    pub fn shortens(&self, before: &Self) -> bool {
+        let is_sooner = |end: &Instant, before: Option<&Instant>| before.is_none_or(|before| end < before);
+        self.cuts.iter().any(|(id, end)| is_sooner(end, before.cuts.get(id)))
+            || self.nodes.iter().any(|(node, end)| is_sooner(end, before.nodes.get(node)))
+            || self.links.is_some_and(|end| is_sooner(&end, before.links.as_ref()))
+    }
+}
+
+/// The observed state of faults. Each part can fail alone: when a link agent hangs, nodes are still observed.
+#[derive(Debug)]
+pub struct Observed {
+    /// One entry per active cut, and per cut that ended recently.
+    pub cuts: Result<Vec<CutEvidence>, BackendError>,
+    pub nodes: Result<Vec<NodeStatus>, BackendError>,
+    /// Of nodes that ever had a setting, except those that do not answer.
+    pub settings: Result<SettingsSeen, BackendError>,
+}
+
+/// One setter per part of a desired state. Each replaces its whole part and returns once that is in force.
+/// After a timeout it restores the part from before.
+#[async_trait]
+pub trait Parts: Sync {
+    /// Starts or renews the given cuts and ends all others, in one transaction.
+    async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError>;
+
+    /// Shapes only the given links. A link that stays continues its random sequence.
+    async fn set_links(&self, links: LinksRequest) -> Result<(), BackendError>;
+
+    /// Holds the given nodes; all others run again with their data. Fails, and changes nothing, if a node
+    /// that was not held has no process. An orderly end may take longer than this call.
+    async fn set_nodes(&self, holds: Vec<NodeHold>, lease: Duration) -> Result<(), BackendError>;
+
+    /// Applies the given settings; all other nodes have none. A node that restarts gets its settings again.
+    /// Does not wait for nodes that are held.
+    async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError>;
+}
+
+/// Applies desired states one after the other, and skips parts that are and were empty.
+#[derive(Debug)]
+pub struct Applier {
+    /// `None`: not known, so every part is applied.
+    last: Mutex<Option<Last>>,
+}
+
+#[derive(Debug, Default)]
+struct Last {
+    cuts: bool,
+    links: bool,
+    holds: Vec<NodeHold>,
+    settings: bool,
+}
+
+impl Default for Applier {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Applier {
+    /// For a testnet without faults.
+    pub fn new() -> Self {
+        Self { last: Mutex::new(Some(Last::default())) }
+    }
+
+    /// For a testnet to which another process may have applied faults.
+    pub fn unknown() -> Self {
+        Self { last: Mutex::new(None) }
+    }
+
+    pub async fn apply(&self, parts: &dyn Parts, desired: Desired) -> Result<(), BackendError> {
+        let Desired { cuts, links, holds, settings, lease, .. } = desired;
+        let mut last = self.last.lock().await;
+        let next = Last {
+            cuts: !cuts.is_empty(),
+            links: !links.is_empty(),
+            holds: holds.clone(),
+            settings: !settings.is_empty(),
+        };
+        // After a failure in between, the applied state is not known.
+        let (is_known, before) = (last.is_some(), last.take().unwrap_or_default());
+        let concerns = |was: bool, is: bool| !is_known || was || is;
+        if concerns(before.cuts, next.cuts) {
+            parts.set_cuts(cuts).await?;
+        }
+        if concerns(before.links, next.links) {
+            parts.set_links(links).await?;
+        }
+        let mut held = before.holds;
+        let mut is_held = false;
+        if concerns(before.settings, next.settings) {
+            // A setting may end its node, so the node is held before the setting is made, and released after
+            // it is unset.
+            let added: Vec<NodeHold> = holds.iter().filter(|hold| !held.contains(hold)).cloned().collect();
+            if !added.is_empty() {
+                held.extend(added);
+                parts.set_nodes(held.clone(), lease).await?;
+                is_held = held == holds;
+            }
+            parts.set_settings(settings, lease).await?;
+        }
+        if !is_held && concerns(!held.is_empty(), !holds.is_empty()) {
+            parts.set_nodes(holds, lease).await?;
+        }
+        *last = Some(next);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex as SyncMutex;
+
+    use super::*;
+    use crate::backend::{Hold, Setting};
+
+    /// Records which parts are set, and fails when a part is set whose name is in `fails`.
+    #[derive(Default)]
+    struct Recorder {
+        calls: SyncMutex<Vec<String>>,
+        fails: SyncMutex<Option<&'static str>>,
+    }
+
+    impl Recorder {
+        fn record(&self, part: &'static str, names: &[String]) -> Result<(), BackendError> {
+            self.calls.lock().unwrap().push(format!("{part} {}", names.join(",")).trim_end().to_owned());
+            match *self.fails.lock().unwrap() {
+                Some(fails) if fails == part => Err(BackendError::Failed("as the test asks".to_owned())),
+                _ => Ok(()),
+            }
+        }
+
+        fn calls(&self) -> Vec<String> {
+            std::mem::take(&mut *self.calls.lock().unwrap())
+        }
+    }
+
+    #[async_trait]
+    impl Parts for Recorder {
+        async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError> {
+            self.record("cuts", &cuts.into_iter().map(|cut| cut.id).collect::<Vec<_>>())
+        }
+
+        async fn set_links(&self, links: LinksRequest) -> Result<(), BackendError> {
+            self.record("links", &links.faulted.into_iter().map(|link| link.from).collect::<Vec<_>>())
+        }
+
+        async fn set_nodes(&self, holds: Vec<NodeHold>, _: Duration) -> Result<(), BackendError> {
+            self.record("nodes", &holds.into_iter().map(|hold| hold.node).collect::<Vec<_>>())
+        }
+
+        async fn set_settings(&self, settings: Settings, _: Duration) -> Result<(), BackendError> {
+            self.record("settings", &settings.into_keys().collect::<Vec<_>>())
+        }
+    }
+
+    fn full(nodes: &[&str]) -> Desired {
+        let hold = |node: &&str| NodeHold { node: (*node).to_owned(), hold: Hold::Failed };
+        let setting = |node: &&str| ((*node).to_owned(), Setting { disk_full: true, ..Setting::default() });
+        Desired {
+            holds: nodes.iter().map(hold).collect(),
+            settings: nodes.iter().map(setting).collect(),
+            ..Desired::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_is_held_before_a_setting_ends_it_and_released_after_that_is_unset() {
+        let (applier, parts) = (Applier::new(), Recorder::default());
+        applier.apply(&parts, full(&["a"])).await.unwrap();
+        assert_eq!(parts.calls(), ["nodes a", "settings a"]);
+        applier.apply(&parts, full(&["b"])).await.unwrap();
+        assert_eq!(parts.calls(), ["nodes a,b", "settings b", "nodes b"]);
+        applier.apply(&parts, Desired::default()).await.unwrap();
+        assert_eq!(parts.calls(), ["settings", "nodes"]);
+        applier.apply(&parts, Desired::default()).await.unwrap();
+        assert!(parts.calls().is_empty(), "these parts are and were empty");
+    }
+
+    #[tokio::test]
+    async fn every_part_is_applied_when_the_state_before_is_not_known() {
+        let (applier, parts) = (Applier::unknown(), Recorder::default());
+        let all = ["cuts", "links", "settings", "nodes"];
+        applier.apply(&parts, Desired::default()).await.unwrap();
+        assert_eq!(parts.calls(), all);
+        *parts.fails.lock().unwrap() = Some("settings");
+        applier.apply(&parts, full(&["a"])).await.unwrap_err();
+        assert_eq!(parts.calls(), ["nodes a", "settings a"]);
+        *parts.fails.lock().unwrap() = None;
+        applier.apply(&parts, Desired::default()).await.unwrap();
+        assert_eq!(parts.calls(), all);
+    }
+}

@@ -1,0 +1,43 @@
+//! The interface between the engine and the place where a testnet runs.
+//!
+//! A [`Backend`] starts the nodes, applies the [`Desired`] state of all faults, and reports what it has
+//! [`Observed`]. `netsplit-backend-local` implements it for one Linux machine, and
+//! `netsplit-backend-kubernetes` for a cluster. Code that works on any backend depends only on this crate.
+//!
+//! This crate knows neither plans nor chains: [`NodeArtifacts`] hold each node's name, files and command.
+//!
+//! It also contains the code that both implementations use:
+//!
+//! * [`Applier`] applies the parts of a desired state in the right order.
+//! * [`NodeSetting`] applies a fault's settings to a node over its admin socket.
+//! * [`rpc`] exchanges messages with a link agent or a sandbox.
+//! * [`translate`] converts between node names and the addresses that link agents use.
+
+mod backend;
+mod checks;
+mod desired;
+mod refusal;
+pub mod rpc;
+mod settings;
+mod software;
+pub mod translate;
+mod words;
+
+pub use backend::{
+    Backend, BackendError, Connection, Counters, CutEvidence, CutRequest, CutState, ExecExit, ExecStdio,
+    FASTEST_MEASURED, Hold, LAUNCH_FILE, LinkEvidence, LinkRequest, LinkSet, LinkState, LinksEvidence,
+    LinksRequest, NodeArtifacts, NodeFile, NodeHold, NodePlace, NodeReport, NodeSignal, NodeState,
+    NodeStatus, NodeStream, ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
+};
+pub use checks::{LOG_BEGINNING_BYTES, LogAsks, LogSink, Reached, ScriptExit, ScriptRequest, ScriptSink};
+pub use desired::{Applier, Desired, Ends, Observed, Parts};
+pub use netsplit_node_shim::{
+    cpu_wait::CpuWait,
+    exits::{Cause as ExitCause, Exit},
+    launch::Sidecar,
+    redirection::{INCOMPLETE_LOG, REPEATING_LOG},
+};
+pub use refusal::Refusal;
+pub use settings::NodeSetting;
+pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits};
+pub use words::{error_chain, first_few};

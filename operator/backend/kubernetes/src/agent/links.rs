@@ -1,0 +1,52 @@
+//! The thread that owns the kernel's rules and the probes.
+
+use std::io;
+
+use netsplit_backend::{error_chain, rpc::Caller};
+use netsplit_links::{
+    frame,
+    pod::{self, PodAgent, Request, Response},
+};
+use tokio::sync::oneshot;
+
+/// Hands requests to the thread, one at a time.
+#[derive(Debug)]
+pub(super) struct Links(Caller);
+
+#[derive(Debug)]
+pub(super) enum StartError {
+    /// The kernel or the container does not allow it; the sentence says what.
+    Unable(String),
+    Thread(io::Error),
+}
+
+impl Links {
+    /// Also returns why links can be cut but not shaped here, if so.
+    pub(super) async fn start(options: pod::Options) -> Result<(Self, Option<String>), StartError> {
+        let (ours, theirs) = frame::pair().map_err(StartError::Thread)?;
+        let (opened, open) = oneshot::channel();
+        let work = move || match PodAgent::open(options) {
+            Ok(agent) => {
+                drop(opened.send(Ok(agent.cannot_shape().map(str::to_owned))));
+                // The other end sees the socket close.
+                if let Err(error) = agent.run(&theirs) {
+                    tracing::error!(error = error_chain(&error), "the link agent's thread ends");
+                }
+            }
+            Err(error) => drop(opened.send(Err(error_chain(&error)))),
+        };
+        std::thread::Builder::new().name("links".to_owned()).spawn(work).map_err(StartError::Thread)?;
+        let cannot_shape = match open.await {
+            Ok(Ok(cannot_shape)) => cannot_shape,
+            Ok(Err(why)) => return Err(StartError::Unable(why)),
+            Err(_) => return Err(StartError::Unable("its thread ended at once".to_owned())),
+        };
+        let caller = Caller::new(ours).map_err(StartError::Thread)?;
+        Ok((Self(caller), cannot_shape))
+    }
+
+    /// Sends a request to the thread; an error means that the thread has ended.
+    pub(super) async fn ask(&mut self, request: &Request) -> Result<Response, String> {
+        self.0.ask(request, &[]).await
+    }
+}

@@ -1,0 +1,45 @@
+//! What faults set in the pod's node, by the newest table.
+
+use std::{path::PathBuf, time::Duration};
+
+use netsplit_backend::{NodeSetting, Setting, SettingSeen};
+use netsplit_links::pod::Version;
+
+#[derive(Debug)]
+pub(super) struct PodSetting {
+    /// `None` of a node without an admin socket.
+    node: Option<NodeSetting>,
+    /// The version of the table that was applied last.
+    applied: Option<Version>,
+}
+
+impl PodSetting {
+    pub(super) fn follow(socket: Option<PathBuf>) -> Self {
+        Self { node: socket.map(NodeSetting::follow), applied: None }
+    }
+
+    /// Applies a table's setting, unless a newer table was applied.
+    pub(super) fn apply(&mut self, version: Version, setting: Option<(Setting, Duration)>) {
+        if self.applied.is_some_and(|applied| version <= applied) {
+            return;
+        }
+        self.applied = Some(version);
+        let (setting, lease) = setting.unwrap_or_default();
+        if let Some(node) = &self.node {
+            node.set(setting, lease);
+        }
+    }
+
+    /// `None` while the node does not answer.
+    pub(super) fn seen(&self) -> Option<SettingSeen> {
+        self.node.as_ref()?.seen()
+    }
+
+    /// Waits until the node reports something else.
+    pub(super) async fn changed(&mut self) {
+        match &mut self.node {
+            Some(node) => node.changed().await,
+            None => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! The shim of the pod's node: the agent installs it into the folder that both containers mount, and calls
+//! its socket there.
+
+use std::{
+    fs, io,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    time::{Duration, Instant, SystemTime},
+};
+
+use netsplit_backend::Hold;
+use netsplit_links::pod::Version;
+use netsplit_node_shim::{MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::UnixStream,
+    sync::watch,
+    time::{sleep, timeout},
+};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::config::SHIM_PROGRAM;
+
+/// Short, since a new shim starts its node only after the first command.
+const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often the shim is queried while the node is held or not running, and otherwise.
+const BUSY: Duration = Duration::from_millis(100);
+const IDLE: Duration = Duration::from_secs(1);
+/// The node's user runs it.
+const PROGRAM_MODE: u32 = 0o755;
+
+/// Copies the shim's program to where the node's container runs it from. A shim that is running there is
+/// not affected.
+pub fn install(program: &Path, folder: &Path) -> io::Result<()> {
+    let new = folder.join(format!("{SHIM_PROGRAM}.new"));
+    // The node can write here too: a link that it left must not be followed.
+    match fs::remove_file(&new) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    let mut copy = fs::File::create_new(&new)?;
+    io::copy(&mut fs::File::open(program)?, &mut copy)?;
+    copy.set_permissions(fs::Permissions::from_mode(PROGRAM_MODE))?;
+    drop(copy);
+    fs::rename(new, folder.join(SHIM_PROGRAM))
+}
+
+/// What the newest table commands the shim to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Command {
+    /// No table was applied yet: a hold in force stays.
+    Unknown,
+    Free,
+    Hold {
+        hold: Hold,
+        until: Instant,
+    },
+}
+
+impl Command {
+    fn request(self) -> Request {
+        match self {
+            Self::Free => Request::Free,
+            Self::Hold { hold, until } => match until.saturating_duration_since(Instant::now()) {
+                // The hold has expired, and must not begin again.
+                left if left < Duration::from_millis(1) => Request::Status,
+                lease => Request::Hold { hold: hold.into(), lease },
+            },
+            Self::Unknown => Request::Status,
+        }
+    }
+}
+
+/// The connection to the shim.
+#[derive(Debug)]
+pub(super) struct NodeShim {
+    command: watch::Sender<Command>,
+    seen: watch::Receiver<Option<Status>>,
+    /// The version of the table that was applied last.
+    applied: Option<Version>,
+    /// The one that both containers mount.
+    folder: PathBuf,
+    holds_processes: bool,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl NodeShim {
+    pub(super) fn follow(socket: PathBuf) -> Self {
+        let (command, commands) = watch::channel(Command::Unknown);
+        let (reported, seen) = watch::channel(None);
+        let folder = socket.parent().unwrap_or(&socket).to_owned();
+        let task = tokio::spawn(follow(socket, commands, reported));
+        Self {
+            command,
+            seen,
+            applied: None,
+            folder,
+            holds_processes: false,
+            _task: AbortOnDropHandle::new(task),
+        }
+    }
+
+    /// Leaves a table's upgrade and its holds of single processes where shim and launcher read them. To be called
+    /// before [`Self::apply`], which may start the node.
+    pub(super) fn instruct(
+        &mut self,
+        version: Version,
+        upgrade: &str,
+        holds: Vec<(String, (Hold, Duration))>,
+    ) -> io::Result<()> {
+        if self.applied.is_some_and(|applied| version <= applied) {
+            return Ok(());
+        }
+        let now = SystemTime::now();
+        let held = |(process, (hold, lease)): (String, (Hold, Duration))| processes::Held {
+            process,
+            hold: hold.into(),
+            until: now + lease,
+        };
+        let holds: Vec<_> = holds.into_iter().map(held).collect();
+        self.holds_processes = !holds.is_empty();
+        processes::replace(&self.folder, upgrade::FILE, upgrade)?;
+        processes::write_holds(&self.folder, &holds)
+    }
+
+    /// Whether a fault holds the node, or one of its processes.
+    pub(super) fn is_held(&self) -> bool {
+        self.holds_processes || self.status().is_some_and(|status| status.held.is_some())
+    }
+
+    /// What the launcher reports of the node's processes.
+    pub(super) fn processes(&self) -> String {
+        let read = processes::read_states(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's processes"))
+            .unwrap_or_default()
+    }
+
+    /// The exits that the launcher has recorded. They outlast the node's container.
+    pub(super) fn exits(&self) -> String {
+        let read = exits::read(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's exits")).unwrap_or_default()
+    }
+
+    /// How long the node has waited for a processor, if the shim measures that.
+    pub(super) fn cpu_wait(&self) -> Option<cpu_wait::CpuWait> {
+        let read = cpu_wait::read(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's wait for a processor"))
+            .unwrap_or_default()
+    }
+
+    /// Applies the hold that a table has for the node, unless a newer table was applied.
+    pub(super) fn apply(&mut self, version: Version, hold: Option<(Hold, Duration)>) {
+        if self.applied.is_some_and(|applied| version <= applied) {
+            return;
+        }
+        self.applied = Some(version);
+        self.command.send_replace(match hold {
+            None => Command::Free,
+            Some((hold, lease)) => Command::Hold { hold, until: Instant::now() + lease },
+        });
+    }
+
+    /// No table was received in time: the node may start.
+    pub(super) fn give_up_waiting(&self) {
+        self.command.send_if_modified(|command| {
+            let is_changed = *command == Command::Unknown;
+            if is_changed {
+                *command = Command::Free;
+            }
+            is_changed
+        });
+    }
+
+    /// The last status; `None` while the shim does not answer.
+    pub(super) fn status(&self) -> Option<Status> {
+        *self.seen.borrow()
+    }
+
+    /// Waits until the node's status changes.
+    pub(super) async fn changed(&mut self) {
+        if self.seen.changed().await.is_err() {
+            // Its task has ended: nothing changes any more.
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+async fn follow(
+    socket: PathBuf,
+    mut commands: watch::Receiver<Command>,
+    reported: watch::Sender<Option<Status>>,
+) {
+    loop {
+        // The socket does not exist before the node's container runs.
+        if let Ok(stream) = UnixStream::connect(&socket).await {
+            if let Err(error) = control(stream, &mut commands, &reported).await {
+                tracing::debug!(%error, "the node shim is gone");
+            }
+            reported.send_replace(None);
+        }
+        sleep(CONNECT_PAUSE).await;
+    }
+}
+
+/// Sends commands to one shim until it ends.
+async fn control(
+    stream: UnixStream,
+    commands: &mut watch::Receiver<Command>,
+    reported: &watch::Sender<Option<Status>>,
+) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    loop {
+        let command = *commands.borrow_and_update();
+        let status = timeout(ANSWER_TIMEOUT, ask(&mut stream, command.request())).await??;
+        let is_busy = matches!(command, Command::Hold { .. })
+            || status.held.is_some()
+            || status.state != State::Running;
+        reported.send_if_modified(|seen| {
+            // The remaining time of a lease does not count as a change.
+            let is_changed = seen.map(|seen| Status { left: status.left, ..seen }) != Some(status);
+            *seen = Some(status);
+            is_changed
+        });
+        tokio::select! {
+            changed = commands.changed() => if changed.is_err() { return Ok(()) },
+            () = sleep(if is_busy { BUSY } else { IDLE }) => {}
+            // The shim sends nothing but responses: this is the end of its stream.
+            _ = stream.fill_buf() => return Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+}
+
+async fn ask(stream: &mut BufReader<UnixStream>, request: Request) -> io::Result<Status> {
+    stream.write_all(format!("{request}\n").as_bytes()).await?;
+    let mut line = String::new();
+    // The node could listen at this socket instead of the shim.
+    if stream.take(MAX_LINE as u64).read_line(&mut line).await? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    line.trim_end().parse().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
+}
+
+#[cfg(test)]
+mod tests;

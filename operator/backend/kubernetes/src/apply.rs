@@ -1,0 +1,280 @@
+//! Applies rendered objects to the API server, and changes no object that is not the testnet's.
+
+mod holder;
+
+use std::{collections::BTreeSet, fmt::Debug};
+
+use futures::future::try_join_all;
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::{
+        apps::v1::{RollingUpdateStatefulSetStrategy, StatefulSet},
+        core::v1::{ConfigMap, Secret, Service},
+        policy::v1::PodDisruptionBudget,
+    },
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use kube::{
+    Api, Client, Resource, ResourceExt as _,
+    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+};
+use netsplit_backend::BackendError;
+use serde::{Serialize, de::DeserializeOwned};
+
+use self::holder::{Holder, find, holder};
+pub use self::holder::{Names, names, recorded_rules};
+use super::{
+    config::{KubernetesConfig, MANAGER, TESTNET_LABEL},
+    render::Objects,
+    versions::{Version, Versions, version_of},
+};
+
+/// A version that no object has: applying with it creates the object, or fails if it exists.
+const OF_NONE: &str = "1";
+/// How often an object is looked up if it is created or deleted in between.
+const MAX_ATTEMPTS: u32 = 3;
+
+/// The result of an [`apply`].
+#[derive(Debug, Clone, PartialEq)]
+pub struct Applied {
+    /// Versions of all applied objects.
+    pub versions: Versions,
+    /// `Kind/name` of the objects of removed groups.
+    pub deleted: Vec<String>,
+    /// A group's pods are being replaced, and the groups after it wait for that: apply again later.
+    pub rolling: bool,
+}
+
+/// Server-side apply as field manager `netsplit`, which takes over fields of other managers. Safe to repeat.
+/// Deletes groups that are no longer rendered. Fails, and names the object, if one of the names belongs to an
+/// object of another owner.
+pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, BackendError> {
+    let Some(namespace) = objects.service.namespace() else {
+        return Err(BackendError::Invalid("the objects of a testnet have no namespace".to_owned()));
+    };
+    let Some(owner) = objects.service.owner_references().first() else {
+        return Err(BackendError::Invalid("the objects of a testnet have no owner".to_owned()));
+    };
+    let services: Api<Service> = Api::namespaced(client.clone(), &namespace);
+    let config_maps: Api<ConfigMap> = Api::namespaced(client.clone(), &namespace);
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &namespace);
+
+    // Everything that pods mount must exist before the first pod.
+    let (service, config_map, secrets_now) = tokio::try_join!(
+        put(&services, owner, &objects.service),
+        put(&config_maps, owner, &objects.config_map),
+        try_join_all(objects.secrets.iter().map(|secret| put(&secrets, owner, secret))),
+    )?;
+    let mut versions: Vec<(String, Version)> = secrets_now.iter().map(version_of).collect();
+    versions.extend([version_of(&service), version_of(&config_map)]);
+    // A StatefulSet replaces its pods one at a time, but independently of other sets. Here the sets wait for
+    // each other, so that a testnet with several groups of validators keeps finalizing.
+    let mut rolling = false;
+    for set in &objects.stateful_sets {
+        let applied = put(&sets, owner, &in_turn(set, rolling)).await?;
+        versions.push(version_of(&applied));
+        rolling |= !is_settled(&applied);
+    }
+    // Last, since nodes run without it.
+    let budgets: Api<PodDisruptionBudget> = Api::namespaced(client.clone(), &namespace);
+    versions.push(version_of(&put(&budgets, owner, &objects.budget).await?));
+
+    let mut deleted = delete_others(&sets, owner, &objects.stateful_sets).await?;
+    deleted.extend(delete_others(&secrets, owner, &objects.secrets).await?);
+    Ok(Applied { versions: versions.into_iter().collect(), deleted, rolling })
+}
+
+/// The set to apply; one that waits for others replaces none of its pods.
+fn in_turn(set: &StatefulSet, waits: bool) -> StatefulSet {
+    let mut set = set.clone();
+    let partition = if waits { set.spec.replicas } else { Some(0) };
+    if let Some(strategy) = &mut set.spec.update_strategy {
+        strategy.rolling_update = Some(RollingUpdateStatefulSetStrategy {
+            partition,
+            ..RollingUpdateStatefulSetStrategy::default()
+        });
+    }
+    set
+}
+
+/// Whether all pods have the newest template and were ready, or the set was just created.
+fn is_settled(set: &StatefulSet) -> bool {
+    let status = set.status.clone().unwrap_or_default();
+    let Some(observed) = status.observed_generation else { return true };
+    Some(observed) >= set.metadata.generation && status.current_revision == status.update_revision
+}
+
+async fn put<K>(api: &Api<K>, owner: &OwnerReference, object: &K) -> Result<K, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+{
+    let (kind, name) = (K::kind(&()), object.name_any());
+    let params = PatchParams::apply(MANAGER).force();
+    let mut attempts = 1;
+    loop {
+        let mut object = object.clone();
+        match find(api, &name).await?.map(|found| holder(&found, owner)) {
+            None => object.meta_mut().resource_version = Some(OF_NONE.to_owned()),
+            // The UID makes the patch fail if another object has replaced this one.
+            Some(Holder::Ours(uid)) => object.meta_mut().uid = Some(uid),
+            Some(Holder::Earlier) => {
+                let testnet = &owner.name;
+                return Err(BackendError::Failed(format!(
+                    "the {kind} {name} of an earlier testnet `{testnet}` still exists: Kubernetes deletes it soon"
+                )));
+            }
+            Some(Holder::Restored) => return Err(not_ours(&kind, &name, None)),
+            Some(Holder::Other(by)) => return Err(not_ours(&kind, &name, by)),
+        }
+        match api.patch(&name, &params, &Patch::Apply(&object)).await {
+            // The object was created or deleted after the lookup.
+            Err(kube::Error::Api(status)) if status.code == 409 && attempts < MAX_ATTEMPTS => attempts += 1,
+            applied => return applied.map_err(|error| api_error(format!("apply the {kind} {name}"), error)),
+        }
+    }
+}
+
+fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
+    let by = owner.map(|owner| format!(" but to {owner}")).unwrap_or_default();
+    BackendError::Refused(format!(
+        "the {kind} {name} does not belong to this testnet{by}, and is not changed: rename the testnet or its group, or \
+         delete the {kind} if neither it nor its data and volumes are needed"
+    ))
+}
+
+/// Deletes this testnet's objects that are not in `kept`.
+async fn delete_others<K>(
+    api: &Api<K>,
+    owner: &OwnerReference,
+    kept: &[K],
+) -> Result<Vec<String>, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let kept: BTreeSet<String> = kept.iter().map(kube::ResourceExt::name_any).collect();
+    let ours = format!("{TESTNET_LABEL}={}", owner.name);
+    delete_ours(api, owner, &ours, &kept).await
+}
+
+/// Deletes this testnet's objects that the selector finds, except those in `kept`; returns `Kind/name` of
+/// each.
+pub(super) async fn delete_ours<K>(
+    api: &Api<K>,
+    owner: &OwnerReference,
+    selector: &str,
+    kept: &BTreeSet<String>,
+) -> Result<Vec<String>, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let is_ours = |meta: &ObjectMeta| {
+        matches!(holder(meta, owner), Holder::Ours(_))
+            && !meta.name.as_ref().is_some_and(|name| kept.contains(name))
+    };
+    delete_those(api, selector, is_ours).await
+}
+
+/// Deletes the objects of an earlier testnet of the same name; the caller must know that it was deleted. The
+/// cluster does the same, but up to a minute later if the kind `Testnet` was registered only recently.
+pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError> {
+    async fn of<K>(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+    {
+        let is_earlier = |meta: &ObjectMeta| {
+            meta.deletion_timestamp.is_none() && holder(meta, &config.owner) == Holder::Earlier
+        };
+        let api = Api::<K>::namespaced(client.clone(), &config.namespace);
+        delete_those(&api, &config.selector(), is_earlier).await.map(drop)
+    }
+    of::<StatefulSet>(client, config).await?;
+    of::<PodDisruptionBudget>(client, config).await?;
+    of::<Secret>(client, config).await?;
+    of::<ConfigMap>(client, config).await?;
+    of::<Service>(client, config).await
+}
+
+/// Deletes the objects that the selector and `is_one` accept; returns `Kind/name` of each.
+async fn delete_those<K>(
+    api: &Api<K>,
+    selector: &str,
+    is_one: impl Fn(&ObjectMeta) -> bool,
+) -> Result<Vec<String>, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let kind = K::kind(&());
+    let found = api.list_metadata(&ListParams::default().labels(selector)).await;
+    let found = found.map_err(|error| api_error(format!("list every {kind}"), error))?;
+    let mut deleted = Vec::new();
+    for meta in found.items.into_iter().map(|object| object.metadata).filter(|meta| is_one(meta)) {
+        let (name, uid) = (meta.name.unwrap_or_default(), meta.uid.unwrap_or_default());
+        delete(api, &name, &only(&uid, DeleteParams::background())).await?;
+        deleted.push(format!("{kind}/{name}"));
+    }
+    Ok(deleted)
+}
+
+/// Restricts a deletion to the object with this UID.
+fn only(uid: &str, params: DeleteParams) -> DeleteParams {
+    let preconditions = Preconditions { uid: Some(uid.to_owned()), ..Preconditions::default() };
+    DeleteParams { preconditions: Some(preconditions), ..params }
+}
+
+/// Deletes an object. Succeeds if it does not exist any more or was replaced by another one.
+pub(super) async fn delete<K>(api: &Api<K>, name: &str, params: &DeleteParams) -> Result<(), BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    match api.delete(name, params).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+        result => {
+            result.map(drop).map_err(|error| api_error(format!("delete the {} {name}", K::kind(&())), error))
+        }
+    }
+}
+
+/// Maps an error of the API server to a [`BackendError`].
+pub(super) fn api_error(what: String, error: kube::Error) -> BackendError {
+    match &error {
+        kube::Error::Api(status) => {
+            let sentence = format!("cannot {what}: {}", status.message);
+            match status.code {
+                400 | 422 => BackendError::Invalid(sentence),
+                401 | 403 => BackendError::Refused(sentence),
+                _ => BackendError::Failed(sentence),
+            }
+        }
+        _ => BackendError::Io { what, source: std::io::Error::other(error) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(generation: i64, status: &serde_json::Value) -> StatefulSet {
+        let spec = serde_json::json!({ "replicas": 3, "updateStrategy": { "type": "RollingUpdate" } });
+        let meta = serde_json::json!({ "name": "s", "generation": generation });
+        serde_json::from_value(serde_json::json!({ "metadata": meta, "spec": spec, "status": status }))
+            .unwrap()
+    }
+
+    #[test]
+    fn a_set_is_settled_when_its_controller_has_rolled_out_what_was_applied() {
+        let status = |observed: i64, current: &str| serde_json::json!({ "observedGeneration": observed, "currentRevision": current, "updateRevision": "b" });
+        assert!(is_settled(&set(1, &serde_json::json!({}))), "it has no pods yet");
+        assert!(is_settled(&set(2, &status(2, "b"))));
+        assert!(!is_settled(&set(2, &status(2, "a"))), "pods of the old template remain");
+        assert!(!is_settled(&set(3, &status(2, "b"))), "its controller has not observed it");
+    }
+
+    #[test]
+    fn a_waiting_set_replaces_no_pod() {
+        let partition = |waits| {
+            in_turn(&set(1, &serde_json::json!({})), waits).spec.update_strategy?.rolling_update?.partition
+        };
+        assert_eq!((partition(true), partition(false)), (Some(3), Some(0)));
+    }
+}

@@ -1,0 +1,296 @@
+//! Which owner holds a name that a testnet needs. Objects of other owners are neither changed nor deleted,
+//! and remaining objects of an earlier testnet of the same name do not count as this one's.
+
+use std::{collections::BTreeSet, fmt::Debug};
+
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
+        policy::v1::PodDisruptionBudget,
+    },
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
+use netsplit_backend::{BackendError, first_few};
+use serde::de::DeserializeOwned;
+
+use super::api_error;
+use crate::{
+    config::{APP, APP_LABEL, KubernetesConfig, MANAGER, RULES_LABEL, TESTNET_LABEL},
+    render::Objects,
+};
+
+/// Objects per page of a listing: a namespace may have very many other pods.
+const PAGE: u32 = 500;
+/// The most names in a message.
+const MAX_LISTED: usize = 5;
+/// The name of a pod's claim is this and the pod's name.
+const CLAIM: &str = "data-";
+
+/// The owner of the object that has a name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// This testnet; the UID is the object's.
+    Ours(String),
+    /// An earlier testnet of this name: Kubernetes deletes its objects.
+    Earlier,
+    /// No owner, and the testnet's labels, but no operator has applied it: as after a restore from a backup.
+    /// Labels can be copied, so it is not taken.
+    Restored,
+    /// Another owner, if the object has one.
+    Other(Option<String>),
+}
+
+/// Whether a testnet may have the names that it needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Names {
+    Free,
+    /// Objects of an earlier testnet of the same name still exist; the sentence names them.
+    Awaited(String),
+    /// Objects of other owners have some of the names; the sentence names them and says what to do.
+    Taken(String),
+}
+
+/// For objects that belong to the testnet directly. An object without an owner is the testnet's too if it has
+/// all our labels and was applied by us: its Testnet was deleted with `--cascade=orphan`, or the owner
+/// reference was removed.
+pub(super) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
+    let owners = || meta.owner_references.iter().flatten();
+    let group = |one: &OwnerReference| one.api_version.split('/').next().map(str::to_owned);
+    let is_of_that_name = |one: &OwnerReference| {
+        (&one.kind, &one.name, group(one)) == (&testnet.kind, &testnet.name, group(testnet))
+    };
+    if owners().any(|one| one.uid == testnet.uid) {
+        Holder::Ours(meta.uid.clone().unwrap_or_default())
+    } else if owners().any(is_of_that_name) {
+        Holder::Earlier
+    } else if owners().next().is_none() && is_marked(meta, &testnet.name) {
+        if is_applied(meta) { Holder::Ours(meta.uid.clone().unwrap_or_default()) } else { Holder::Restored }
+    } else {
+        Holder::Other(owners().next().map(|one| format!("{} {}", one.kind, one.name)))
+    }
+}
+
+/// For objects that a StatefulSet of the testnet creates; `sets` has the UIDs of the existing sets.
+fn holder_of_created(meta: &ObjectMeta, testnet: &str, sets: &BTreeSet<String>) -> Holder {
+    let owners = || meta.owner_references.iter().flatten();
+    let is_ours = if owners().next().is_none() {
+        is_marked(meta, testnet)
+    } else {
+        owners().any(|one| sets.contains(&one.uid))
+    };
+    if is_ours {
+        Holder::Ours(meta.uid.clone().unwrap_or_default())
+    } else if is_marked(meta, testnet) {
+        Holder::Earlier
+    } else {
+        Holder::Other(owners().next().map(|one| format!("{} {}", one.kind, one.name)))
+    }
+}
+
+fn is_marked(meta: &ObjectMeta, testnet: &str) -> bool {
+    let has = |label: &str, value: &str| {
+        meta.labels.as_ref().and_then(|labels| labels.get(label)).is_some_and(|found| found == value)
+    };
+    has(APP_LABEL, APP) && has(TESTNET_LABEL, testnet)
+}
+
+/// Whether an operator applied the object: labels alone can be copied.
+fn is_applied(meta: &ObjectMeta) -> bool {
+    let mut managers = meta.managed_fields.iter().flatten();
+    managers.any(|one| one.manager.as_deref() == Some(MANAGER) && one.operation.as_deref() == Some("Apply"))
+}
+
+/// The object that has a name now. Needs only the right to list.
+pub(super) async fn find<K>(api: &Api<K>, name: &str) -> Result<Option<ObjectMeta>, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
+    let found = api.list_metadata(&by_name).await;
+    let found = found.map_err(|error| api_error(format!("look up the {} {name}", K::kind(&())), error))?;
+    Ok(found.items.into_iter().next().map(|object| object.metadata))
+}
+
+/// All objects of a kind that match, read page by page.
+async fn all<K>(api: &Api<K>, which: ListParams) -> Result<Vec<ObjectMeta>, BackendError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let mut all = Vec::new();
+    let mut page = which.limit(PAGE);
+    loop {
+        let found = api.list_metadata(&page).await;
+        let found = found.map_err(|error| api_error(format!("list every {}", K::kind(&())), error))?;
+        all.extend(found.items.into_iter().map(|object| object.metadata));
+        match found.metadata.continue_.filter(|more| !more.is_empty()) {
+            Some(more) => page = page.continue_token(&more),
+            None => return Ok(all),
+        }
+    }
+}
+
+/// Objects that have names which the testnet needs.
+#[derive(Debug, Default)]
+struct InTheWay {
+    /// As a message names them.
+    named: Vec<String>,
+    /// As `kubectl` names them.
+    arguments: Vec<String>,
+}
+
+impl InTheWay {
+    fn add(&mut self, kind: &str, name: &str, owner: Option<String>) {
+        let owner = owner.map(|owner| format!(" (of {owner})")).unwrap_or_default();
+        self.named.push(format!("{kind} {name}{owner}"));
+        self.arguments.push(format!("{}/{name}", kind.to_lowercase()));
+    }
+}
+
+/// The holders of the names that the testnet needs.
+#[derive(Debug, Default)]
+struct Survey {
+    earlier: Vec<String>,
+    restored: InTheWay,
+    taken: InTheWay,
+}
+
+impl Survey {
+    fn add(&mut self, kind: &str, name: &str, holder: Holder) {
+        match holder {
+            Holder::Ours(_) => {}
+            Holder::Earlier => self.earlier.push(format!("{kind} {name}")),
+            Holder::Restored => self.restored.add(kind, name, None),
+            Holder::Other(owner) => self.taken.add(kind, name, owner),
+        }
+    }
+
+    fn names(&self, namespace: &str, testnet: &str) -> Names {
+        if !self.taken.named.is_empty() {
+            let objects = first_few(&self.taken.named, MAX_LISTED);
+            // Only what the message names; the next message names the others.
+            let delete = self.taken.arguments[..self.taken.arguments.len().min(MAX_LISTED)].join(" ");
+            return Names::Taken(format!(
+                "testnet `{testnet}` needs names that other objects have in namespace {namespace}: {objects}. These are not changed: rename \
+                 the testnet or, if neither they nor their data and volumes are needed, delete all that: `kubectl -n {namespace} delete {delete}`"
+            ));
+        }
+        if !self.restored.named.is_empty() {
+            let objects = first_few(&self.restored.named, MAX_LISTED);
+            let delete = self.restored.arguments.join(" ");
+            return Names::Taken(format!(
+                "objects in namespace {namespace} have the names and labels of testnet `{testnet}` but no owner, as after a restore from a \
+                 backup: {objects}. These are not changed. If they are this testnet's, `kubectl -n {namespace} delete --cascade=orphan \
+                 {delete}` keeps the nodes' volumes; the operator then makes these objects anew, and the nodes go on with their data. \
+                 Without `--cascade=orphan` the volumes are deleted, too"
+            ));
+        }
+        if !self.earlier.is_empty() {
+            let objects = first_few(&self.earlier, MAX_LISTED);
+            return Names::Awaited(format!(
+                "waiting until Kubernetes has deleted what remains of an earlier testnet `{testnet}`: {objects}"
+            ));
+        }
+        Names::Free
+    }
+}
+
+/// Checks every name that is derived from the testnet's. Must be called before the testnet is watched and
+/// applied.
+pub async fn names(
+    client: &Client,
+    config: &KubernetesConfig,
+    objects: &Objects,
+) -> Result<Names, BackendError> {
+    let own = [config.testnet.clone()];
+    let of_groups: Vec<String> = config.groups.iter().map(|group| config.set_name(&group.name)).collect();
+    let mut survey = Survey::default();
+    add_holders::<Service>(client, config, &own, &mut survey).await?;
+    add_holders::<ConfigMap>(client, config, &own, &mut survey).await?;
+    add_holders::<PodDisruptionBudget>(client, config, &own, &mut survey).await?;
+    let secrets: Vec<String> = objects.secrets.iter().map(Secret::name_any).collect();
+    add_holders::<Secret>(client, config, &secrets, &mut survey).await?;
+    add_holders::<StatefulSet>(client, config, &of_groups, &mut survey).await?;
+
+    // Includes groups that are about to be removed: their pods are the testnet's.
+    let marked = ListParams::default().labels(&config.selector());
+    let found = all(&namespaced::<StatefulSet>(client, config), marked).await?;
+    let ours = found.iter().filter_map(|meta| match holder(meta, &config.owner) {
+        Holder::Ours(uid) => Some(uid),
+        _ => None,
+    });
+    let sets: BTreeSet<String> = ours.collect();
+    let pods: BTreeSet<String> = config.node_names().map(|node| config.pod_name(&node)).collect();
+    let mut created =
+        vec![("Pod", all(&namespaced::<Pod>(client, config), ListParams::default()).await?, "")];
+    if config.storage.is_some() {
+        let claims = namespaced::<PersistentVolumeClaim>(client, config);
+        let claims = all(&claims, ListParams::default()).await?;
+        created.push(("PersistentVolumeClaim", claims, CLAIM));
+    }
+    for (kind, found, prefix) in created {
+        for meta in found {
+            let name = meta.name.clone().unwrap_or_default();
+            let holder = holder_of_created(&meta, &config.testnet, &sets);
+            // Pods of an earlier testnet may have names of other groups.
+            let is_needed = name.strip_prefix(prefix).is_some_and(|pod| pods.contains(pod));
+            if is_needed || holder == Holder::Earlier {
+                survey.add(kind, &name, holder);
+            }
+        }
+    }
+    Ok(survey.names(&config.namespace, &config.testnet))
+}
+
+/// The revision of the rules that a testnet's shared files or volumes have, also those that were restored from a
+/// backup or have lost their owner. `None` if it has neither yet.
+pub async fn recorded_rules(
+    client: &Client,
+    namespace: &str,
+    testnet: &OwnerReference,
+) -> Result<Option<u32>, BackendError> {
+    let marked = ListParams::default().labels(&format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", testnet.name));
+    let mut found = all(&Api::<ConfigMap>::namespaced(client.clone(), namespace), marked.clone()).await?;
+    found.extend(all(&Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), marked).await?);
+    let is_its_own = |meta: &&ObjectMeta| {
+        meta.deletion_timestamp.is_none()
+            && matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored)
+    };
+    let Some(meta) = found.iter().find(is_its_own) else { return Ok(None) };
+    let label = meta.labels.as_ref().and_then(|labels| labels.get(RULES_LABEL)).map_or("1", String::as_str);
+    label.parse().map(Some).map_err(|_| {
+        let name = meta.name.as_deref().unwrap_or_default();
+        BackendError::Refused(format!("the label {RULES_LABEL} of {name} is `{label}`, which is no number"))
+    })
+}
+
+fn namespaced<K>(client: &Client, config: &KubernetesConfig) -> Api<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+{
+    Api::namespaced(client.clone(), &config.namespace)
+}
+
+/// Adds the holders of these names to the survey.
+async fn add_holders<K>(
+    client: &Client,
+    config: &KubernetesConfig,
+    names: &[String],
+    survey: &mut Survey,
+) -> Result<(), BackendError>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+{
+    let api = namespaced::<K>(client, config);
+    for name in names {
+        if let Some(meta) = find(&api, name).await? {
+            survey.add(&K::kind(&()), name, holder(&meta, &config.owner));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

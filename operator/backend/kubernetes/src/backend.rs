@@ -1,0 +1,400 @@
+//! The [`Backend`] of a testnet on a cluster.
+
+mod announce;
+mod logs;
+mod machines;
+mod missing;
+mod pods;
+mod script;
+mod trouble;
+mod upgrades;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr},
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ConfigMap, Pod, Secret, Service},
+    policy::v1::PodDisruptionBudget,
+};
+use kube::{Api, Client, api::DeleteParams};
+use netsplit_backend::{
+    Applier, Backend, BackendError, Desired, Ends, ExecExit, ExecStdio, LinksEvidence, LogAsks, LogSink,
+    NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit, ScriptRequest,
+    ScriptSink, SettingsSeen, Upgrade,
+};
+use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
+
+pub use self::{
+    machines::LostMachine,
+    pods::{Pods, address, restarts, state},
+    trouble::Trouble,
+};
+use self::{missing::Missing, trouble::Lasting, upgrades::Upgrades};
+use super::{
+    apply::{Applied, apply, delete, delete_ours},
+    config::KubernetesConfig,
+    render::render,
+    tables::{AgentStatus, TableHub, TestnetLinks},
+    versions::{Versions, versions},
+};
+
+/// The folder with a node's files.
+const NODE_FOLDER: &str = "/netsplit";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Every watch is renewed after so many seconds. A lost connection is detected at most 5 s later: before a
+/// fault's lease expires.
+pub const WATCH_SECONDS: u32 = 15;
+
+/// One testnet. Dropping it leaves its objects as they are: they belong to the Testnet object.
+pub struct KubernetesBackend {
+    client: Client,
+    config: Mutex<KubernetesConfig>,
+    /// As applied last.
+    sets: Mutex<Vec<StatefulSet>>,
+    links: Option<Arc<TestnetLinks>>,
+    /// With `links`.
+    upgrades: Option<Arc<Upgrades>>,
+    /// By node, the first word of its command.
+    programs: Mutex<BTreeMap<String, String>>,
+    applier: Applier,
+    pods: watch::Receiver<Pods>,
+    config_changed: watch::Sender<KubernetesConfig>,
+    lost: watch::Receiver<Option<LostMachine>>,
+    _tasks: JoinSet<()>,
+}
+
+/// The pods' problems seen so far.
+#[derive(Debug, Default)]
+pub struct Troubles {
+    missing: Missing,
+    lasting: Lasting,
+}
+
+impl std::fmt::Debug for KubernetesBackend {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KubernetesBackend").field("testnet", &self.config().testnet).finish_non_exhaustive()
+    }
+}
+
+impl KubernetesBackend {
+    /// Registers the testnet with the hub and watches its pods; needs a running runtime. Its agents get no
+    /// table before [`apply`](Backend::apply) is called: a new leader first applies the faults of its
+    /// predecessor, if any.
+    pub fn new(client: Client, config: KubernetesConfig, hub: &Arc<TableHub>) -> Result<Self, BackendError> {
+        let links = if config.faults {
+            let links = hub.testnet(&config.namespace, &config.testnet)?;
+            // The names of the nodes are known before any pod exists.
+            links.set_members(Pods::default().members(&config))?;
+            Some(Arc::new(links))
+        } else {
+            None
+        };
+        let (config_changed, configs) = watch::channel(config.clone());
+        let (seen, pods) = watch::channel(Pods::default());
+        let (found_lost, lost) = watch::channel(None);
+        let mut tasks = JoinSet::new();
+        if let Some(links) = &links {
+            tasks.spawn(announce::follow(pods.clone(), configs.clone(), Arc::clone(links)));
+        }
+        let upgrades = links
+            .clone()
+            .map(|links| Arc::new(Upgrades::new(client.clone(), config.clone(), links, pods.clone())));
+        if let Some(upgrades) = &upgrades {
+            tasks.spawn(Arc::clone(upgrades).keep());
+        }
+        tasks.spawn(machines::follow(pods.clone(), configs.clone(), links.clone(), found_lost));
+        tasks.spawn(script::sweep(
+            Api::namespaced(client.clone(), &config.namespace),
+            config.owner.uid.clone(),
+        ));
+        tasks.spawn(pods::follow(client.clone(), configs, links.clone(), seen));
+        Ok(Self {
+            client,
+            config: Mutex::new(config),
+            sets: Mutex::default(),
+            links,
+            upgrades,
+            programs: Mutex::default(),
+            applier: Applier::unknown(),
+            pods,
+            config_changed,
+            lost,
+            _tasks: tasks,
+        })
+    }
+
+    fn config(&self) -> KubernetesConfig {
+        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Renders the nodes with another configuration (scale, images, storage) and applies what changed.
+    pub async fn update(
+        &self,
+        config: KubernetesConfig,
+        nodes: &[NodeArtifacts],
+    ) -> Result<Applied, BackendError> {
+        if config.faults != self.links.is_some() {
+            return Err(BackendError::Invalid(
+                "`faults` cannot be changed in an existing testnet".to_owned(),
+            ));
+        }
+        let objects = render(&config, nodes).map_err(|error| BackendError::Invalid(error.to_string()))?;
+        *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config.clone();
+        self.config_changed.send_replace(config);
+        let programs = nodes.iter().filter_map(|node| Some((node.node.clone(), node.program()?)));
+        *self.programs.lock().unwrap_or_else(PoisonError::into_inner) = programs.collect();
+        self.sets.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&objects.stateful_sets);
+        apply(&self.client, &objects).await
+    }
+
+    /// The current versions of the testnet's objects.
+    pub async fn versions(&self) -> Result<Versions, BackendError> {
+        let config = self.config();
+        versions(&self.client, &config.namespace, &config.selector()).await
+    }
+
+    /// The status of every node's link agent; empty with `faults: off`.
+    pub fn agents(&self) -> Result<Vec<AgentStatus>, BackendError> {
+        self.links.as_ref().map_or_else(|| Ok(Vec::new()), |links| links.agents())
+    }
+
+    /// What prevents the first pod, in the order of the nodes, from running its node. Must be called several
+    /// times a second.
+    pub async fn trouble(&self, seen: &mut Troubles) -> Option<Trouble> {
+        let missing = self.missing(&mut seen.missing).await;
+        let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
+        let trouble = self.lost_machine().map(lost).or(missing);
+        let trouble = trouble.or_else(|| self.pods.borrow().trouble(&self.config()));
+        seen.lasting.see(trouble, Instant::now())
+    }
+
+    /// A machine on which none of the testnet's pods answers, whatever Kubernetes says of them.
+    pub fn lost_machine(&self) -> Option<LostMachine> {
+        self.lost.borrow().clone()
+    }
+
+    /// The UID of each node's pod: a replaced pod has another one. `None` before all pods are known.
+    pub fn pods(&self) -> Option<BTreeMap<String, String>> {
+        let config = self.config();
+        let pods = self.pods.borrow();
+        pods.listed.then(|| pods.staying(&config))
+    }
+
+    /// Changes whenever a pod changes.
+    pub fn changes(&self) -> watch::Receiver<Pods> {
+        self.pods.clone()
+    }
+
+    fn links(&self) -> Result<&TestnetLinks, BackendError> {
+        self.links.as_deref().ok_or_else(|| {
+            let sentence =
+                "this testnet has `faults: off`: its pods have no link agent and no shim, which cut and shape links, kill, pause \
+                 and restart nodes, and set clocks off";
+            BackendError::Refused(sentence.to_owned())
+        })
+    }
+
+    /// The pods, once the first listing is complete: before, every node would seem to be missing.
+    async fn listed(&self) -> Result<Pods, BackendError> {
+        let mut pods = self.pods.clone();
+        match timeout(LIST_TIMEOUT, pods.wait_for(|pods| pods.listed)).await {
+            Ok(Ok(pods)) => Ok(pods.clone()),
+            Ok(Err(_)) => Err(BackendError::Gone("the pods are no longer watched".to_owned())),
+            Err(_) => Err(BackendError::Failed("the API server does not list the pods".to_owned())),
+        }
+    }
+
+    fn pod_api(&self) -> Api<Pod> {
+        Api::namespaced(self.client.clone(), &self.config().namespace)
+    }
+
+    /// Fails for a node that a fault holds, so that no user ends a fault by accident.
+    async fn not_held(&self, node: &str) -> Result<(), BackendError> {
+        self.config().known(node)?;
+        let is_held = |node: &NodeStatus| node.held.is_some();
+        if self.nodes().await?.iter().any(|status| status.name == node && is_held(status)) {
+            return Err(BackendError::Invalid(format!("a fault holds {node}: heal it first")));
+        }
+        Ok(())
+    }
+
+    /// Deletes a node's pod gracefully: after a forced deletion it could run beside its successor, and two
+    /// nodes with one key would vote. Its StatefulSet creates another pod with the same name and data.
+    async fn replace(&self, node: &str) -> Result<(), BackendError> {
+        self.not_held(node).await?;
+        delete(&self.pod_api(), &self.config().pod_name(node), &DeleteParams::default()).await
+    }
+}
+
+#[async_trait]
+impl Backend for KubernetesBackend {
+    /// Addresses are not known before the pods run: nodes connect to each other by
+    /// [`KubernetesConfig::host`].
+    fn places(&self, nodes: &[String]) -> Result<Vec<NodePlace>, BackendError> {
+        let config = self.config();
+        let place = |node: &String| {
+            config.known(node)?;
+            Ok(NodePlace {
+                name: node.clone(),
+                address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+                directory: PathBuf::from(NODE_FOLDER),
+            })
+        };
+        nodes.iter().map(place).collect()
+    }
+
+    /// Applies all objects; safe to repeat.
+    async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError> {
+        self.update(self.config(), &nodes).await.map(drop)
+    }
+
+    async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
+        let pods = self.listed().await?.statuses(&self.config());
+        let observed = self.links.as_ref().map(|links| links.nodes()).transpose()?.unwrap_or_default();
+        let programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
+        let merge = |pod: NodeStatus| {
+            let mut status = match observed.get(&pod.name) {
+                Some(node) => node.merge(pod),
+                None => pod,
+            };
+            status.runs.program = programs.get(&status.name).cloned().unwrap_or_default();
+            if let Some(upgrades) = &self.upgrades {
+                upgrades.describe(&mut status);
+            }
+            status
+        };
+        Ok(pods.into_iter().map(merge).collect())
+    }
+
+    async fn cpu_waits(&self) -> Result<BTreeMap<String, netsplit_backend::CpuWait>, BackendError> {
+        self.links.as_ref().map_or_else(|| Ok(BTreeMap::new()), |links| links.cpu_waits())
+    }
+
+    async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {
+        let config = self.config();
+        config.known(node)?;
+        let failed = |source| BackendError::Connect { node: node.to_owned(), port, source };
+        let address = self.pods.borrow().address(&config.pod_name(node), config.addresses.family());
+        let address = address.ok_or_else(|| failed(std::io::ErrorKind::AddrNotAvailable.into()))?;
+        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect((address, port)))
+            .await
+            .map_err(|_| failed(std::io::ErrorKind::TimedOut.into()))?
+            .map_err(failed)?;
+        stream.set_nodelay(true).map_err(failed)?;
+        Ok(Box::new(stream))
+    }
+
+    async fn apply(&self, desired: Desired) -> Result<(), BackendError> {
+        match &self.links {
+            None if desired.is_empty() => Ok(()),
+            None => self.links().map(drop),
+            Some(links) => {
+                // The agents of all running pods have to confirm.
+                self.listed().await?;
+                if let Some(upgrades) = &self.upgrades {
+                    upgrades.load().await?;
+                }
+                links.set_processes(desired.processes.clone(), desired.lease)?;
+                self.applier.apply(&**links, desired).await
+            }
+        }
+    }
+
+    async fn observe(&self) -> Observed {
+        let nodes = self.nodes().await;
+        let Some(links) = &self.links else {
+            return Observed { cuts: Ok(Vec::new()), nodes, settings: Ok(SettingsSeen::new()) };
+        };
+        Observed { cuts: links.evidence(), nodes, settings: links.settings() }
+    }
+
+    async fn links(&self) -> Result<LinksEvidence, BackendError> {
+        self.links.as_ref().map_or_else(|| Ok(LinksEvidence::default()), |links| links.links())
+    }
+
+    async fn renew(&self) -> Result<(), BackendError> {
+        self.links()?.renew()
+    }
+
+    fn end_at(&self, ends: Ends) -> Result<(), BackendError> {
+        self.links.as_ref().map_or(Ok(()), |links| links.end_at(ends))
+    }
+
+    async fn exec(
+        &self,
+        node: &str,
+        _argv: Vec<String>,
+        _stdio: ExecStdio,
+    ) -> Result<ExecExit, BackendError> {
+        let config = self.config();
+        config.known(node)?;
+        Err(BackendError::Refused(format!(
+            "use: kubectl exec -n {} {} -c node -- COMMAND",
+            config.namespace,
+            config.pod_name(node)
+        )))
+    }
+
+    async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
+        self.config().known(node)?;
+        logs::follow(self.pod_api(), self.config().pod_name(node), self.pods.clone(), asks, sink).await;
+        Ok(())
+    }
+
+    async fn run_script(
+        &self,
+        script: &ScriptRequest,
+        sink: &dyn ScriptSink,
+    ) -> Result<ScriptExit, BackendError> {
+        script::run(&self.pod_api(), &self.config(), script, sink).await
+    }
+
+    async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {
+        match signal {
+            NodeSignal::Kill => {
+                self.not_held(node).await?;
+                self.links()?.kill(node).await
+            }
+            NodeSignal::Terminate => self.replace(node).await,
+            NodeSignal::Pause | NodeSignal::Resume => Err(BackendError::Refused(
+                "only a fault can pause a node in a pod, since its lease ends: use `pause` in an experiment"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    async fn restart(&self, node: &str) -> Result<(), BackendError> {
+        self.replace(node).await
+    }
+
+    async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
+        match &self.upgrades {
+            Some(upgrades) => upgrades.set(nodes, to).await,
+            None => self.links().map(drop),
+        }
+    }
+
+    /// Deletes what [`start`](Backend::start) applied. Does not wait until the pods have ended.
+    async fn stop(&self) -> Result<(), BackendError> {
+        let KubernetesConfig { namespace, owner, .. } = &self.config();
+        let (ours, none) = (self.config().selector(), BTreeSet::new());
+        let sets: Api<StatefulSet> = Api::namespaced(self.client.clone(), namespace);
+        let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let services: Api<Service> = Api::namespaced(self.client.clone(), namespace);
+        let config_maps: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
+        let budgets: Api<PodDisruptionBudget> = Api::namespaced(self.client.clone(), namespace);
+        delete_ours(&budgets, owner, &ours, &none).await?;
+        delete_ours(&sets, owner, &ours, &none).await?;
+        delete_ours(&secrets, owner, &ours, &none).await?;
+        delete_ours(&services, owner, &ours, &none).await?;
+        delete_ours(&config_maps, owner, &ours, &none).await.map(drop)
+    }
+}

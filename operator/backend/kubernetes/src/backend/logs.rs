@@ -1,0 +1,268 @@
+//! Follows the log of a node's container through the API server, and that of each container that replaces it.
+//!
+//! The kubelet rotates a log without telling its readers, which may lose lines then. It serves only the newest file,
+//! so a first line that has changed shows a rotation.
+
+use std::time::Duration;
+
+use futures::{AsyncBufReadExt as _, AsyncReadExt as _};
+use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
+use kube::{Api, api::LogParams};
+use netsplit_backend::{LOG_BEGINNING_BYTES, LogAsks, LogSink, error_chain};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+use super::pods::{Incarnation, Pods};
+use crate::config::NODE_CONTAINER;
+
+/// A longer line is passed on in pieces.
+const PIECE_BYTES: u64 = 64 << 10;
+/// Of a line, enough for the time with which it begins.
+const STAMP_BYTES: i64 = 64;
+/// The kubelet looks at the sizes of logs as often.
+const ROTATION_EVERY: Duration = Duration::from_secs(10);
+/// For a call, and for the stream to reach the line that a call has shown.
+const ANSWER_LIMIT: Duration = Duration::from_secs(6);
+/// A container whose stream has ended is reported as ended within this time.
+const ENDED_LIMIT: Duration = Duration::from_secs(5);
+/// Clients and proxies close a stream that is silent for longer. The next one begins where that ended.
+const IDLE: Duration = Duration::from_secs(50);
+const REOPEN_PAUSE: Duration = Duration::from_millis(500);
+
+/// How far the log of one container is read. Lines are known by the times that the container's runtime gave them.
+#[derive(Clone, Debug)]
+struct Place {
+    container: Incarnation,
+    first: Option<Timestamp>,
+    last: Option<Timestamp>,
+}
+
+struct Follower<'a> {
+    api: Api<Pod>,
+    pod: String,
+    pods: watch::Receiver<Pods>,
+    /// `None` between two containers.
+    place: watch::Sender<Option<Place>>,
+    sink: &'a dyn LogSink,
+}
+
+/// Until `asks` is closed.
+pub(super) async fn follow(
+    api: Api<Pod>,
+    pod: String,
+    pods: watch::Receiver<Pods>,
+    asks: LogAsks,
+    sink: &dyn LogSink,
+) {
+    let follower = Follower { api, pod, pods, place: watch::Sender::new(None), sink };
+    tokio::select! {
+        None = follower.read_all() => sink.lost("its pod is no longer watched".to_owned()),
+        () = follower.confirm(asks) => {}
+    }
+}
+
+/// Returns the lines up to this time, without their times. Later ones arrive through the stream.
+fn text_until(log: &[u8], last: Option<Timestamp>) -> Vec<u8> {
+    let lines = log.split_inclusive(|byte| *byte == b'\n').filter_map(Line::of);
+    lines.filter(|line| Some(line.stamp) <= last).flat_map(|line| line.text).copied().collect()
+}
+
+impl Follower<'_> {
+    fn running(&self) -> Option<Incarnation> {
+        self.pods.borrow().incarnation(&self.pod)
+    }
+
+    /// Returns when the pods are no longer watched.
+    async fn read_all(&self) -> Option<std::convert::Infallible> {
+        let mut pods = self.pods.clone();
+        pods.wait_for(|pods| pods.listed).await.ok()?;
+        let mut place = None;
+        let mut beginning = Vec::new();
+        if let Some(container) = self.running() {
+            let ends = tokio::try_join!(self.stamp(None), self.stamp(Some(1)));
+            let (first, last) = ends.unwrap_or_else(|why| {
+                self.sink.lost(why);
+                // Lines from before the run must not count.
+                (None, Some(Timestamp::now()))
+            });
+            match self.read(None, LOG_BEGINNING_BYTES.into()).await {
+                Ok(bytes) => beginning = text_until(&bytes, last),
+                Err(why) => self.sink.lost(why),
+            }
+            place = Some(Place { container, first, last });
+        }
+        self.sink.opened(place.as_ref().and_then(|place| place.last).map(|_| beginning.as_slice()));
+        loop {
+            let before = place.as_ref().map(|place| place.container.clone());
+            if let Some(place) = place {
+                self.read_container(place).await;
+            }
+            let is_new =
+                |pods: &Pods| pods.incarnation(&self.pod).is_some_and(|now| Some(&now) != before.as_ref());
+            let container = pods.wait_for(is_new).await.ok()?.incarnation(&self.pod)?;
+            if before.is_some_and(|before| !container.replaces(&before)) {
+                self.sink.lost("its container was restarted".to_owned());
+            }
+            place = Some(Place { container, first: None, last: None });
+        }
+    }
+
+    /// Until the container has ended.
+    async fn read_container(&self, place: Place) {
+        let container = place.container.clone();
+        self.place.send_replace(Some(place));
+        loop {
+            let mut heard = Instant::now();
+            let ended = self.stream(&mut heard).await;
+            let is_idle = heard.elapsed() > IDLE;
+            let mut pods = self.pods.clone();
+            let is_gone = |pods: &Pods| pods.incarnation(&self.pod).as_ref() != Some(&container);
+            let patience = if ended.is_ok() { ENDED_LIMIT } else { REOPEN_PAUSE };
+            let has_ended = timeout(patience, async { pods.wait_for(is_gone).await.map(drop) }).await.is_ok();
+            match ended {
+                // The kubelet ends a stream after the last line of its container.
+                Ok(()) if has_ended => {}
+                _ if is_idle && !has_ended => {}
+                Ok(()) => self.sink.lost("the stream of its log ended".to_owned()),
+                Err(why) => self.sink.lost(why),
+            }
+            if has_ended {
+                self.place.send_replace(None);
+                return;
+            }
+        }
+    }
+
+    /// Passes on the lines after the last one that was read. `heard` is when the newest has arrived.
+    async fn stream(&self, heard: &mut Instant) -> Result<(), String> {
+        let mut known = self.place.borrow().as_ref().and_then(|place| place.last);
+        // The API has whole seconds, and some clients round them up.
+        let since_time = known.and_then(|last| Timestamp::from_second(last.as_second()).ok());
+        let params = LogParams { follow: true, since_time, ..params() };
+        let stream = self.api.log_stream(&self.pod, &params).await.map_err(|error| unread(&error))?;
+        let mut stream = std::pin::pin!(stream);
+        let mut piece = Vec::new();
+        let mut begins_line = true;
+        loop {
+            piece.clear();
+            if (&mut stream)
+                .take(PIECE_BYTES)
+                .read_until(b'\n', &mut piece)
+                .await
+                .map_err(|error| unread(&error))?
+                == 0
+            {
+                return Ok(());
+            }
+            *heard = Instant::now();
+            let mut text = piece.as_slice();
+            let mut stamp = None;
+            if std::mem::replace(&mut begins_line, piece.ends_with(b"\n")) {
+                // The kubelet writes its own errors into the stream.
+                let line = Line::of(text)
+                    .ok_or_else(|| format!("the kubelet said: {}", String::from_utf8_lossy(text).trim()))?;
+                known = known.filter(|known| line.stamp <= *known);
+                text = line.text;
+                stamp = Some(line.stamp);
+            }
+            if known.is_none() {
+                self.sink.text(text);
+                self.place.send_modify(|place| {
+                    if let Some(place) = place {
+                        place.first = place.first.or(stamp);
+                        place.last = place.last.max(stamp);
+                    }
+                });
+            }
+        }
+    }
+
+    /// The time of the first line that is kept, or of the first of the last few.
+    async fn stamp(&self, tail_lines: Option<i64>) -> Result<Option<Timestamp>, String> {
+        let bytes = self.read(tail_lines, STAMP_BYTES).await?;
+        let said = || format!("the kubelet said: {}", String::from_utf8_lossy(&bytes).trim());
+        (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
+    }
+
+    /// The beginning of the log, or of its last few lines.
+    async fn read(&self, tail_lines: Option<i64>, limit_bytes: i64) -> Result<Vec<u8>, String> {
+        let params = LogParams { tail_lines, limit_bytes: Some(limit_bytes), ..params() };
+        let read = async {
+            let stream = self.api.log_stream(&self.pod, &params).await.map_err(|error| unread(&error))?;
+            let mut bytes = Vec::new();
+            std::pin::pin!(stream).read_to_end(&mut bytes).await.map_err(|error| unread(&error))?;
+            Ok(bytes)
+        };
+        timeout(ANSWER_LIMIT, read).await.map_err(|error| unread(&error))?
+    }
+
+    /// Answers each ask, and looks for rotations in between.
+    async fn confirm(&self, mut asks: LogAsks) {
+        loop {
+            tokio::select! {
+                changed = asks.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let asked = *asks.borrow_and_update();
+                    if let Err(why) = self.catch_up().await {
+                        self.sink.lost(why);
+                    }
+                    self.sink.whole(asked);
+                }
+                // A call that fails here loses no line, and the one at the end has to succeed.
+                () = sleep(ROTATION_EVERY) => if let Err(why) = self.look_for_rotation().await {
+                    tracing::debug!(pod = self.pod, why, "cannot tell whether a log was rotated");
+                },
+            }
+        }
+    }
+
+    async fn catch_up(&self) -> Result<(), String> {
+        let last = self.stamp(Some(1)).await?;
+        let running = self.running();
+        let has_it = |place: &Option<Place>| {
+            place
+                .as_ref()
+                .is_some_and(|place| Some(&place.container) == running.as_ref() && place.last >= last)
+        };
+        let mut place = self.place.subscribe();
+        let reached = timeout(ANSWER_LIMIT, async { place.wait_for(has_it).await.is_ok() }).await;
+        if reached != Ok(true) {
+            return Err("the stream of its log did not reach the last line".to_owned());
+        }
+        self.look_for_rotation().await
+    }
+
+    async fn look_for_rotation(&self) -> Result<(), String> {
+        let Some(Place { container, first: Some(first), .. }) = self.place.borrow().clone() else {
+            return Ok(());
+        };
+        if self.stamp(None).await? != Some(first) && self.running() == Some(container) {
+            self.sink.lost("the kubelet rotated its log".to_owned());
+        }
+        Ok(())
+    }
+}
+
+fn params() -> LogParams {
+    LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..LogParams::default() }
+}
+
+fn unread(error: &dyn std::error::Error) -> String {
+    format!("its log could not be read: {}", error_chain(error))
+}
+
+struct Line<'a> {
+    stamp: Timestamp,
+    text: &'a [u8],
+}
+
+impl<'a> Line<'a> {
+    fn of(line: &'a [u8]) -> Option<Self> {
+        let end = line.iter().position(|byte| *byte == b' ')?;
+        Some(Self { stamp: std::str::from_utf8(&line[..end]).ok()?.parse().ok()?, text: &line[end + 1..] })
+    }
+}

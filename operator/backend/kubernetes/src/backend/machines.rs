@@ -1,0 +1,186 @@
+//! Notices a machine of the cluster that is lost. Kubernetes does so only after 40 s or more, and until then
+//! reports its pods as running.
+//!
+//! A machine is there while an agent on it reports, or while its kernel answers a connection to a node's API. The
+//! kernel also answers for a process that hangs or has ended, and no fault touches that port.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, io,
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use netsplit_backend::first_few;
+use tokio::{
+    net::TcpStream,
+    sync::watch,
+    time::{MissedTickBehavior, interval, sleep, timeout},
+};
+
+use super::pods::{Placed, Pods};
+use crate::{config::KubernetesConfig, tables::TestnetLinks};
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Long enough for the kernel to repeat a lost SYN once.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// The pods of a machine that are tried, each this much later than the one before: the first usually answers.
+const TRIED: usize = 3;
+const STAGGER: Duration = Duration::from_millis(100);
+/// With the 2 s for which an agent's report counts, this is below the time after which a run finds its faults
+/// unproven, which would hide the cause.
+const LOST_AFTER: Duration = Duration::from_secs(2);
+/// Nodes that a sentence names, at most.
+const NAMED: usize = 5;
+
+/// A machine on which none of a testnet's pods answers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostMachine {
+    pub name: String,
+    /// The testnet's nodes on it.
+    pub nodes: Vec<String>,
+    /// The port that was tried.
+    pub port: u16,
+    pub since: Instant,
+}
+
+impl fmt::Display for LostMachine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, nodes, port, since: _ } = self;
+        write!(
+            f,
+            "machine {name} does not answer, and with it {}: it is down (`kubectl describe node {name}`), or the \
+             network keeps the operator from TCP port {port} of its pods",
+            first_few(nodes, NAMED)
+        )
+    }
+}
+
+/// Since when each machine has not answered.
+#[derive(Debug, Default)]
+struct Silences(BTreeMap<String, Instant>);
+
+impl Silences {
+    /// Records the machines that did not answer between `asked` and `now`; returns the first lost one, and since
+    /// when it is silent. One look is never enough: this process may have been stopped during it.
+    fn see(&mut self, silent: &[&str], asked: Instant, now: Instant) -> Option<(&str, Instant)> {
+        self.0.retain(|name, _| silent.contains(&name.as_str()));
+        for name in silent {
+            self.0.entry((*name).to_owned()).or_insert(asked);
+        }
+        let lost = self.0.iter().find(|(_, since)| **since < asked && now >= **since + LOST_AFTER);
+        lost.map(|(name, since)| (name.as_str(), *since))
+    }
+}
+
+/// Keeps `lost` up to date until the backend is dropped, or another operator leads.
+pub(super) async fn follow(
+    pods: watch::Receiver<Pods>,
+    configs: watch::Receiver<KubernetesConfig>,
+    links: Option<Arc<TestnetLinks>>,
+    lost: watch::Sender<Option<LostMachine>>,
+) {
+    let mut silences = Silences::default();
+    let mut tick = interval(LOOK_EVERY);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let Ok(heard) = links.as_ref().map(|links| links.heard()).transpose() else { return };
+        let placed = pods.borrow().placed(&configs.borrow());
+        let port = configs.borrow().ports.api;
+        let doubted = unheard_machines(placed, &heard.unwrap_or_default());
+        let asked = Instant::now();
+        let answers = join_all(doubted.values().map(|pods| any_answers(pods, port))).await;
+        let silent = doubted.keys().zip(answers).filter(|(_, answers)| !answers);
+        let silent: Vec<&str> = silent.map(|(name, _)| name.as_str()).collect();
+        let machine = |(name, since): (&str, Instant)| LostMachine {
+            name: name.to_owned(),
+            nodes: doubted[name].iter().map(|pod| pod.node.clone()).collect(),
+            port,
+            since,
+        };
+        lost.send_replace(silences.see(&silent, asked, Instant::now()).map(machine));
+    }
+}
+
+/// The running pods of each machine on which no agent reports.
+fn unheard_machines(placed: Vec<Placed>, heard: &BTreeSet<String>) -> BTreeMap<String, Vec<Placed>> {
+    let mut machines: BTreeMap<String, Vec<Placed>> = BTreeMap::new();
+    for pod in placed.into_iter().filter(|pod| pod.is_running || heard.contains(&pod.node)) {
+        machines.entry(pod.machine.clone()).or_default().push(pod);
+    }
+    machines.retain(|_, pods| !pods.iter().any(|pod| heard.contains(&pod.node)));
+    machines
+}
+
+/// Whether the kernel behind one of these pods accepts or refuses a connection.
+async fn any_answers(pods: &[Placed], port: u16) -> bool {
+    let ask = |(turn, address): (u32, SocketAddr)| async move {
+        sleep(STAGGER * turn).await;
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(error)) => error.kind() == io::ErrorKind::ConnectionRefused,
+            Err(_) => false,
+        }
+    };
+    let addresses: Vec<SocketAddr> =
+        pods.iter().take(TRIED).map(|pod| SocketAddr::new(pod.address, port)).collect();
+    let tries: FuturesUnordered<_> = (0..).zip(addresses).map(ask).collect();
+    tries.any(std::future::ready).await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpListener};
+
+    use super::*;
+
+    fn pod(node: &str, machine: &str, is_running: bool) -> Placed {
+        let address = Ipv4Addr::LOCALHOST.into();
+        Placed {
+            node: node.to_owned(),
+            machine: machine.to_owned(),
+            address,
+            first_address: address,
+            is_running,
+        }
+    }
+
+    #[test]
+    fn a_machine_is_lost_after_two_looks_and_two_seconds_without_an_answer() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut silences = Silences::default();
+        assert_eq!(silences.see(&["a"], at(0), at(9_000)), None, "this process was stopped");
+        assert_eq!(silences.see(&["b"], at(9_000), at(9_001)), None);
+        assert_eq!(silences.see(&["a", "b"], at(9_500), at(9_501)), None, "a has answered in between");
+        assert_eq!(silences.see(&["a", "b"], at(10_000), at(11_200)), Some(("b", at(9_000))));
+        assert_eq!(silences.see(&[], at(11_500), at(11_501)), None);
+    }
+
+    #[test]
+    fn one_agent_that_reports_speaks_for_its_machine() {
+        let placed = vec![
+            pod("v-0", "a", true),
+            pod("v-1", "a", false),
+            pod("v-2", "b", true),
+            pod("v-3", "b", false),
+            pod("v-4", "c", false),
+        ];
+        let doubted = unheard_machines(placed, &["v-1".to_owned()].into());
+        let nodes: Vec<&str> = doubted.values().flatten().map(|pod| pod.node.as_str()).collect();
+        assert_eq!(nodes, ["v-2"]);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_hangs_or_has_ended_is_no_lost_machine() {
+        let hanging = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = hanging.local_addr().unwrap().port();
+        let pods = [pod("v-0", "a", true)];
+        assert!(any_answers(&pods, port).await);
+        drop(hanging);
+        assert!(any_answers(&pods, port).await);
+    }
+}

@@ -1,0 +1,365 @@
+//! Watches the testnet's pods.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::StreamExt as _;
+use k8s_openapi::{
+    api::core::v1::{ContainerState, ContainerStatus, Pod},
+    jiff::Timestamp,
+};
+use kube::{
+    Api, Client, ResourceExt as _,
+    runtime::{
+        WatchStreamExt as _,
+        watcher::{self, Event, watcher},
+    },
+};
+use netsplit_backend::{NodeState, NodeStatus, Runs};
+use netsplit_links::Family;
+use tokio::sync::watch;
+
+use super::trouble::Trouble;
+use crate::{
+    config::{KubernetesConfig, NODE_CONTAINER},
+    tables::{Member, TestnetLinks},
+};
+
+/// Reasons of waiting containers that do not resolve by themselves.
+const FAILURES: [&str; 7] = [
+    "CreateContainerConfigError",
+    "CreateContainerError",
+    "ErrImageNeverPull",
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "RunContainerError",
+];
+
+/// A deleted pod that is still there this long after its grace period has no kubelet to remove it.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// Where a node's pod is.
+#[derive(Debug, Clone)]
+pub(super) struct Placed {
+    pub(super) node: String,
+    pub(super) machine: String,
+    /// Of the testnet's family, on which the node listens.
+    pub(super) address: IpAddr,
+    /// Of the cluster's first family, on which the operator listens.
+    pub(super) first_address: IpAddr,
+    /// As its kubelet has last reported.
+    pub(super) is_running: bool,
+}
+
+/// One start of a node's container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Incarnation {
+    pod_uid: Option<String>,
+    restarts: i32,
+    image: String,
+}
+
+impl Incarnation {
+    /// Whether it is the next one on purpose: the first of a new pod, or one of another image.
+    pub(super) fn replaces(&self, before: &Self) -> bool {
+        if self.pod_uid == before.pod_uid {
+            self.restarts == before.restarts + 1 && self.image != before.image
+        } else {
+            self.restarts == 0
+        }
+    }
+}
+
+/// All pods, by name.
+#[derive(Debug, Clone, Default)]
+pub struct Pods {
+    /// Whether the first listing is complete.
+    pub listed: bool,
+    by_name: BTreeMap<String, Arc<Pod>>,
+    /// How often each pod was replaced while watched.
+    replaced: BTreeMap<String, u32>,
+}
+
+impl Pods {
+    fn put(&mut self, pod: Pod) {
+        let name = pod.name_any();
+        let new = pod.uid();
+        if let Some(old) = self.by_name.insert(name.clone(), Arc::new(pod))
+            && old.uid() != new
+        {
+            *self.replaced.entry(name).or_default() += 1;
+        }
+    }
+
+    /// Counts a deleted pod as replaced, unless another pod has its name already.
+    fn remove(&mut self, pod: &Pod) {
+        let name = pod.name_any();
+        if self.by_name.get(&name).is_some_and(|known| known.uid() == pod.uid()) {
+            self.by_name.remove(&name);
+            *self.replaced.entry(name).or_default() += 1;
+        }
+    }
+
+    /// Replaces all pods by a complete listing.
+    fn put_all(&mut self, listing: BTreeMap<String, Pod>) {
+        let known = self.by_name.iter().filter(|(name, _)| !listing.contains_key(*name));
+        let gone: Vec<Arc<Pod>> = known.map(|(_, pod)| Arc::clone(pod)).collect();
+        for pod in gone {
+            self.remove(&pod);
+        }
+        for pod in listing.into_values() {
+            self.put(pod);
+        }
+        self.listed = true;
+    }
+
+    pub(super) fn get(&self, pod: &str) -> Option<&Pod> {
+        self.by_name.get(pod).map(Arc::as_ref)
+    }
+
+    /// The node's container that runs in this pod.
+    pub(super) fn incarnation(&self, pod: &str) -> Option<Incarnation> {
+        let pod = self.by_name.get(pod).filter(|pod| state(pod) == NodeState::Running)?;
+        let status = container(pod)?;
+        Some(Incarnation { pod_uid: pod.uid(), restarts: status.restart_count, image: status.image.clone() })
+    }
+
+    /// The address of a pod's ports, from which its node also sends.
+    pub fn address(&self, pod: &str, family: Family) -> Option<IpAddr> {
+        address(self.by_name.get(pod)?, Some(family))
+    }
+
+    /// The status of every node, by its pod.
+    pub fn statuses(&self, config: &KubernetesConfig) -> Vec<NodeStatus> {
+        let family = config.addresses.family();
+        config
+            .node_names()
+            .map(|node| {
+                let name = config.pod_name(&node);
+                let pod = self.by_name.get(&name);
+                let crashed = pod.map_or(0, |pod| restarts(pod));
+                NodeStatus {
+                    state: pod.map_or(NodeState::Starting, |pod| state(pod)),
+                    pid: None,
+                    address: self.address(&name, family).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
+                    restarts: crashed + self.replaced.get(&name).copied().unwrap_or(0),
+                    paused: false,
+                    held: None,
+                    runs: pod.map(|pod| runs(pod)).unwrap_or_default(),
+                    name: node,
+                }
+            })
+            .collect()
+    }
+
+    /// What prevents the first affected pod from running its node.
+    pub(super) fn trouble(&self, config: &KubernetesConfig) -> Option<Trouble> {
+        config.node_names().find_map(|node| Trouble::of(self.by_name.get(&config.pod_name(&node))?))
+    }
+
+    /// By node, the UID of its pod. One that is being deleted is left out: that is known before its node exits.
+    pub(super) fn staying(&self, config: &KubernetesConfig) -> BTreeMap<String, String> {
+        let uid = |node: String| {
+            let pod = self.by_name.get(&config.pod_name(&node))?;
+            Some((node, pod.uid().filter(|_| pod.metadata.deletion_timestamp.is_none())?))
+        };
+        config.node_names().filter_map(uid).collect()
+    }
+
+    /// The pods that have an address, without those that are ending in order.
+    pub(super) fn placed(&self, config: &KubernetesConfig) -> Vec<Placed> {
+        let now = Timestamp::now();
+        let place = |node: String| {
+            let pod = self.by_name.get(&config.pod_name(&node))?;
+            let end = pod.metadata.deletion_timestamp.as_ref();
+            if end.is_some_and(|end| now.duration_since(end.0).as_secs_f64() < STUCK_AFTER.as_secs_f64()) {
+                return None;
+            }
+            Some(Placed {
+                node,
+                machine: pod.spec.as_ref()?.node_name.clone()?,
+                address: address(pod, Some(config.addresses.family()))?,
+                first_address: address(pod, None)?,
+                is_running: state(pod) == NodeState::Running,
+            })
+        };
+        config.node_names().filter_map(place).collect()
+    }
+
+    /// The first node without a pod.
+    pub(super) fn missing(&self, config: &KubernetesConfig) -> Option<String> {
+        let has_none = |node: &String| !self.by_name.contains_key(&config.pod_name(node));
+        config.node_names().filter(|_| self.listed).find(has_none)
+    }
+
+    /// Pending pods of the testnet that are not being deleted.
+    pub(super) fn unstarted(&self) -> Vec<Arc<Pod>> {
+        let is_one = |pod: &&Arc<Pod>| {
+            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+            phase == Some("Pending") && pod.metadata.deletion_timestamp.is_none()
+        };
+        self.by_name.values().filter(is_one).cloned().collect()
+    }
+
+    pub(super) fn members(&self, config: &KubernetesConfig) -> Vec<Member> {
+        config
+            .node_names()
+            .map(|node| {
+                let name = config.pod_name(&node);
+                let pod = self.by_name.get(&name);
+                Member {
+                    node,
+                    uid: pod.and_then(|pod| pod.uid()),
+                    address: self.address(&name, config.addresses.family()),
+                    running: pod.is_some_and(|pod| state(pod) == NodeState::Running),
+                    pod: name,
+                }
+            })
+            .collect()
+    }
+}
+
+/// The image of the node's container, and its digest as the kubelet reports it.
+fn runs(pod: &Pod) -> Runs {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let image = containers.filter(|one| one.name == NODE_CONTAINER).find_map(|one| one.image.clone());
+    let id = container(pod).map_or("", |status| &status.image_id);
+    let digest = id.rsplit(['@', '/']).next().unwrap_or_default().to_owned();
+    Runs { image: image.unwrap_or_default(), digest, ..Runs::default() }
+}
+
+pub(super) fn container(pod: &Pod) -> Option<&ContainerStatus> {
+    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
+    statuses.iter().find(|status| status.name == NODE_CONTAINER)
+}
+
+/// A pod's address of this family; without one, its first address.
+pub fn address(pod: &Pod, family: Option<Family>) -> Option<IpAddr> {
+    let status = pod.status.as_ref()?;
+    let all = status.pod_ips.iter().flatten().map(|address| &address.ip).chain(&status.pod_ip);
+    let mut all = all.filter_map(|address| address.parse().ok());
+    all.find(|address| family.is_none_or(|family| Family::of(*address) == family))
+}
+
+/// How often the node's container was restarted in its pod.
+pub fn restarts(pod: &Pod) -> u32 {
+    container(pod).map_or(0, |status| status.restart_count.unsigned_abs())
+}
+
+/// The state of the node's container.
+pub fn state(pod: &Pod) -> NodeState {
+    let status = pod.status.as_ref();
+    let all = |statuses: Option<&Vec<ContainerStatus>>| statuses.cloned().unwrap_or_default();
+    let agents = all(status.and_then(|status| status.init_container_statuses.as_ref()));
+    let node = container(pod).and_then(|status| status.state.clone()).unwrap_or_default();
+    if node.running.is_some() {
+        return NodeState::Running;
+    }
+    if let Some(ended) = &node.terminated {
+        return NodeState::Exited {
+            code: ended.signal.is_none_or(|signal| signal == 0).then_some(ended.exit_code),
+            signal: ended.signal.filter(|signal| *signal != 0),
+        };
+    }
+    if let Some(reason) =
+        agents.iter().filter_map(|status| status.state.as_ref()).chain([&node]).find_map(failure)
+    {
+        return NodeState::Failed { reason };
+    }
+    if let Some(last) = container(pod).and_then(|status| status.last_state.as_ref()?.terminated.as_ref()) {
+        return NodeState::Exited {
+            code: last.signal.is_none_or(|signal| signal == 0).then_some(last.exit_code),
+            signal: last.signal.filter(|signal| *signal != 0),
+        };
+    }
+    let unscheduled = status.and_then(|status| {
+        let conditions = status.conditions.as_ref()?;
+        let found = conditions.iter().find(|c| c.type_ == "PodScheduled" && c.status == "False")?;
+        Some(format!("{}: {}", found.reason.as_deref()?, found.message.as_deref().unwrap_or_default()))
+    });
+    unscheduled.map_or(NodeState::Starting, |reason| NodeState::Failed { reason })
+}
+
+pub(super) fn failure(state: &ContainerState) -> Option<String> {
+    let waiting = state.waiting.as_ref()?;
+    let reason = waiting.reason.as_deref().filter(|reason| FAILURES.contains(reason))?;
+    Some(match &waiting.message {
+        Some(message) => format!("{reason}: {message}"),
+        None => reason.to_owned(),
+    })
+}
+
+/// Watches the pods until the backend is dropped, and passes them to the hub.
+pub(super) async fn follow(
+    client: Client,
+    mut configs: watch::Receiver<KubernetesConfig>,
+    links: Option<Arc<TestnetLinks>>,
+    seen: watch::Sender<Pods>,
+) {
+    let (namespace, selector) = {
+        let config = configs.borrow();
+        (config.namespace.clone(), config.selector())
+    };
+    let api: Api<Pod> = Api::namespaced(client, &namespace);
+    let ours = watcher::Config::default().labels(&selector).timeout(super::WATCH_SECONDS);
+    let events = watcher(api, ours).default_backoff();
+    let mut events = pin!(events);
+    let mut listing = BTreeMap::new();
+    loop {
+        tokio::select! {
+            event = events.next() => match event {
+                None => return,
+                Some(Err(error)) => tracing::warn!(%error, "the pods cannot be watched"),
+                Some(Ok(event)) => seen.send_modify(|pods| match event {
+                    Event::Init => listing.clear(),
+                    Event::InitApply(pod) => drop(listing.insert(pod.name_any(), pod)),
+                    Event::InitDone => pods.put_all(std::mem::take(&mut listing)),
+                    Event::Apply(pod) => pods.put(pod),
+                    Event::Delete(pod) => pods.remove(&pod),
+                }),
+            },
+            changed = configs.changed() => if changed.is_err() { return },
+        }
+        if let Some(links) = &links
+            && seen.borrow().listed
+        {
+            let members = seen.borrow().members(&configs.borrow_and_update());
+            if links.set_members(members).is_err() {
+                // Another operator leads now.
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::{PodIP, PodStatus};
+
+    use super::*;
+
+    #[test]
+    fn a_pod_of_two_families_has_an_address_of_each() {
+        let pod = |ips: &[&str]| Pod {
+            status: Some(PodStatus {
+                pod_ip: ips.first().map(|ip| (*ip).to_owned()),
+                pod_ips: Some(ips.iter().map(|ip| PodIP { ip: (*ip).to_owned() }).collect()),
+                ..PodStatus::default()
+            }),
+            ..Pod::default()
+        };
+        let both = pod(&["10.0.0.1", "fd00::1"]);
+        let of = |pod: &Pod, family| address(pod, family).map(|address| address.to_string());
+        assert_eq!(of(&both, None).as_deref(), Some("10.0.0.1"));
+        assert_eq!(of(&both, Some(Family::V4)).as_deref(), Some("10.0.0.1"));
+        assert_eq!(of(&both, Some(Family::V6)).as_deref(), Some("fd00::1"));
+        assert_eq!(of(&pod(&["10.0.0.1"]), Some(Family::V6)), None);
+        assert_eq!(of(&pod(&[]), None), None);
+    }
+}

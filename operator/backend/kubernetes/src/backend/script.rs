@@ -1,0 +1,338 @@
+//! Runs a user's script in a pod of its own. No link table names that pod, so no fault keeps it from the nodes' API.
+//!
+//! The pod is deleted when the script has ended or is given up. Without an operator it ends at its deadline, and is
+//! deleted by the next operator or with its testnet.
+
+use std::{collections::BTreeMap, pin::pin, sync::LazyLock, time::Duration};
+
+use futures::{AsyncReadExt as _, Stream, StreamExt as _};
+use k8s_openapi::api::core::v1::{ContainerState, Pod};
+use kube::{
+    Api, ResourceExt as _,
+    api::{DeleteParams, ListParams, LogParams, PostParams},
+    runtime::{WatchStreamExt as _, watcher},
+};
+use netsplit_backend::{BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink, error_chain};
+use serde_json::json;
+use tokio::{
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{WATCH_SECONDS, pods::failure};
+use crate::{
+    apply::delete,
+    config::{APP_LABEL, KubernetesConfig, MANAGER},
+};
+
+const APP: &str = "netsplit-script";
+const CONTAINER: &str = "script";
+/// The UID of its testnet.
+const OWNER_LABEL: &str = "netsplit.dev/script-of";
+/// The operator's process that attends it.
+const PROCESS_LABEL: &str = "netsplit.dev/attended-by";
+/// For a machine to be found, and the image to be pulled.
+const START_LIMIT: Duration = Duration::from_mins(2);
+/// For the last output, and for the deletion.
+const END_LIMIT: Duration = Duration::from_secs(5);
+const SWEEP_AGAIN: Duration = Duration::from_secs(5);
+/// Resources of which a quota may require a request or a limit in every container.
+const COUNTED: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
+
+static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random::<u64>()));
+
+pub(super) async fn run(
+    api: &Api<Pod>,
+    config: &KubernetesConfig,
+    script: &ScriptRequest,
+    sink: &dyn ScriptSink,
+) -> Result<ScriptExit, BackendError> {
+    let pod = render(config, script)?;
+    let name = pod.name_any();
+    let over = CancellationToken::new();
+    let guard = over.clone().drop_guard();
+    let (tell, made) = tokio::sync::oneshot::channel();
+    let keeper = keep(api.clone(), pod, tell, over);
+    let made = made.await.map_err(|_| BackendError::Gone("the operator is ending".to_owned()))?;
+    made.map_err(|error| {
+        BackendError::Refused(format!("cannot make the script's pod: {}", error_chain(&error)))
+    })?;
+    let ended = attend(api, &name, script.deadline, sink).await;
+    drop(guard);
+    if !matches!(timeout(END_LIMIT, keeper).await, Ok(Ok(()))) {
+        tracing::warn!(pod = name, "the deletion of a script's pod is not confirmed");
+    }
+    ended
+}
+
+/// Makes the pod, and deletes it when it is over. A task does both, so that a caller that gives up leaves none.
+fn keep(
+    api: Api<Pod>,
+    pod: Pod,
+    tell: tokio::sync::oneshot::Sender<kube::Result<()>>,
+    over: CancellationToken,
+) -> JoinHandle<()> {
+    tokio::spawn(async move {
+        // The caller may have given up. After an error the pod may exist all the same.
+        drop(tell.send(api.create(&PostParams::default(), &pod).await.map(drop)));
+        over.cancelled().await;
+        if let Err(error) = delete(&api, &pod.name_any(), &DeleteParams::default()).await {
+            tracing::warn!(pod = pod.name_any(), %error, "cannot delete a script's pod");
+        }
+    })
+}
+
+/// Deletes the pods of scripts that an earlier operator has left.
+pub(super) async fn sweep(api: Api<Pod>, testnet_uid: String) {
+    let left =
+        ListParams::default().labels(&format!("{OWNER_LABEL}={testnet_uid},{PROCESS_LABEL}!={}", *PROCESS));
+    let once = async || {
+        for pod in api.list(&left).await.map_err(|error| error_chain(&error))? {
+            if pod.owner_references().iter().any(|owner| owner.uid == testnet_uid) {
+                delete(&api, &pod.name_any(), &DeleteParams::default())
+                    .await
+                    .map_err(|error| error_chain(&error))?;
+            }
+        }
+        Ok::<(), String>(())
+    };
+    while let Err(why) = once().await {
+        tracing::warn!(why, "cannot delete the scripts of an earlier operator yet");
+        sleep(SWEEP_AGAIN).await;
+    }
+}
+
+async fn attend(
+    api: &Api<Pod>,
+    name: &str,
+    deadline: Option<Duration>,
+    sink: &dyn ScriptSink,
+) -> Result<ScriptExit, BackendError> {
+    let only = watcher::Config::default().fields(&format!("metadata.name={name}")).timeout(WATCH_SECONDS);
+    let mut changes = pin!(watcher(api.clone(), only).default_backoff());
+    let mut waits_for = "it was not seen".to_owned();
+    let start = async {
+        loop {
+            match next(&mut changes).await? {
+                Stage::Waits(why) => waits_for = why,
+                started => return Ok::<_, BackendError>(started),
+            }
+        }
+    };
+    let started = timeout(START_LIMIT, start).await;
+    let mut stage = started.map_err(|_| {
+        BackendError::Failed(format!("the script's pod did not start within {START_LIMIT:?}: {waits_for}"))
+    })??;
+    sink.started();
+
+    let mut copying = pin!(futures::future::maybe_done(copy(api, name, sink)));
+    let end = async {
+        loop {
+            if let Stage::Ended(code) = stage {
+                return Ok(ScriptExit::Code(code));
+            }
+            stage = next(&mut changes).await?;
+        }
+    };
+    let ended = tokio::select! {
+        ended = timeout(deadline.unwrap_or(Duration::MAX), end) => ended,
+        never = async { copying.as_mut().await; std::future::pending().await } => never,
+    };
+    match ended {
+        Ok(ended) => {
+            if timeout(END_LIMIT, copying).await.is_err() {
+                sink.wrote(b"\n(the rest did not arrive)\n");
+            }
+            ended
+        }
+        Err(_) => at_deadline(api, name, deadline.unwrap_or_default()).await,
+    }
+}
+
+/// The kubelet reports an end a second or two late. It has the script's own times, in whole seconds.
+async fn at_deadline(api: &Api<Pod>, name: &str, deadline: Duration) -> Result<ScriptExit, BackendError> {
+    const REPORTED_WITHIN: Duration = Duration::from_secs(2);
+    sleep(REPORTED_WITHIN).await;
+    let only = ListParams::default().fields(&format!("metadata.name={name}"));
+    let unknown = |why: String| BackendError::Failed(format!("the script's end is not known: {why}"));
+    let listed = timeout(END_LIMIT, api.list(&only)).await.map_err(|error| unknown(error_chain(&error)))?;
+    let pod = listed.map_err(|error| unknown(error_chain(&error)))?.items.pop().ok_or_else(deleted)?;
+    let lasted = || {
+        let ended = state(&pod)?.terminated.as_ref()?;
+        Some(ended.finished_at.as_ref()?.0.duration_since(ended.started_at.as_ref()?.0).unsigned_abs())
+    };
+    Ok(match Stage::of(&pod)? {
+        Stage::Ended(code) if lasted().is_some_and(|lasted| lasted <= deadline) => ScriptExit::Code(code),
+        _ => ScriptExit::Late,
+    })
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Stage {
+    Waits(String),
+    Runs,
+    Ended(i32),
+}
+
+fn deleted() -> BackendError {
+    BackendError::Failed("the script's pod was deleted".to_owned())
+}
+
+async fn next(
+    changes: &mut (impl Stream<Item = watcher::Result<watcher::Event<Pod>>> + Unpin),
+) -> Result<Stage, BackendError> {
+    let mut is_listed = false;
+    loop {
+        match changes.next().await.ok_or_else(deleted)? {
+            Ok(watcher::Event::Init) => is_listed = true,
+            Ok(watcher::Event::Apply(pod) | watcher::Event::InitApply(pod)) => return Stage::of(&pod),
+            Ok(watcher::Event::InitDone) if !is_listed => {}
+            Ok(watcher::Event::Delete(_) | watcher::Event::InitDone) => return Err(deleted()),
+            Err(error) => tracing::warn!(%error, "a script's pod cannot be watched"),
+        }
+    }
+}
+
+fn state(pod: &Pod) -> Option<&ContainerState> {
+    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
+    statuses.iter().find(|status| status.name == CONTAINER)?.state.as_ref()
+}
+
+impl Stage {
+    /// Fails for what the cluster has done to it: only the script's own end says something about the chain.
+    fn of(pod: &Pod) -> Result<Self, BackendError> {
+        let failed = |why: &str| Err(BackendError::Failed(format!("the script's pod: {why}")));
+        let status = pod.status.clone().unwrap_or_default();
+        let conditions = status.conditions.unwrap_or_default();
+        let state = state(pod).cloned().unwrap_or_default();
+        if pod.metadata.deletion_timestamp.is_some() {
+            return Err(deleted());
+        }
+        if let Some(why) = status.reason.or_else(|| failure(&state)) {
+            return failed(&why);
+        }
+        if conditions.iter().any(|one| one.type_ == "DisruptionTarget" && one.status == "True") {
+            return failed("the cluster has ended it");
+        }
+        if let Some(ended) = state.terminated {
+            return match ended.reason.as_deref() {
+                None | Some("Completed" | "Error") => Ok(Self::Ended(ended.exit_code)),
+                Some(other) => {
+                    failed(&format!("{other}: {}", ended.message.as_deref().unwrap_or("it was ended")))
+                }
+            };
+        }
+        let hindrance = conditions.into_iter().find_map(|one| one.message.filter(|_| one.status == "False"));
+        Ok(if state.running.is_some() {
+            Self::Runs
+        } else {
+            Self::Waits(hindrance.unwrap_or_else(|| "it is pending".to_owned()))
+        })
+    }
+}
+
+async fn copy(api: &Api<Pod>, name: &str, sink: &dyn ScriptSink) {
+    let params = LogParams { container: Some(CONTAINER.to_owned()), follow: true, ..LogParams::default() };
+    let all = async {
+        let mut stream = pin!(api.log_stream(name, &params).await.map_err(|error| error_chain(&error))?);
+        let mut piece = vec![0; 16 << 10];
+        loop {
+            match stream.read(&mut piece).await.map_err(|error| error_chain(&error))? {
+                0 => return Ok::<(), String>(()),
+                read => sink.wrote(&piece[..read]),
+            }
+        }
+    };
+    if let Err(why) = all.await {
+        sink.wrote(format!("\n(the rest cannot be read: {why})\n").as_bytes());
+    }
+}
+
+/// It may run where the first group's nodes do, and has their account without its token.
+fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, BackendError> {
+    let image = script.image.as_ref();
+    let image =
+        image.ok_or_else(|| BackendError::Invalid("on Kubernetes a script needs `image`".to_owned()))?;
+    let group = config.groups.first().cloned().unwrap_or_default();
+    let like = group.pod.spec.unwrap_or_default();
+    let own_secrets = like.image_pull_secrets.into_iter().flatten().map(|secret| secret.name);
+    let secrets: std::collections::BTreeSet<String> =
+        config.images.pull_secrets.iter().cloned().chain(own_secrets).collect();
+    let counted = |all: Option<BTreeMap<String, _>>| {
+        all.into_iter()
+            .flatten()
+            .filter(|(name, _)| COUNTED.contains(&name.as_str()))
+            .collect::<BTreeMap<_, _>>()
+    };
+    let reached = |node: &String| Reached {
+        api: format!("{}:{}", config.host(node), script.api_port),
+        metrics: format!("{}:{}", config.host(node), script.metrics_port),
+    };
+    let environment = script.environment(&script.nodes.iter().map(reached).collect::<Vec<_>>());
+    let pod = json!({
+        "metadata": {
+            "name": format!("{}-script-{:08x}", config.testnet, rand::random::<u32>()),
+            "labels": {
+                APP_LABEL: APP,
+                "app.kubernetes.io/managed-by": MANAGER,
+                OWNER_LABEL: config.owner.uid,
+                PROCESS_LABEL: *PROCESS,
+            },
+            "ownerReferences": [config.owner],
+        },
+        "spec": {
+            "restartPolicy": "Never",
+            "activeDeadlineSeconds": script.deadline.map(|deadline| (deadline + START_LIMIT + 2 * END_LIMIT).as_secs()),
+            "terminationGracePeriodSeconds": 1,
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "serviceAccountName": like.service_account_name,
+            "nodeSelector": like.node_selector,
+            "tolerations": like.tolerations,
+            "priorityClassName": like.priority_class_name,
+            "imagePullSecrets": secrets.iter().map(|name| json!({ "name": name })).collect::<Vec<_>>(),
+            "containers": [{
+                "name": CONTAINER,
+                "image": image,
+                "imagePullPolicy": config.images.pull_policy,
+                // The kubelet would replace `$(NAME)`, and `$$` by `$`.
+                "command": script.words.iter().map(|word| word.replace('$', "$$")).collect::<Vec<_>>(),
+                "env": environment.iter().map(|(name, value)| json!({ "name": name, "value": value })).collect::<Vec<_>>(),
+                "resources": { "requests": config.agent_requests, "limits": counted(group.resources.limits) },
+                "securityContext": {
+                    "runAsUser": script.user,
+                    "runAsNonRoot": script.user.filter(|user| *user > 0).map(|_| true),
+                    "allowPrivilegeEscalation": false,
+                    "capabilities": { "drop": ["ALL"] },
+                    "seccompProfile": { "type": "RuntimeDefault" },
+                },
+            }],
+        },
+    });
+    serde_json::from_value(pod)
+        .map_err(|error| BackendError::Invalid(format!("the script cannot be a pod: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stage(reason: Option<&str>, state: &serde_json::Value) -> Result<Stage, String> {
+        let container = json!({ "name": CONTAINER, "state": state, "image": "", "imageID": "", "ready": false, "restartCount": 0 });
+        let pod = json!({ "status": { "reason": reason, "containerStatuses": [container] } });
+        Stage::of(&serde_json::from_value(pod).unwrap()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn only_an_end_of_its_own_has_a_code() {
+        let ended = |reason, code| json!({ "terminated": { "reason": reason, "exitCode": code } });
+        assert_eq!(stage(None, &ended("Completed", 0)), Ok(Stage::Ended(0)));
+        assert_eq!(stage(None, &ended("Error", 7)), Ok(Stage::Ended(7)));
+        assert!(stage(None, &ended("StartError", 128)).is_err_and(|why| why.contains("StartError")));
+        assert!(stage(None, &ended("OOMKilled", 137)).is_err());
+        // A script may end with 0 on SIGTERM.
+        assert!(stage(Some("Evicted"), &ended("Completed", 0)).is_err());
+        assert!(stage(None, &json!({ "waiting": { "reason": "ErrImagePull" } })).is_err());
+    }
+}

@@ -1,0 +1,306 @@
+//! Upgrades of nodes in pods. Another image is written into the running pod, whose kubelet then replaces only the
+//! node's container: the address, the volume and the agent with its cuts stay, and no StatefulSet changes.
+//!
+//! A pod that is replaced later has its group's image again. Its node is held down until it has the right one.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{ListParams, Patch, PatchParams},
+};
+use netsplit_backend::{BackendError, NodeState, NodeStatus, Upgrade};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::{
+    sync::{OnceCell, watch},
+    time::timeout,
+};
+
+use super::pods::{Pods, container, restarts, state};
+use crate::{
+    apply::api_error,
+    config::{KubernetesConfig, NODE_CONTAINER},
+    tables::{NodeUpgrade, TestnetLinks},
+};
+
+/// On the testnet's ConfigMap, for the next operator: the [`Record`]s as JSON.
+const RECORDS: &str = "netsplit.dev/upgrades";
+/// On a pod: the image that was written into it, which a webhook may have rewritten since.
+const IMAGE: &str = "netsplit.dev/image";
+/// On a pod: how often its node's container had been restarted by then.
+const RESTARTS: &str = "netsplit.dev/restarts-before-image";
+/// After a request has failed.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// One upgrade, and the nodes that have had it last.
+#[derive(Debug, Serialize, Deserialize)]
+struct Record {
+    /// The image and the program of their group at that time. When those are changed, the upgrade is dropped.
+    over: (String, Option<String>),
+    nodes: Vec<String>,
+    to: Upgrade,
+}
+
+#[derive(Debug, Clone, Default)]
+struct OfNode {
+    to: Upgrade,
+    /// The one before, until the node has started with this one.
+    before: Option<Upgrade>,
+    /// Why the one after this was taken back.
+    refusal: Option<String>,
+}
+
+pub(super) struct Upgrades {
+    client: Client,
+    config: KubernetesConfig,
+    links: Arc<TestnetLinks>,
+    pods: watch::Receiver<Pods>,
+    nodes: Mutex<BTreeMap<String, OfNode>>,
+    /// Set once the records were read.
+    loaded: OnceCell<()>,
+    /// Locked during each change.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Upgrades {
+    pub(super) fn new(
+        client: Client,
+        config: KubernetesConfig,
+        links: Arc<TestnetLinks>,
+        pods: watch::Receiver<Pods>,
+    ) -> Self {
+        Self {
+            client,
+            config,
+            links,
+            pods,
+            nodes: Mutex::default(),
+            loaded: OnceCell::new(),
+            changing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    fn nodes(&self) -> MutexGuard<'_, BTreeMap<String, OfNode>> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn config_maps(&self) -> Api<ConfigMap> {
+        Api::namespaced(self.client.clone(), &self.config.namespace)
+    }
+
+    fn over(&self, node: &str) -> Option<(String, Option<String>)> {
+        let group = self.config.group_of(node)?;
+        Some((self.config.image_of(group).to_owned(), group.program.clone()))
+    }
+
+    /// Reads what an earlier operator has recorded. No table may be sent before, and the pods must be listed.
+    pub(super) async fn load(&self) -> Result<(), BackendError> {
+        self.loaded.get_or_try_init(|| self.read_records()).await.map(drop)
+    }
+
+    async fn read_records(&self) -> Result<(), BackendError> {
+        let name = &self.config.testnet;
+        let ours =
+            ListParams::default().labels(&self.config.selector()).fields(&format!("metadata.name={name}"));
+        let found = self.config_maps().list_metadata(&ours).await;
+        let found = found.map_err(|error| api_error(format!("read ConfigMap {name}"), error))?;
+        let text = found.items.iter().find_map(|object| object.annotations().get(RECORDS));
+        let records: Vec<Record> =
+            text.map_or(Ok(Vec::new()), |text| serde_json::from_str(text)).map_err(|error| {
+                BackendError::Refused(format!(
+                    "the annotation {RECORDS} of ConfigMap {name} is malformed ({error}): remove it"
+                ))
+            })?;
+        let mut has_dropped = false;
+        for Record { over, nodes, to } in records {
+            for node in nodes {
+                if self.over(&node).as_ref() == Some(&over) {
+                    self.nodes().insert(node, OfNode { to: to.clone(), ..OfNode::default() });
+                } else {
+                    has_dropped = true;
+                }
+            }
+        }
+        if has_dropped {
+            let kept = self.nodes().clone();
+            self.store(&kept).await?;
+        }
+        self.tell()
+    }
+
+    async fn store(&self, nodes: &BTreeMap<String, OfNode>) -> Result<(), BackendError> {
+        let mut records: Vec<Record> = Vec::new();
+        for (node, OfNode { to, .. }) in nodes {
+            let Some(over) = self.over(node) else { continue };
+            match records.iter_mut().find(|record| record.over == over && record.to == *to) {
+                Some(record) => record.nodes.push(node.clone()),
+                None => records.push(Record { over, nodes: vec![node.clone()], to: to.clone() }),
+            }
+        }
+        let name = &self.config.testnet;
+        let patch = json!({ "metadata": { "annotations": { RECORDS: json!(records).to_string() } } });
+        let written =
+            self.config_maps().patch_metadata(name, &PatchParams::default(), &Patch::Merge(patch)).await;
+        written.map(drop).map_err(|error| api_error(format!("record an upgrade in ConfigMap {name}"), error))
+    }
+
+    /// See [`Backend::upgrade`](netsplit_backend::Backend::upgrade).
+    pub(super) async fn set(&self, names: &[String], to: &Upgrade) -> Result<(), BackendError> {
+        self.load().await?;
+        let _changing = self.changing.lock().await;
+        let to = Upgrade { program: to.program.clone().filter(|_| to.image.is_none()), ..to.clone() };
+        let mut nodes = self.nodes().clone();
+        for name in names {
+            self.config.known(name)?;
+            let before = nodes.remove(name).map(|node| node.to).unwrap_or_default();
+            nodes.insert(name.clone(), OfNode { to: to.clone(), before: Some(before), refusal: None });
+        }
+        self.store(&nodes).await?;
+        *self.nodes() = nodes;
+        self.tell()?;
+        self.write_images().await
+    }
+
+    /// The image that a node must have, and the one that its pod has been given.
+    fn images<'a>(&'a self, node: &str, to: &'a Upgrade, pod: Option<&'a Pod>) -> Option<Images<'a>> {
+        let of_group = self.config.image_of(self.config.group_of(node)?);
+        let given = pod.and_then(|pod| pod.annotations().get(IMAGE)).map_or(of_group, String::as_str);
+        Some(Images { wanted: to.image.as_deref().unwrap_or(of_group), given })
+    }
+
+    /// Hands the upgrades to the agents.
+    fn tell(&self) -> Result<(), BackendError> {
+        let pods = self.pods.borrow().clone();
+        let told = |(name, node): (&String, &OfNode)| {
+            let pod = pods.get(&self.config.pod_name(name));
+            let images = self.images(name, &node.to, pod)?;
+            let awaits_image = images.wanted != images.given || !pod.is_none_or(runs_its_image);
+            Some((name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image }))
+        };
+        let upgrades = self.nodes().iter().filter_map(told).collect();
+        self.links.set_upgrades(upgrades)
+    }
+
+    async fn write_images(&self) -> Result<(), BackendError> {
+        let pods = self.pods.borrow().clone();
+        let nodes = self.nodes().clone();
+        let api = Api::<Pod>::namespaced(self.client.clone(), &self.config.namespace);
+        for (name, node) in &nodes {
+            // Only a count of restarts tells when the new container runs, so the first one must have started.
+            let Some(pod) = pods.get(&self.config.pod_name(name)).filter(|pod| has_started(pod)) else {
+                continue;
+            };
+            let Some(Images { wanted, .. }) =
+                self.images(name, &node.to, Some(pod)).filter(|it| it.wanted != it.given)
+            else {
+                continue;
+            };
+            let annotations = json!({ IMAGE: wanted, RESTARTS: restarts(pod).to_string() });
+            let patch = json!({
+                "metadata": { "resourceVersion": pod.resource_version(), "annotations": annotations },
+                "spec": { "containers": [{ "name": NODE_CONTAINER, "image": wanted }] },
+            });
+            match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Strategic(patch)).await {
+                // The watch is about to show what has changed.
+                Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => {}
+                Err(error) => return Err(api_error(format!("give pod {} its image", pod.name_any()), error)),
+                Ok(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes an upgrade back whose image cannot start: the node has never run it. Returns whether there was one.
+    fn take_back(&self) -> Result<bool, BackendError> {
+        let pods = self.pods.borrow().clone();
+        let observed = self.links.nodes()?;
+        let mut is_changed = false;
+        for (name, node) in self.nodes().iter_mut() {
+            if observed.get(name).is_some_and(|seen| seen.upgrade() == node.to.id) {
+                node.before = None;
+            }
+            let Some(pod) = pods.get(&self.config.pod_name(name)) else { continue };
+            let is_given = self.images(name, &node.to, Some(pod)).is_some_and(|it| it.wanted == it.given);
+            if let NodeState::Failed { reason } = state(pod)
+                && let Some(before) = node.before.take_if(|_| is_given)
+            {
+                *node = OfNode { to: before, before: None, refusal: Some(reason) };
+                is_changed = true;
+            }
+        }
+        Ok(is_changed)
+    }
+
+    async fn tend(&self, is_stored: &mut bool) -> Result<(), BackendError> {
+        self.load().await?;
+        let _changing = self.changing.lock().await;
+        if self.nodes().is_empty() {
+            return Ok(());
+        }
+        *is_stored &= !self.take_back()?;
+        self.tell()?;
+        if !*is_stored {
+            let nodes = self.nodes().clone();
+            self.store(&nodes).await?;
+            *is_stored = true;
+        }
+        self.write_images().await
+    }
+
+    /// Keeps the pods at their images, until the backend is dropped.
+    pub(super) async fn keep(self: Arc<Self>) {
+        let mut pods = self.pods.clone();
+        let mut is_stored = true;
+        while !matches!(timeout(AGAIN, pods.changed()).await, Ok(Err(_))) {
+            if !pods.borrow_and_update().listed {
+                continue;
+            }
+            match self.tend(&mut is_stored).await {
+                Ok(()) => {}
+                // Another operator leads now.
+                Err(BackendError::Gone(_)) => return,
+                Err(error) => tracing::warn!(%error, "cannot keep the upgrades of nodes"),
+            }
+        }
+    }
+
+    /// Adds what the node's upgrade has changed.
+    pub(super) fn describe(&self, status: &mut NodeStatus) {
+        let nodes = self.nodes();
+        let Some(node) = nodes.get(&status.name) else { return };
+        let runs = &mut status.runs;
+        runs.refusal.clone_from(&node.refusal);
+        if let Some(started) = node.before.iter().chain([&node.to]).find(|one| one.id == runs.upgrade) {
+            runs.options = started.options();
+            runs.program = started.program.clone().unwrap_or_else(|| runs.program.clone());
+        }
+    }
+}
+
+struct Images<'a> {
+    wanted: &'a str,
+    given: &'a str,
+}
+
+fn has_started(pod: &Pod) -> bool {
+    let has_run = container(pod)
+        .and_then(|status| status.last_state.as_ref())
+        .is_some_and(|last| last.terminated.is_some());
+    has_run || matches!(state(pod), NodeState::Running | NodeState::Exited { .. })
+}
+
+/// Whether the node's container is of the image that its pod was given last. The kubelet may call that by another
+/// of its names.
+fn runs_its_image(pod: &Pod) -> bool {
+    let Some(image) = pod.annotations().get(IMAGE) else { return true };
+    let before = pod.annotations().get(RESTARTS).and_then(|count| count.parse::<u32>().ok());
+    let is_named =
+        container(pod).is_some_and(|status| status.image == *image) && state(pod) == NodeState::Running;
+    is_named || before.is_some_and(|before| restarts(pod) > before)
+}

@@ -1,0 +1,38 @@
+//! The backend that runs a testnet on Kubernetes. Each group of nodes is a StatefulSet. Each pod has a link
+//! agent beside the node, and a shim as the node's parent process.
+//!
+//! * [`render`](render()) is pure: it turns files and names into typed objects. [`apply`](apply()) applies
+//!   them to the API server.
+//! * [`TableHub`] serves link tables to the agents of all testnets, and merges their reports into evidence.
+//! * [`KubernetesBackend`] implements [`Backend`](netsplit_backend::Backend) with both.
+//! * [`agent`] is the link agent in the pods.
+//! * [`echo`] is what the pods of `netsplit doctor` run.
+//! * [`parts`] carries files that are too large for one object.
+
+pub mod agent;
+mod apply;
+mod backend;
+mod config;
+mod dry_run;
+pub mod echo;
+pub mod parts;
+mod render;
+pub mod tables;
+mod tls;
+mod versions;
+
+pub use apply::{Applied, Names, apply, delete_earlier, names, recorded_rules};
+pub use backend::{
+    KubernetesBackend, LostMachine, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
+    restarts as pod_restarts, state as pod_state,
+};
+pub use config::{
+    AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, INSTALL_COMMAND, Images,
+    KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, NodePorts, OwnImage, SHIM_PROGRAM, SHIM_SOCKET,
+    TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
+};
+pub use dry_run::would_take;
+pub use render::{Objects, RenderError, render};
+pub use tables::{AgentStatus, ApiReviewer, PodIdentity, ReviewError, TableHub, TokenReviewer};
+pub use tls::TablesTls;
+pub use versions::{PutBack, Version, Versions, is_untouched, put_back};

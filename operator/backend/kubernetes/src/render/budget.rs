@@ -1,0 +1,60 @@
+//! How many validators a drain may evict at a time.
+
+use k8s_openapi::{
+    api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
+    apimachinery::pkg::{
+        apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
+        util::intstr::IntOrString,
+    },
+};
+
+use super::{meta, selector};
+use crate::config::{GROUP_LABEL, GroupSpec, KubernetesConfig};
+
+/// One budget over all groups: with one per group, the evicted validators together could be too many.
+pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
+    let voters: Vec<&GroupSpec> = config.groups.iter().filter(|group| group.validates).collect();
+    let groups = LabelSelectorRequirement {
+        key: GROUP_LABEL.to_owned(),
+        operator: "In".to_owned(),
+        values: Some(voters.iter().map(|group| group.name.clone()).collect()),
+    };
+    PodDisruptionBudget {
+        metadata: meta(config, config.testnet.clone(), None),
+        spec: Some(PodDisruptionBudgetSpec {
+            max_unavailable: Some(IntOrString::Int(may_be_away(
+                voters.iter().map(|group| group.count).sum(),
+            ))),
+            selector: Some(LabelSelector {
+                match_labels: Some(selector(config, None)),
+                match_expressions: Some(vec![groups]),
+            }),
+            // A node that is not ready does not block a drain. But without a volume it would forget its
+            // votes, and could then vote against them: such nodes are evicted only within the budget.
+            unhealthy_pod_eviction_policy: config.storage.as_ref().map(|_| "AlwaysAllow".to_owned()),
+            ..PodDisruptionBudgetSpec::default()
+        }),
+        status: None,
+    }
+}
+
+/// A block needs more than two thirds of the validators, and all of them if there are fewer than four. One
+/// may be evicted even then, since a budget of zero would block every drain forever.
+fn may_be_away(validators: u32) -> i32 {
+    i32::try_from(validators.saturating_sub(1) / 3).unwrap_or(i32::MAX).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_leaves_more_than_two_thirds_of_four_or_more() {
+        for validators in 4..=128 {
+            let away = u32::try_from(may_be_away(validators)).unwrap();
+            assert!((validators - away) * 3 > validators * 2, "{away} of {validators}");
+            assert!((validators - away - 1) * 3 <= validators * 2, "{away} of {validators} are too few");
+        }
+        assert_eq!([1, 2, 3].map(may_be_away), [1, 1, 1]);
+    }
+}

@@ -1,0 +1,448 @@
+//! The hub's state of one testnet: its pods and their agents, the desired faults and the evidence of these.
+//!
+//! Synchronous and without a clock of its own. Everything that can change an agent's table ends with
+//! [`TestnetState::publish`], which composes the tables again.
+
+mod activation_time;
+mod awaited;
+mod compose;
+mod cuts;
+mod ends;
+mod evidence;
+mod holds;
+mod settings;
+mod shaped;
+mod software;
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    time::{Duration, Instant},
+};
+
+use netsplit_backend::{CutRequest, Ends, SettingSeen, decode_exits};
+use netsplit_links::{
+    Cut,
+    cuts::Changed,
+    pod::{Report, ShapedReport, Version},
+    tracker::Tracker,
+};
+use netsplit_node_shim::{cpu_wait::CpuWait, exits::Exit};
+use netsplit_proto::agent as wire;
+use tokio::sync::watch;
+
+pub(super) use self::awaited::Awaited;
+use self::{
+    compose::SentTable,
+    holds::{Holds, Restarts, ShimReport},
+    settings::AppliedSettings,
+    shaped::Shaped,
+    software::Software,
+};
+pub use self::{holds::ObservedNode, software::NodeUpgrade};
+use super::{pairs::Pairs, wire as convert};
+
+/// Older reports prove nothing about the present; even an idle agent sends one per second.
+const FRESH: Duration = Duration::from_secs(2);
+
+/// How often healing links are observed, also when no evidence is requested.
+const OBSERVE_EVERY: Duration = Duration::from_millis(250);
+
+/// A node's pod, as the API server reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    /// The node that it runs.
+    pub node: String,
+    pub pod: String,
+    /// `None` while the pod does not exist.
+    pub uid: Option<String>,
+    pub address: Option<IpAddr>,
+    /// The node was started, so its agent should be connected.
+    pub running: bool,
+}
+
+/// The status of a node's agent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AgentStatus {
+    pub node: String,
+    pub connected: bool,
+    /// Whether its newest table is in force.
+    pub current: bool,
+    /// Why it cannot cut links.
+    pub unable: Option<String>,
+    /// Why it cannot shape links.
+    pub cannot_shape: Option<String>,
+}
+
+/// An authenticated agent that connects.
+#[derive(Debug, Clone)]
+pub(super) struct Newcomer {
+    pub(super) pod: String,
+    pub(super) uid: String,
+    pub(super) boot: u32,
+    pub(super) address: IpAddr,
+    pub(super) unable: Option<String>,
+    pub(super) cannot_shape: Option<String>,
+    /// The table that it has in force.
+    pub(super) applied: Option<Version>,
+}
+
+/// Why an agent may not join yet; it retries.
+#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+pub(super) enum JoinError {
+    #[error("pod {0} now has another UID")]
+    OtherPod(String),
+    #[error("{address} is the address of {node}")]
+    AddressTaken { address: IpAddr, node: String },
+    #[error("table {0} of a later leader is in force")]
+    LaterLeader(Version),
+}
+
+#[derive(Debug)]
+struct Agent {
+    uid: String,
+    boot: u32,
+    address: IpAddr,
+    unable: Option<String>,
+    cannot_shape: Option<String>,
+    /// The number of its newest stream, the only one whose reports count. `None` while it is not connected.
+    stream: Option<u64>,
+    tables: watch::Sender<Option<wire::LinkTable>>,
+    /// The table that was sent last, without versions and times.
+    sent_table: Option<SentTable>,
+    /// Its version.
+    sent: Option<Version>,
+    applied: Option<Version>,
+    refused: Option<String>,
+    report: Report,
+    /// Its last report of shaped links.
+    shaped: ShapedReport,
+    /// The last report of its node shim.
+    shim: Option<ShimReport>,
+    /// The last reports of its launcher.
+    processes: String,
+    exits: String,
+    decoded_exits: Vec<Exit>,
+    /// The last totals of its shim.
+    cpu_wait: Option<CpuWait>,
+    /// The setting that its node reported last.
+    setting: Option<SettingSeen>,
+    /// When the agent reported last.
+    reported_at: Instant,
+    /// When the leases of its cuts end, by instance.
+    deadlines: BTreeMap<u64, Instant>,
+}
+
+#[derive(Debug)]
+struct Node {
+    member: Member,
+    agent: Option<Agent>,
+}
+
+impl Node {
+    /// The address from which this node's packets come.
+    fn address(&self) -> Option<IpAddr> {
+        self.agent.as_ref().map(|agent| agent.address).or(self.member.address)
+    }
+}
+
+#[derive(Debug, Clone)]
+struct Desired {
+    request: CutRequest,
+    /// Tells this cut from earlier ones with the same id.
+    instance: u64,
+    deadline: Instant,
+    /// Packets dropped by agents that were replaced.
+    earlier_drops: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct TestnetState {
+    nodes: BTreeMap<String, Node>,
+    session: u32,
+    term: u64,
+    sequence: u64,
+    /// Whether the cuts are known: a new leader must not heal faults that it has not adopted yet.
+    opened: bool,
+    desired: Vec<Desired>,
+    /// `None` while the links are not known.
+    shaped: Option<Shaped>,
+    /// `None` while the holds are not known.
+    holds: Option<Holds>,
+    /// `None` while the settings are not known.
+    settings: Option<AppliedSettings>,
+    software: Software,
+    ends: Ends,
+    /// How often faults have restarted each node.
+    node_restarts: BTreeMap<String, Restarts>,
+    /// How often each node's agent was restarted while it shaped links.
+    agent_restarts: BTreeMap<String, u32>,
+    next_instance: u64,
+    tracker: Tracker,
+    pairs: Pairs,
+    /// When the cuts were observed last.
+    observed_at: Option<Instant>,
+    /// When the newest fault begins; tables that are sent before take effect then.
+    activation_time: Option<Instant>,
+    next_stream: u64,
+    /// Counts reports, so that changes can wait for them.
+    pub(super) report_count: watch::Sender<u64>,
+}
+
+impl TestnetState {
+    pub(super) fn new(term: u64, session: u32) -> Self {
+        Self {
+            nodes: BTreeMap::new(),
+            session,
+            term,
+            sequence: 0,
+            opened: false,
+            desired: Vec::new(),
+            shaped: None,
+            holds: None,
+            settings: None,
+            software: Software::default(),
+            ends: Ends::default(),
+            node_restarts: BTreeMap::new(),
+            agent_restarts: BTreeMap::new(),
+            // Agents identify cuts by it, so it must differ between leaders.
+            next_instance: (term << 32) + 1,
+            tracker: Tracker::default(),
+            pairs: Pairs::default(),
+            observed_at: None,
+            activation_time: None,
+            next_stream: 1,
+            report_count: watch::Sender::new(0),
+        }
+    }
+
+    /// Whether every part of a table is known.
+    fn is_known(&self) -> bool {
+        self.opened && self.shaped.is_some() && self.holds.is_some() && self.settings.is_some()
+    }
+
+    pub(super) fn cpu_waits(&self) -> BTreeMap<String, CpuWait> {
+        self.nodes
+            .iter()
+            .filter_map(|(name, node)| Some((name.clone(), node.agent.as_ref()?.cpu_wait?)))
+            .collect()
+    }
+
+    /// The node whose pod has this name.
+    pub(super) fn node_of(&self, pod: &str) -> Option<String> {
+        self.nodes.values().find(|node| node.member.pod == pod).map(|node| node.member.node.clone())
+    }
+
+    /// Updates the pods, and removes the agents of deleted and replaced pods with their addresses.
+    pub(super) fn set_members(&mut self, members: Vec<Member>, now: Instant) {
+        let mut before = std::mem::take(&mut self.nodes);
+        for member in members {
+            let old = before.remove(&member.node);
+            let unseen = old.as_ref().is_none_or(|node| node.member.uid.is_none());
+            let agent = old.and_then(|node| node.agent);
+            // An agent may connect before the API server reports its pod.
+            let stays =
+                |agent: &Agent| member.uid.as_ref() == Some(&agent.uid) || (unseen && member.uid.is_none());
+            let (kept, gone): (Option<Agent>, Option<Agent>) = match agent {
+                Some(agent) if stays(&agent) => (Some(agent), None),
+                other => (None, other),
+            };
+            if let Some(agent) = gone {
+                self.retire(&agent);
+            }
+            self.nodes.insert(member.node.clone(), Node { member, agent: kept });
+        }
+        for node in before.into_values() {
+            if let Some(agent) = node.agent {
+                self.retire(&agent);
+            }
+        }
+        self.follow_addresses();
+        self.publish(now, false);
+    }
+
+    /// Keeps the drop counters of an agent that is removed.
+    fn retire(&mut self, agent: &Agent) {
+        for desired in &mut self.desired {
+            let counted = agent.report.cuts.iter().find(|cut| cut.id == desired.instance);
+            desired.earlier_drops += counted.map_or(0, |cut| cut.drops);
+        }
+    }
+
+    /// Registers an agent; returns the number of its stream and its tables.
+    pub(super) fn join(
+        &mut self,
+        node: &str,
+        newcomer: Newcomer,
+        now: Instant,
+    ) -> Result<(u64, watch::Receiver<Option<wire::LinkTable>>), JoinError> {
+        let holder = |other: &&Node| other.member.node != node && other.address() == Some(newcomer.address);
+        if let Some(holder) = self.nodes.values().find(holder) {
+            let (address, node) = (newcomer.address, holder.member.node.clone());
+            return Err(JoinError::AddressTaken { address, node });
+        }
+        let other_pod = || JoinError::OtherPod(newcomer.pod.clone());
+        let known = self.nodes.get_mut(node).ok_or_else(other_pod)?;
+        if known.member.uid.as_ref().is_some_and(|uid| *uid != newcomer.uid) {
+            return Err(other_pod());
+        }
+        if let Some(applied) = newcomer.applied {
+            if applied.term > self.term {
+                return Err(JoinError::LaterLeader(applied));
+            }
+            // The agent's table is from this leader before its restart: continue after its sequence.
+            if applied.term == self.term {
+                self.sequence = self.sequence.max(applied.sequence);
+            }
+        }
+        let stream = self.next_stream;
+        self.next_stream += 1;
+        let (tables, receiver) = watch::channel(None);
+        let before = known.agent.take();
+        let same = before.as_ref().is_some_and(|agent| {
+            (&agent.uid, agent.boot, agent.address) == (&newcomer.uid, newcomer.boot, newcomer.address)
+        });
+        let known_report = before.as_ref().filter(|_| same);
+        let of_pod = before.as_ref().filter(|before| before.uid == newcomer.uid);
+        // The shim keeps running while its agent restarts.
+        let shim = of_pod.and_then(|before| before.shim.clone());
+        // A run that starts before the next report would otherwise take the earlier exits for its own.
+        let exits = of_pod.map(|before| before.exits.clone()).unwrap_or_default();
+        let restarted = of_pod.is_some() && !same;
+        known.agent = Some(Agent {
+            uid: newcomer.uid,
+            boot: newcomer.boot,
+            address: newcomer.address,
+            unable: newcomer.unable,
+            cannot_shape: newcomer.cannot_shape,
+            stream: Some(stream),
+            tables,
+            sent_table: None,
+            sent: None,
+            applied: newcomer.applied,
+            refused: None,
+            report: known_report.map(|agent| agent.report.clone()).unwrap_or_default(),
+            shaped: known_report.map(|agent| agent.shaped.clone()).unwrap_or_default(),
+            shim,
+            processes: String::new(),
+            decoded_exits: decode_exits(&exits),
+            exits,
+            cpu_wait: None,
+            setting: None,
+            reported_at: now,
+            deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
+        });
+        if restarted && self.shaped.as_ref().is_some_and(|shaped| shaped.is_shaped(node)) {
+            *self.agent_restarts.entry(node.to_owned()).or_default() += 1;
+        }
+        if let Some(before) = before.filter(|_| !same) {
+            self.retire(&before);
+            self.follow_addresses();
+            self.pairs.renew(newcomer.address);
+        } else {
+            self.follow_addresses();
+        }
+        self.publish(now, false);
+        Ok((stream, receiver))
+    }
+
+    /// A stream has ended. The agent's cuts stay in force until their leases end.
+    pub(super) fn leave(&mut self, node: &str, stream: u64) {
+        if let Some(agent) = self.agent_on(node, stream) {
+            agent.stream = None;
+            self.report_count.send_modify(|count| *count += 1);
+        }
+    }
+
+    fn agent_on(&mut self, node: &str, stream: u64) -> Option<&mut Agent> {
+        self.nodes.get_mut(node)?.agent.as_mut().filter(|agent| agent.stream == Some(stream))
+    }
+
+    /// Records an agent's report, if it came over its newest stream.
+    pub(super) fn report(&mut self, node: &str, stream: u64, message: wire::AgentReport, now: Instant) {
+        let agent = self.nodes.get_mut(node).and_then(|node| node.agent.as_mut());
+        let Some(agent) = agent.filter(|agent| agent.stream == Some(stream)) else { return };
+        agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
+        let shim = message.node;
+        agent.processes.clone_from(&message.processes);
+        if agent.exits != message.exits {
+            agent.exits.clone_from(&message.exits);
+            agent.decoded_exits = decode_exits(&message.exits);
+        }
+        agent.cpu_wait = message.cpu_wait.map(convert::node::read_cpu_wait);
+        agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
+        let mut report = convert::read_report(message);
+        let shaped = report.shaped.take();
+        let deadline =
+            |cut: &netsplit_links::pod::CutReport| (cut.id, now + Duration::from_millis(cut.lease_left_ms));
+        agent.deadlines = report.cuts.iter().map(deadline).collect();
+        agent.applied = report.applied;
+        let address = agent.address;
+        let interrupted: Vec<(u64, String)> =
+            report.cuts.iter().filter_map(|cut| Some((cut.id, cut.interrupted.clone()?))).collect();
+        self.pairs.report(address, &report.sent, &report.received);
+        agent.report = report;
+        agent.reported_at = now;
+        if let Some(shaped) = shaped {
+            self.record_links(node, shaped);
+        }
+        self.record_shim(node, shim.as_ref(), now);
+        for (instance, sentence) in interrupted {
+            if let Some(desired) = self.desired.iter().find(|desired| desired.instance == instance) {
+                self.tracker.interrupted(&desired.request.id, format!("{sentence} at {node}"));
+            }
+        }
+        if self.tracker.is_healing()
+            && self.observed_at.is_none_or(|at| now.saturating_duration_since(at) >= OBSERVE_EVERY)
+        {
+            self.observe(now);
+            self.publish(now, false);
+        }
+        self.report_count.send_modify(|count| *count += 1);
+    }
+
+    pub(super) fn agents(&self) -> Vec<AgentStatus> {
+        let status = |node: &Node| AgentStatus {
+            node: node.member.node.clone(),
+            connected: node.agent.as_ref().is_some_and(|agent| agent.stream.is_some()),
+            current: node
+                .agent
+                .as_ref()
+                .is_some_and(|agent| agent.sent.is_some() && agent.applied >= agent.sent),
+            unable: node.agent.as_ref().and_then(|agent| agent.unable.clone()),
+            cannot_shape: node.agent.as_ref().and_then(|agent| agent.cannot_shape.clone()),
+        };
+        self.nodes.values().map(status).collect()
+    }
+
+    /// Renews all leases that have not expired; returns the names of those that have.
+    pub(super) fn renew(&mut self, now: Instant) -> Vec<String> {
+        self.observe(now);
+        let (live, ended): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.desired).into_iter().partition(|desired| desired.deadline > now);
+        self.desired = live;
+        for desired in &mut self.desired {
+            desired.deadline = now + desired.request.lease;
+        }
+        let cuts: Vec<Cut> = self.desired.iter().map(|desired| self.links_cut(&desired.request)).collect();
+        let ended: Vec<String> = ended.into_iter().map(|desired| desired.request.id).collect();
+        let changed = Changed { ended: ended.clone(), ..Changed::default() };
+        self.tracker.changed(&mut self.pairs, &cuts, &changed, now);
+        let links = self.renew_links(now);
+        let nodes = self.renew_nodes(now);
+        let settings = self.renew_settings(now);
+        self.software.renew(now);
+        self.publish(now, true);
+        ended.into_iter().chain(links).chain(nodes).chain(settings).collect()
+    }
+}
+
+/// Why a lease is too short or too long, if so.
+fn bad_lease(lease: Duration) -> Option<String> {
+    let (least, most) = (Cut::MIN_LEASE, Cut::MAX_LEASE);
+    (!(least..=most).contains(&lease))
+        .then(|| format!("a lease of {lease:?} is not between {least:?} and {most:?}"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,163 @@
+//! Composes each agent's table from the desired state and the current addresses of the nodes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+    time::Instant,
+};
+
+use netsplit_backend::{CutRequest, Hold, Setting};
+use netsplit_links::{
+    Cut, LinkSet,
+    pod::{Inbound, Table, Version},
+    probe::{PAIRS, sample},
+};
+use netsplit_node_shim::MAX_LEASE;
+use netsplit_proto::agent as wire;
+
+use super::{
+    super::{pairs::Ends, wire as convert},
+    Desired, TestnetState,
+    ends::lease_left,
+    shaped::Part,
+};
+
+/// A table without versions and times: if these parts are unchanged, no new table is sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct SentTable {
+    peers: Arc<[(String, IpAddr)]>,
+    cuts: Vec<(u64, Vec<IpAddr>)>,
+    probes: Vec<(u64, bool)>,
+    expected: Vec<(u64, bool)>,
+    /// The epoch of the faulted links, if there are any, and all links.
+    shaping: (Option<u64>, Arc<Part>),
+    hold: Option<Hold>,
+    setting: Option<Setting>,
+    upgrade: String,
+    processes: BTreeMap<String, Hold>,
+    awaits_image: bool,
+}
+
+impl TestnetState {
+    /// The cut over the current addresses of its nodes.
+    pub(super) fn links_cut(&self, request: &CutRequest) -> Cut {
+        let addresses = |names: &[String]| -> Vec<IpAddr> {
+            names.iter().filter_map(|name| self.nodes.get(name)?.address()).collect()
+        };
+        let link_sets = request
+            .link_sets
+            .iter()
+            .map(|link_set| LinkSet { from: addresses(&link_set.from), to: addresses(&link_set.to) })
+            .filter(|link_set| !link_set.from.is_empty() && !link_set.to.is_empty())
+            .collect();
+        Cut { id: request.id.clone(), link_sets, lease: request.lease }
+    }
+
+    /// Updates probes and shaped links after nodes were added, removed or moved.
+    pub(super) fn follow_addresses(&mut self) {
+        let agents = self.nodes.values().filter_map(|node| node.agent.as_ref());
+        self.pairs.set_agents(agents.map(|agent| agent.address).collect());
+        for desired in &self.desired {
+            let cut = self.links_cut(&desired.request);
+            if let Some(watch) = self.tracker.moved(&cut) {
+                self.pairs.retarget(watch, sample(&cut, PAIRS));
+            }
+        }
+        self.place_links();
+    }
+
+    /// Sends every agent its table if it has changed. `renew`: also if it only has leases to renew.
+    pub(super) fn publish(&mut self, now: Instant, renew: bool) {
+        let (Some(shaped), Some(holds), Some(settings), true) =
+            (&self.shaped, &self.holds, &self.settings, self.opened)
+        else {
+            return;
+        };
+        let peers: Arc<[(String, IpAddr)]> =
+            self.nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.address()?))).collect();
+        let names: Vec<String> = self.nodes.keys().cloned().collect();
+        let activation_time = self.activation_time(now);
+        let mut ends = self.pairs.ends(now);
+        for name in names {
+            let Some(agent) = self.nodes[&name].agent.as_ref() else { continue };
+            let Ends { outgoing: probes, incoming: expected } =
+                ends.remove(&agent.address).unwrap_or_default();
+            let cuts = self.inbound(&name, now);
+            let part = shaped.part(&name);
+            let sent_table = SentTable {
+                peers: Arc::clone(&peers),
+                cuts: cuts.iter().map(|cut| (cut.id, cut.from.clone())).collect(),
+                probes: probes.iter().map(|end| (end.pair, end.lasts.is_some())).collect(),
+                expected: expected.iter().map(|end| (end.pair, end.lasts.is_some())).collect(),
+                shaping: (part.is_leased().then(|| shaped.epoch()), Arc::clone(&part)),
+                hold: holds.of(&name),
+                setting: settings.of(&name),
+                upgrade: self.software.upgrade_message(&name),
+                processes: self.software.holds_of(&name),
+                awaits_image: self.software.awaits_image(&name),
+            };
+            let is_held =
+                sent_table.hold.is_some() || sent_table.setting.is_some() || !sent_table.processes.is_empty();
+            let is_leased = !cuts.is_empty() || !probes.is_empty() || part.is_leased() || is_held;
+            if agent.sent_table.as_ref() == Some(&sent_table) && !(renew && is_leased) {
+                continue;
+            }
+            self.sequence += 1;
+            let version = Version { term: self.term, sequence: self.sequence };
+            let known = peers.iter().map(|(_, address)| *address).collect();
+            let shaping = shaped.shaping(&part, self.ends.links.as_ref(), now);
+            let session = self.session;
+            let table =
+                Table { version, session, known, cuts, probes, expected, shaping, moment: activation_time };
+            let peers = peers.iter().map(|(node, address)| wire::Peer {
+                node: node.clone(),
+                addresses: vec![address.to_string()],
+            });
+            let end = self.ends.nodes.get(&name);
+            let until_image =
+                || convert::node::hold(sent_table.hold.unwrap_or(Hold::Ended).max(Hold::Ended), MAX_LEASE);
+            let message = wire::LinkTable {
+                hold: sent_table.awaits_image.then(until_image).or_else(|| holds.message(&name, end, now)),
+                upgrade: sent_table.upgrade.clone(),
+                process_holds: self.software.holds_message(&name, end, now),
+                setting: settings.message(&name, end, now),
+                ..convert::table(&table, &name, peers.collect())
+            };
+            if let Some(agent) = self.nodes.get_mut(&name).and_then(|node| node.agent.as_mut()) {
+                agent.sent_table = Some(sent_table);
+                agent.sent = Some(version);
+                // Also set while the agent is not connected: its next stream starts with this table.
+                agent.tables.send_replace(Some(message));
+            }
+        }
+    }
+
+    /// The cuts of links to a node.
+    fn inbound(&self, node: &str, now: Instant) -> Vec<Inbound> {
+        let cut = |desired: &Desired| {
+            let left = lease_left(desired.deadline, self.ends.cuts.get(&desired.request.id), now);
+            if left.is_zero() {
+                return None;
+            }
+            let into =
+                desired.request.link_sets.iter().filter(|link_set| link_set.to.iter().any(|to| to == node));
+            let others: BTreeSet<&String> =
+                into.flat_map(|link_set| &link_set.from).filter(|from| *from != node).collect();
+            // Also sent without addresses, while all these pods are being replaced: a cut also drops packets
+            // from unknown addresses.
+            (!others.is_empty()).then(|| Inbound {
+                id: desired.instance,
+                from: others
+                    .into_iter()
+                    .filter_map(|from| self.nodes.get(from)?.address())
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .collect(),
+                // The kernel allows no shorter lease; it is harmless if a fault lasts half a second too long.
+                lease: left.max(Cut::MIN_LEASE),
+            })
+        };
+        self.desired.iter().filter_map(cut).collect()
+    }
+}

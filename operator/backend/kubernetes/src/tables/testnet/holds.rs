@@ -1,0 +1,274 @@
+//! Nodes that faults hold: the desired hold of each, and what its shim reports through the agent.
+//!
+//! The shim itself releases a node when the lease ends. So a hold is in force until the end of the lease
+//! that the shim reported last, even if its agent does not report meanwhile.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use netsplit_backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus, ProcessStatus, Runs};
+use netsplit_node_shim::{State, Status, exits::Exit};
+use netsplit_proto::agent as wire;
+
+use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
+use crate::tables::wire::node as convert;
+
+/// All desired holds, and their lease.
+pub(in super::super) type Wanted = (Vec<NodeHold>, Duration);
+
+#[derive(Debug)]
+pub(super) struct Holds {
+    wanted: BTreeMap<String, Hold>,
+    lasts: Duration,
+    deadline: Instant,
+}
+
+impl Holds {
+    fn new((holds, lasts): Wanted, now: Instant) -> Self {
+        Self { wanted: NodeHold::strongest(holds), lasts, deadline: now + lasts }
+    }
+
+    /// The desired hold of a node.
+    pub(super) fn of(&self, node: &str) -> Option<Hold> {
+        self.wanted.get(node).copied()
+    }
+
+    /// The same as a message.
+    pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<wire::NodeHold> {
+        let left = lease_left(self.deadline, end, now);
+        Some(convert::hold(self.of(node).filter(|_| !left.is_zero())?, left))
+    }
+}
+
+/// The last status of a shim, as its agent reported it.
+#[derive(Debug, Clone)]
+pub(super) struct ShimReport {
+    status: Status,
+    /// When the reported hold ends.
+    until: Instant,
+}
+
+impl ShimReport {
+    /// `None` if there is no status, or if it is from a later version and not understood.
+    pub(super) fn read(message: Option<&wire::NodeReport>, now: Instant) -> Option<Self> {
+        let status = convert::read_status(message?)
+            .inspect_err(|error| tracing::warn!(%error, "cannot read a shim's status"));
+        status.ok().map(|status| Self { until: now + status.left, status })
+    }
+
+    fn holds(&self, now: Instant) -> Option<Hold> {
+        self.status.held.filter(|_| now < self.until).map(Hold::from)
+    }
+
+    /// Whether the node is in the desired state. An orderly end may take longer, so its hold alone counts.
+    fn has_state(&self, hold: Hold, now: Instant) -> bool {
+        self.holds(now) == Some(hold)
+            && match hold {
+                Hold::Failed | Hold::Ended => true,
+                Hold::Killed => self.status.state != State::Running,
+                Hold::Paused => self.status.paused,
+            }
+    }
+}
+
+/// Restarts of a node by faults. Each container has a new shim, which counts from zero: `before` has those
+/// of earlier ones.
+#[derive(Debug, Default)]
+pub(super) struct Restarts {
+    before: u32,
+    last: u32,
+}
+
+impl Restarts {
+    fn record(&mut self, restarts: u32) {
+        if restarts < self.last {
+            self.before += self.last;
+        }
+        self.last = restarts;
+    }
+}
+
+/// What a node shim reports, and the desired hold while it is in force.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ObservedNode {
+    /// `None` if no shim has reported.
+    status: Option<Status>,
+    held: Option<Hold>,
+    restarts: u32,
+    processes: Vec<ProcessStatus>,
+    exits: Vec<Exit>,
+}
+
+impl ObservedNode {
+    /// See [`Runs::upgrade`].
+    pub fn upgrade(&self) -> u64 {
+        self.status.map_or(0, |status| status.upgrade)
+    }
+
+    /// Merges this into the status of the node's pod.
+    pub fn merge(&self, pod: NodeStatus) -> NodeStatus {
+        let status = self.status.filter(|_| pod.state == NodeState::Running);
+        let state = match status.map(|status| status.state) {
+            // The kubelet reports the state of the shim's process.
+            Some(State::Running) => NodeState::Running,
+            Some(State::Exited(code)) => NodeState::Exited { code: Some(code), signal: None },
+            Some(State::Killed(signal)) => NodeState::Exited { code: None, signal: Some(signal) },
+            Some(State::Starting) => NodeState::Starting,
+            // A shim starts the node only after its first command.
+            None if self.held.is_some() && pod.state == NodeState::Running => NodeState::Starting,
+            None => pod.state.clone(),
+        };
+        let runs = Runs {
+            upgrade: self.upgrade(),
+            processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
+            exits: self.exits.clone(),
+            are_exits_unknown: self.status.is_none(),
+            ..pod.runs
+        };
+        NodeStatus {
+            runs,
+            state,
+            pid: status.and_then(|status| status.pid),
+            paused: status.is_some_and(|status| status.paused),
+            held: self.held,
+            restarts: pod.restarts + self.restarts,
+            ..pod
+        }
+    }
+}
+
+impl TestnetState {
+    /// Holds exactly these nodes, for their lease from now on. Returns the earlier holds (`None` at the first
+    /// call) and which nodes must confirm. Released nodes are not waited for.
+    pub(in super::super) fn set_nodes(
+        &mut self,
+        wanted: Wanted,
+        now: Instant,
+    ) -> Result<(Option<Wanted>, Awaited), BackendError> {
+        self.check_nodes(&wanted, now)?;
+        let was_known = self.is_known();
+        let before = self.holds.replace(Holds::new(wanted, now));
+        let desired = self.holds.iter().flat_map(|holds| &holds.wanted);
+        let is_news = |(node, hold): &(&String, &Hold)| {
+            before.as_ref().is_none_or(|before| before.of(node) != Some(**hold))
+        };
+        let holds = desired.filter(is_news).map(|(node, hold)| (node.clone(), *hold)).collect();
+        self.publish(now, true);
+        // Now every part is known, so all agents get their first table.
+        let tables = if !was_known && self.is_known() { self.newest(|_| true) } else { BTreeMap::new() };
+        let before = before.map(|before| {
+            let hold = |(node, hold)| NodeHold { node, hold };
+            (before.wanted.into_iter().map(hold).collect(), before.lasts)
+        });
+        Ok((before, Awaited { tables, holds, ..Awaited::default() }))
+    }
+
+    /// The desired holds; `None` while they are not known.
+    pub(in super::super) fn desired_nodes(&self) -> Option<Wanted> {
+        let holds = self.holds.as_ref()?;
+        let hold = |(node, hold): (&String, &Hold)| NodeHold { node: node.clone(), hold: *hold };
+        Some((holds.wanted.iter().map(hold).collect(), holds.lasts))
+    }
+
+    fn check_nodes(&self, (holds, lease): &Wanted, now: Instant) -> Result<(), BackendError> {
+        if let Some(problem) = bad_lease(*lease).filter(|_| !holds.is_empty()) {
+            return Err(BackendError::Invalid(problem));
+        }
+        for NodeHold { node, .. } in holds {
+            let known = self.nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?;
+            // The first call adopts the holds of the previous leader, whose agents may not be connected yet.
+            let Some(before) = &self.holds else { continue };
+            if before.of(node).is_some() {
+                continue;
+            }
+            let cannot = |why: &str| Err(BackendError::Failed(format!("{node} cannot be held: {why}")));
+            let Some(agent) = known.agent.as_ref().filter(|agent| agent.stream.is_some()) else {
+                return cannot("its link agent is not connected");
+            };
+            match &agent.shim {
+                None => {
+                    return cannot(
+                        "it has no shim: it has not started yet, or an earlier version of netsplit created its pod",
+                    );
+                }
+                Some(report) if report.holds(now).is_none() && report.status.state != State::Running => {
+                    return Err(BackendError::Invalid(format!("{node} has no running process")));
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the shim's status in an agent's report. A report without one changes nothing: a restarted
+    /// agent has yet to connect to the shim.
+    pub(super) fn record_shim(&mut self, node: &str, message: Option<&wire::NodeReport>, now: Instant) {
+        let Some(report) = ShimReport::read(message, now) else { return };
+        self.node_restarts.entry(node.to_owned()).or_default().record(report.status.restarts);
+        if let Some(agent) = self.nodes.get_mut(node).and_then(|node| node.agent.as_mut()) {
+            agent.shim = Some(report);
+        }
+    }
+
+    /// Renews the holds unless their lease has expired; then returns their names for the error.
+    pub(super) fn renew_nodes(&mut self, now: Instant) -> Option<String> {
+        if let Some(ended) = self.expire_holds(now) {
+            return Some(ended);
+        }
+        if let Some(holds) = &mut self.holds {
+            holds.deadline = now + holds.lasts;
+        }
+        None
+    }
+
+    /// Removes the desired holds if their lease has expired; then returns their names.
+    fn expire_holds(&mut self, now: Instant) -> Option<String> {
+        let holds = self.holds.as_mut().filter(|holds| now >= holds.deadline && !holds.wanted.is_empty())?;
+        let names: Vec<String> = std::mem::take(&mut holds.wanted).into_keys().collect();
+        Some(format!("the hold of {}", names.join(", ")))
+    }
+
+    /// What the shim of every node reports.
+    pub(in super::super) fn observed_nodes(&mut self, now: Instant) -> BTreeMap<String, ObservedNode> {
+        if self.expire_holds(now).is_some() {
+            self.publish(now, false);
+        }
+        let observed = |(name, node): (&String, &super::Node)| {
+            let report = node.agent.as_ref().and_then(|agent| agent.shim.as_ref());
+            let wanted = self.holds.as_ref().and_then(|holds| holds.of(name));
+            // A shim without a command yet has not released anything.
+            let has_released =
+                |report: &ShimReport| report.status.state != State::Starting && report.holds(now).is_none();
+            let held = wanted.filter(|_| !report.is_some_and(has_released));
+            let status = report.map(|report| report.status);
+            // Its container may end and start meanwhile, which is no exit of the node.
+            let is_upgrading = self.software.upgrades.get(name).is_some_and(|upgrade| {
+                upgrade.awaits_image || status.is_none_or(|status| status.upgrade != upgrade.to.id)
+            });
+            let held = held.or(is_upgrading.then_some(Hold::Ended));
+            let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
+            let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
+            let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
+            let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
+            (name.clone(), ObservedNode { status, held, restarts, processes, exits })
+        };
+        self.nodes.iter().map(observed).collect()
+    }
+
+    /// Nodes whose shims do not report the awaited hold, each with the reason if it is known.
+    pub(super) fn unconfirmed_holds(&self, awaited: &Awaited, now: Instant) -> Vec<(String, Option<String>)> {
+        let missing = |(name, hold): (&String, &Hold)| {
+            let agent = self.nodes.get(name)?.agent.as_ref();
+            let report = agent.and_then(|agent| agent.shim.as_ref());
+            let is_held = report.is_some_and(|report| report.has_state(*hold, now));
+            let disconnected = agent.is_none_or(|agent| agent.stream.is_none());
+            (!is_held).then(|| (name.clone(), disconnected.then(|| "it is not connected".to_owned())))
+        };
+        awaited.holds.iter().filter_map(missing).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,299 @@
+use std::net::{IpAddr, Ipv4Addr};
+
+use netsplit_backend::{LinksRequest, Settings};
+
+use super::{
+    super::{
+        Newcomer,
+        tests::{LEASE, Tables, member, newcomer, three},
+    },
+    *,
+};
+use crate::tables::{PodIdentity, ReviewError, TableHub, TokenReviewer};
+
+fn hold(node: &str, hold: Hold) -> NodeHold {
+    NodeHold { node: node.to_owned(), hold }
+}
+
+fn wanted(holds: &[(&str, Hold)]) -> Wanted {
+    (holds.iter().map(|(node, what)| hold(node, *what)).collect(), LEASE)
+}
+
+/// The status of a running node.
+fn runs() -> Status {
+    Status {
+        state: State::Running,
+        pid: Some(7),
+        paused: false,
+        held: None,
+        left: Duration::ZERO,
+        restarts: 0,
+        upgrade: 0,
+    }
+}
+
+fn killed() -> Status {
+    Status { state: State::Killed(9), held: Some(netsplit_node_shim::Hold::Killed), left: LEASE, ..runs() }
+}
+
+fn paused() -> Status {
+    Status { paused: true, held: Some(netsplit_node_shim::Hold::Paused), left: LEASE, ..runs() }
+}
+
+/// The agent with this stream reports the shim's status.
+fn report(state: &mut TestnetState, (node, stream): (&str, u64), status: Option<&Status>, now: Instant) {
+    let message = wire::AgentReport { node: status.map(convert::status), ..wire::AgentReport::default() };
+    state.report(node, stream, message, now);
+}
+
+/// a, b and c run, as their agents report over the streams 1, 2 and 3.
+fn running(now: Instant) -> (TestnetState, Vec<Tables>) {
+    let (mut state, tables) = three(now);
+    state.set_cuts(Vec::new(), now).unwrap();
+    for agent in [("a", 1), ("b", 2), ("c", 3)] {
+        report(&mut state, agent, Some(&runs()), now);
+    }
+    (state, tables)
+}
+
+fn sent_hold(tables: &Tables) -> Option<(Hold, Duration)> {
+    let table = tables.borrow().clone().expect("a table was sent");
+    table.hold.as_ref().map(|hold| convert::read_hold(hold).unwrap())
+}
+
+fn held(state: &mut TestnetState, node: &str, now: Instant) -> Option<Hold> {
+    state.observed_nodes(now)[node].held
+}
+
+fn pod(state: NodeState) -> NodeStatus {
+    NodeStatus {
+        name: "a".to_owned(),
+        state,
+        pid: None,
+        address: IpAddr::V4(Ipv4Addr::LOCALHOST),
+        restarts: 1,
+        paused: false,
+        held: None,
+        runs: Runs::default(),
+    }
+}
+
+#[test]
+fn a_hold_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it() {
+    let now = Instant::now();
+    let (mut state, tables) = running(now);
+    let both = wanted(&[("a", Hold::Paused), ("a", Hold::Killed), ("b", Hold::Paused)]);
+    let (before, awaited) = state.set_nodes(both, now).unwrap();
+    assert_eq!(before, Some((Vec::new(), LEASE)));
+    assert_eq!(sent_hold(&tables[0]), Some((Hold::Killed, LEASE)), "the strongest hold counts");
+    assert_eq!((sent_hold(&tables[1]), sent_hold(&tables[2])), (Some((Hold::Paused, LEASE)), None));
+    let waits = |state: &TestnetState| {
+        state.unconfirmed(&awaited, now).into_iter().map(|(name, _)| name).collect::<Vec<_>>()
+    };
+    assert_eq!(waits(&state), ["a", "b"]);
+    // The shims have the holds, but have not applied them yet.
+    report(&mut state, ("a", 1), Some(&Status { state: State::Running, ..killed() }), now);
+    report(&mut state, ("b", 2), Some(&Status { paused: false, ..paused() }), now);
+    assert_eq!(waits(&state), ["a", "b"]);
+    report(&mut state, ("a", 1), Some(&killed()), now);
+    report(&mut state, ("b", 2), Some(&paused()), now);
+    assert!(waits(&state).is_empty());
+
+    let nodes = state.observed_nodes(now);
+    let a = nodes["a"].merge(pod(NodeState::Running));
+    assert_eq!(
+        (a.state, a.held, a.pid),
+        (NodeState::Exited { code: None, signal: Some(9) }, Some(Hold::Killed), Some(7))
+    );
+    let b = nodes["b"].merge(pod(NodeState::Running));
+    assert_eq!((b.state, b.paused, b.held), (NodeState::Running, true, Some(Hold::Paused)));
+    assert_eq!(
+        nodes["c"].merge(pod(NodeState::Running)),
+        NodeStatus { pid: Some(7), ..pod(NodeState::Running) }
+    );
+    // The kubelet's report of the container takes precedence.
+    let failed = NodeState::Failed { reason: "no image".to_owned() };
+    assert_eq!(nodes["a"].merge(pod(failed.clone())).state, failed);
+
+    // Released nodes are not waited for.
+    let (_, awaited) = state.set_nodes(wanted(&[("b", Hold::Paused)]), now).unwrap();
+    assert!(state.unconfirmed(&awaited, now).is_empty());
+    assert_eq!((sent_hold(&tables[0]), held(&mut state, "a", now)), (None, None));
+}
+
+#[test]
+fn exits_are_passed_on_also_when_the_container_has_ended() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let exits = "exit 19\n7 11 by-itself node".to_owned();
+    state.report("a", 1, wire::AgentReport { exits, ..wire::AgentReport::default() }, now);
+    let a = state.observed_nodes(now)["a"].merge(pod(NodeState::Exited { code: Some(139), signal: None }));
+    assert!(matches!(&a.runs.exits[..], [exit] if exit.id == 7 && exit.is_crash()), "{a:?}");
+}
+
+#[test]
+fn exits_stay_known_when_the_agent_connects_again() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let exits = "exit 19\n7 11 by-itself node".to_owned();
+    state.report("a", 1, wire::AgentReport { exits, ..wire::AgentReport::default() }, now);
+    state.join("a", Newcomer { boot: 2, ..newcomer("a", "ua", 1) }, now).unwrap();
+    assert_eq!(state.observed_nodes(now)["a"].exits.len(), 1);
+}
+
+#[test]
+fn nodes_without_a_process_or_a_shim_are_refused() {
+    let now = Instant::now();
+    let (mut state, tables) = three(now);
+    state.set_cuts(Vec::new(), now).unwrap();
+    let mut refused = |node: &str| {
+        let error = state.set_nodes(wanted(&[(node, Hold::Killed)]), now).unwrap_err();
+        assert_eq!(sent_hold(&tables[0]), None);
+        error.to_string()
+    };
+    assert_eq!(refused("z"), "no node is called \"z\"");
+    assert!(refused("a").starts_with("a cannot be held: it has no shim"), "{}", refused("a"));
+    report(&mut state, ("a", 1), Some(&Status { state: State::Starting, pid: None, ..runs() }), now);
+    report(&mut state, ("b", 2), Some(&runs()), now);
+    state.leave("b", 2);
+    let mut refused =
+        |node: &str| state.set_nodes(wanted(&[(node, Hold::Killed)]), now).unwrap_err().to_string();
+    assert_eq!(refused("a"), "a has no running process");
+    assert_eq!(refused("b"), "b cannot be held: its link agent is not connected");
+    let short = (vec![hold("a", Hold::Killed)], Duration::from_millis(1));
+    assert!(
+        state.set_nodes(short, now).unwrap_err().to_string().starts_with("a lease of 1ms is not between")
+    );
+}
+
+#[test]
+fn holds_are_renewed_and_expire_with_their_lease() {
+    let now = Instant::now();
+    let (mut state, tables) = running(now);
+    state.set_nodes(wanted(&[("a", Hold::Killed)]), now).unwrap();
+    report(&mut state, ("a", 1), Some(&killed()), now);
+    let later = now + LEASE / 2;
+    assert!(state.renew(later).is_empty());
+    assert_eq!(sent_hold(&tables[0]), Some((Hold::Killed, LEASE)), "renewed");
+    report(&mut state, ("a", 1), Some(&killed()), later);
+    assert_eq!(held(&mut state, "a", now + LEASE), Some(Hold::Killed));
+    // The lease was not renewed.
+    let over = later + LEASE;
+    assert_eq!(held(&mut state, "a", over), None);
+    assert_eq!(sent_hold(&tables[0]), None);
+    state.set_nodes(wanted(&[("b", Hold::Paused)]), over).unwrap();
+    assert_eq!(state.renew(over + LEASE), ["the hold of b"]);
+    assert!(state.renew(over + LEASE).is_empty(), "it is reported once");
+}
+
+#[test]
+fn a_node_that_its_shim_released_is_not_held_even_if_that_is_desired() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    state.set_nodes(wanted(&[("a", Hold::Paused), ("b", Hold::Killed)]), now).unwrap();
+    report(&mut state, ("a", 1), Some(&paused()), now);
+    report(&mut state, ("b", 2), Some(&Status { left: LEASE / 10, ..killed() }), now);
+    report(&mut state, ("a", 1), Some(&Status { restarts: 0, ..runs() }), now);
+    assert_eq!(held(&mut state, "a", now), None);
+    // Its agent has left, so the lease could not be renewed.
+    state.leave("b", 2);
+    assert_eq!(held(&mut state, "b", now + LEASE / 20), Some(Hold::Killed));
+    assert_eq!(held(&mut state, "b", now + LEASE / 10), None);
+}
+
+/// A fault follows the node to its new pod.
+#[test]
+fn the_successor_of_a_held_nodes_pod_gets_the_hold_before_the_node_starts() {
+    let now = Instant::now();
+    let (mut state, _) = running(now);
+    state.set_nodes(wanted(&[("a", Hold::Killed)]), now).unwrap();
+    report(&mut state, ("a", 1), Some(&Status { restarts: 3, ..killed() }), now);
+    let members = vec![member("a", "ua2", 4), member("b", "ub", 2), member("c", "uc", 3)];
+    state.set_members(members, now);
+    // No pod runs, and the hold has not expired.
+    let node = state.observed_nodes(now)["a"].clone();
+    assert_eq!(node.merge(pod(NodeState::Starting)).held, Some(Hold::Killed));
+    let (stream, tables) = state.join("a", newcomer("a", "ua2", 4), now).unwrap();
+    assert_eq!(sent_hold(&tables), Some((Hold::Killed, LEASE)));
+    report(&mut state, ("a", stream), None, now);
+    let started = state.observed_nodes(now)["a"].merge(pod(NodeState::Running));
+    assert_eq!(
+        (started.state, started.held),
+        (NodeState::Starting, Some(Hold::Killed)),
+        "only the shim runs"
+    );
+    report(&mut state, ("a", stream), Some(&Status { state: State::Starting, pid: None, ..killed() }), now);
+    assert_eq!(held(&mut state, "a", now), Some(Hold::Killed));
+    // The new shim counts from zero, but the total must not decrease.
+    state.set_nodes(wanted(&[]), now).unwrap();
+    report(&mut state, ("a", stream), Some(&Status { restarts: 1, ..runs() }), now);
+    assert_eq!(state.observed_nodes(now)["a"].merge(pod(NodeState::Running)).restarts, 1 + 3 + 1);
+}
+
+#[test]
+fn a_restarted_agent_releases_no_node() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    state.set_nodes(wanted(&[("a", Hold::Paused)]), now).unwrap();
+    report(&mut state, ("a", 1), Some(&paused()), now);
+    let again = Newcomer { boot: 2, ..newcomer("a", "ua", 1) };
+    let (stream, tables) = state.join("a", again, now).unwrap();
+    assert_eq!(sent_hold(&tables), Some((Hold::Paused, LEASE)));
+    // It has not connected to the shim yet.
+    report(&mut state, ("a", stream), None, now);
+    let status = state.observed_nodes(now)["a"].merge(pod(NodeState::Running));
+    assert_eq!((status.state, status.paused, status.held), (NodeState::Running, true, Some(Hold::Paused)));
+}
+
+/// The first call adopts what the previous leader left in force.
+#[test]
+fn a_new_leader_adopts_holds_before_it_sends_any_table() {
+    let now = Instant::now();
+    let mut state = TestnetState::new(8, 1);
+    state.set_members(vec![member("a", "ua", 1)], now);
+    let (stream, tables) = state.join("a", newcomer("a", "ua", 1), now).unwrap();
+    state.set_cuts(Vec::new(), now).unwrap();
+    state.set_links(LinksRequest::default(), now).unwrap();
+    state.set_settings((Settings::new(), LEASE), now).unwrap();
+    assert!(tables.borrow().is_none());
+    let (before, awaited) = state.set_nodes(wanted(&[("a", Hold::Killed)]), now).unwrap();
+    assert_eq!((before, sent_hold(&tables)), (None, Some((Hold::Killed, LEASE))));
+    assert_eq!(state.unconfirmed(&awaited, now).len(), 2, "the table and the hold");
+    report(&mut state, ("a", stream), Some(&killed()), now);
+    assert_eq!(held(&mut state, "a", now), Some(Hold::Killed));
+}
+
+#[derive(Debug)]
+struct NeverAnswers;
+
+#[async_trait::async_trait]
+impl TokenReviewer for NeverAnswers {
+    async fn review(&self, _: &str) -> Result<PodIdentity, ReviewError> {
+        std::future::pending().await
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_was_killed_by_hand_is_released_at_once_and_faults_stay() {
+    let now = Instant::now();
+    let (mut state, tables) = running(now);
+    state.set_nodes(wanted(&[("b", Hold::Paused)]), now).unwrap();
+    report(&mut state, ("b", 2), Some(&paused()), now);
+    let hub = TableHub::new(std::sync::Arc::new(NeverAnswers));
+    hub.lead(7);
+    let links = hub.testnet("ns", "net").unwrap();
+    links.with(|testnet| *testnet = state).unwrap();
+
+    let shim = async {
+        let mut table = tables[0].clone();
+        table.wait_for(|table| table.as_ref().is_some_and(|table| table.hold.is_some())).await.unwrap();
+        assert_eq!(sent_hold(&tables[0]).map(|(hold, _)| hold), Some(Hold::Killed));
+        links.with(|testnet| report(testnet, ("a", 1), Some(&killed()), Instant::now())).unwrap();
+    };
+    let (ended, ()) = tokio::join!(links.kill("a"), shim);
+    ended.unwrap();
+    assert_eq!(
+        (sent_hold(&tables[0]), sent_hold(&tables[1]).map(|(hold, _)| hold)),
+        (None, Some(Hold::Paused))
+    );
+}

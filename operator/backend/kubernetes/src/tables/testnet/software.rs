@@ -1,0 +1,76 @@
+//! The upgrades of nodes and the holds of their single processes, as parts of the agents' tables.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::{Duration, Instant},
+};
+
+use netsplit_backend::{Hold, ProcessHold, Upgrade};
+use netsplit_proto::agent as wire;
+
+use super::{TestnetState, ends::lease_left};
+use crate::tables::wire::node as convert;
+
+/// The upgrade of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeUpgrade {
+    pub to: Upgrade,
+    /// Its container is not of the right image yet. The node stays down: another version must not open its data.
+    pub awaits_image: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Software {
+    pub(super) upgrades: BTreeMap<String, NodeUpgrade>,
+    holds: Vec<ProcessHold>,
+    lease: Duration,
+    renewed: Option<Instant>,
+}
+
+impl Software {
+    pub(super) fn awaits_image(&self, node: &str) -> bool {
+        self.upgrades.get(node).is_some_and(|upgrade| upgrade.awaits_image)
+    }
+
+    pub(super) fn upgrade_message(&self, node: &str) -> String {
+        self.upgrades.get(node).map(|upgrade| upgrade.to.of_command().encode()).unwrap_or_default()
+    }
+
+    pub(super) fn holds_of(&self, node: &str) -> BTreeMap<String, Hold> {
+        ProcessHold::of_node(&self.holds, node)
+    }
+
+    /// A hold without time left is sent, too: the launcher then reports that it has lapsed.
+    pub(super) fn holds_message(
+        &self,
+        node: &str,
+        end: Option<&Instant>,
+        now: Instant,
+    ) -> HashMap<String, wire::NodeHold> {
+        let left = lease_left(self.renewed.unwrap_or(now) + self.lease, end, now);
+        self.holds_of(node).into_iter().map(|(process, hold)| (process, convert::hold(hold, left))).collect()
+    }
+
+    pub(super) fn renew(&mut self, now: Instant) {
+        self.renewed = Some(now);
+    }
+}
+
+impl TestnetState {
+    pub(in super::super) fn set_upgrades(&mut self, upgrades: BTreeMap<String, NodeUpgrade>, now: Instant) {
+        if self.software.upgrades != upgrades {
+            self.software.upgrades = upgrades;
+            self.publish(now, false);
+        }
+    }
+
+    /// Holds exactly these processes. No agent confirms that: the launchers' reports are the evidence.
+    pub(in super::super) fn set_processes(&mut self, holds: Vec<ProcessHold>, lease: Duration, now: Instant) {
+        if !(holds.is_empty() && self.software.holds.is_empty()) {
+            self.software.holds = holds;
+            self.software.lease = lease;
+            self.software.renew(now);
+            self.publish(now, true);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Writes a node's files, and tells programs and scripts from other files.
+
+use std::{
+    fs,
+    io::{self, Read as _},
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    path::{Component, Path},
+};
+
+use netsplit_backend::{BackendError, NodeArtifacts};
+
+use super::client::io_error;
+
+/// The first bytes of a script that names its interpreter.
+pub(super) const SHEBANG: &[u8] = b"#!";
+
+/// Whether a file is executable for any user.
+pub fn is_program(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
+}
+
+/// Whether a file begins with these bytes. One that cannot be read does not.
+pub(super) fn begins_with(file: &Path, bytes: &[u8]) -> bool {
+    let mut start = vec![0; bytes.len()];
+    fs::File::open(file).and_then(|mut opened| opened.read_exact(&mut start)).is_ok() && start == bytes
+}
+
+pub(super) fn is_script(program: &Path) -> bool {
+    is_program(program) && begins_with(program, SHEBANG)
+}
+
+pub(super) fn is_file_name(name: &str) -> bool {
+    !name.is_empty() && Path::new(name).components().eq([Component::Normal(name.as_ref())])
+}
+
+/// Writes a node's files, which must have plain relative paths. True if any has changed.
+pub(super) fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<bool, BackendError> {
+    let mut is_changed = false;
+    fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
+    for file in &artifacts.files {
+        let plain = file.path.components().all(|part| matches!(part, Component::Normal(_)));
+        if !plain || file.path.as_os_str().is_empty() {
+            return Err(BackendError::Invalid(format!(
+                "{} is not a path below the directory of {}",
+                file.path.display(),
+                artifacts.node
+            )));
+        }
+        let target = directory.join(&file.path);
+        // A private file is a key, or the record of what the node signed. A node with data keeps both.
+        let is_private = file.mode.trailing_zeros() >= 6;
+        if is_private && fs::metadata(&target).is_ok_and(|there| there.len() > 0) {
+            continue;
+        }
+        is_changed |= !fs::read(&target).is_ok_and(|there| there == file.contents);
+        if let Some(parent) = target.parent() {
+            fs::create_dir_all(parent).map_err(io_error(format!("create {}", parent.display())))?;
+        }
+        let write = || -> io::Result<()> {
+            // The mode applies only to a new file, so that a key is never readable by others.
+            match fs::remove_file(&target) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+            let mut opened =
+                fs::File::options().write(true).create_new(true).mode(file.mode & 0o777).open(&target)?;
+            io::Write::write_all(&mut opened, &file.contents)
+        };
+        write().map_err(io_error(format!("write {}", target.display())))?;
+    }
+    Ok(is_changed)
+}

@@ -1,0 +1,146 @@
+//! Holds nodes for faults: killed, ended or paused, under a lease. When the lease expires, every node runs
+//! again. When this process hangs, the watchdog resumes paused nodes.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use netsplit_backend::NodeHold;
+use tokio::{sync::Notify, time::timeout};
+use tracing::{error, warn};
+
+use super::{
+    process::{Node, Nodes, settle},
+    watchdog::{Watchdog, Watched},
+    wire::Failure,
+};
+
+/// The longest wait for nodes to change. An orderly end may take longer, and continues.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The nodes that are held, and their lease.
+#[derive(Debug, Default)]
+pub(super) struct Holds {
+    lease: Mutex<Option<Lease>>,
+    changed: Notify,
+    /// Started when a node is first paused.
+    watchdog: Mutex<Option<Watchdog>>,
+}
+
+#[derive(Debug, Clone)]
+struct Lease {
+    nodes: Vec<Arc<Node>>,
+    lasts: Duration,
+    ends: Instant,
+    grace: Duration,
+}
+
+impl Holds {
+    fn lease(&self) -> MutexGuard<'_, Option<Lease>> {
+        // Nothing panics while it holds the lock.
+        self.lease.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores the desired holds; all other nodes run. Returns the changed nodes, for [`Self::settle`].
+    pub(super) fn take(
+        &self,
+        nodes: &Nodes,
+        holds: Vec<NodeHold>,
+        lasts: Duration,
+        grace: Duration,
+    ) -> Result<Vec<Arc<Node>>, Failure> {
+        for NodeHold { node, .. } in &holds {
+            let found = nodes.get(node)?;
+            if !found.is_held() && !found.is_running() {
+                return Err(Failure::Invalid(format!("{node} has no running process")));
+            }
+        }
+        let wanted = NodeHold::strongest(holds);
+        let is_changed = |node: &&Arc<Node>| node.hold(wanted.get(node.name()).copied());
+        let changed = nodes.iter().filter(is_changed).cloned().collect();
+        let held: Vec<_> = nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
+        let ends = Instant::now() + lasts;
+        *self.lease() = (!held.is_empty()).then_some(Lease { nodes: held, lasts, ends, grace });
+        self.changed.notify_one();
+        Ok(changed)
+    }
+
+    /// Brings nodes into their desired state. The watchdog gets the paused nodes first.
+    pub(super) async fn settle(&self, nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
+        self.watch()?;
+        settle_all(nodes, grace).await?;
+        // A node that was down has a new process now.
+        self.watch()
+    }
+
+    /// Sends the paused processes and their lease to the watchdog.
+    fn watch(&self) -> Result<(), Failure> {
+        let watched = match &*self.lease() {
+            Some(lease) => Watched {
+                paused: lease.nodes.iter().filter_map(|node| node.paused_pid()).collect(),
+                lease: lease.ends.saturating_duration_since(Instant::now()),
+            },
+            None => Watched { paused: Vec::new(), lease: Duration::ZERO },
+        };
+        let mut watchdog = self.watchdog.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*watchdog {
+            None if watched.paused.is_empty() => return Ok(()),
+            Some(running) if running.watch(&watched).is_ok() => return Ok(()),
+            // It is gone or hangs, and is replaced.
+            None | Some(_) => {}
+        }
+        let failed = |error: std::io::Error| Failure::Failed(format!("cannot start the watchdog: {error}"));
+        let started = Watchdog::start().map_err(failed)?;
+        started.watch(&watched).map_err(failed)?;
+        *watchdog = Some(started);
+        Ok(())
+    }
+
+    /// Renews the lease, if there is one that has not expired.
+    pub(super) fn renew(&self) -> Result<(), Failure> {
+        let now = Instant::now();
+        if let Some(lease) = self.lease().as_mut().filter(|lease| lease.ends > now) {
+            lease.ends = now + lease.lasts;
+        }
+        self.watch()
+    }
+
+    /// Releases all nodes when their lease expires. Runs forever.
+    pub(super) async fn keep(&self) {
+        loop {
+            let ends = self.lease().as_ref().map(|lease| lease.ends);
+            let Some(ends) = ends else {
+                self.changed.notified().await;
+                continue;
+            };
+            tokio::select! {
+                () = tokio::time::sleep_until(ends.into()) => {}
+                () = self.changed.notified() => continue,
+            }
+            // It may have been renewed meanwhile.
+            let ended = self.lease().take_if(|lease| lease.ends <= Instant::now());
+            let Some(ended) = ended else { continue };
+            let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
+            warn!(nodes = names.join(", "), "lease expired: nodes that a fault held run again");
+            for node in &ended.nodes {
+                node.hold(None);
+            }
+            if let Err(failure) = settle_all(ended.nodes, ended.grace).await {
+                error!(?failure, "cannot release a node");
+            }
+        }
+    }
+}
+
+/// Settles all nodes at the same time, in their own tasks, which continue when the caller gives up.
+async fn settle_all(nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
+    let settled = nodes.into_iter().map(|node| tokio::spawn(async move { settle(&node, grace).await }));
+    // The tasks continue, and the result is observed in the nodes' state.
+    let Ok(all) = timeout(PATIENCE, futures::future::join_all(settled)).await else { return Ok(()) };
+    all.into_iter().try_for_each(|one| {
+        one.unwrap_or_else(|error| {
+            Err(Failure::Failed(format!("the task that holds a node failed: {error}")))
+        })
+    })
+}

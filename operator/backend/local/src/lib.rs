@@ -1,0 +1,150 @@
+//! The backend that runs a testnet on one Linux machine. Each node is a process in its own network namespace.
+//! [`LocalBackend`] implements [`Backend`](netsplit_backend::Backend).
+//!
+//! A testnet has these processes:
+//! - The *supervisor* owns the [`LocalBackend`] and stays in the host's network.
+//! - The *sandbox* ([`run_sandbox`]) runs in the hub's namespace and owns the namespaces and processes of
+//!   nodes. Without root it is the first process of a user namespace.
+//! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
+//! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
+//!   nodes when the sandbox hangs.
+//! - The *sweeper* ([`run_sweeper`]) outlives the sandbox by a moment, and kills what is left in the nodes'
+//!   namespaces.
+//!
+//! Namespaces have no name and no mount, so they end with the sandbox. Each process ends with its parent, by
+//! the parent-death signal, and with its control socket. Killing any of them, in any order,
+//! leaves no process and no namespace.
+//!
+//! The program must call these functions for its hidden subcommands, such as [`SANDBOX_COMMAND`], before
+//! it starts any thread. Each has its control socket as standard input.
+
+mod agents;
+mod client;
+mod config;
+mod cpu_waits;
+mod doctor;
+mod exec;
+mod families;
+mod files;
+mod follow;
+mod holds;
+mod limits;
+mod logs;
+mod memory;
+mod named_files;
+mod namespaces;
+mod network;
+mod parts;
+mod preflight;
+mod process;
+mod refusal;
+mod rights;
+mod sandbox;
+mod script;
+mod settings;
+mod software;
+mod spawn;
+mod supervisor;
+mod sweeper;
+mod topology;
+mod trials;
+mod uplink;
+mod warden;
+mod watchdog;
+mod wire;
+
+use std::os::fd::{AsFd, OwnedFd};
+
+use netsplit_links::frame;
+use netsplit_node_shim::launch;
+
+pub use config::LocalConfig;
+pub use doctor::{Check, CheckStatus, doctor};
+pub use files::is_program;
+pub use limits::raise_open_files;
+pub use network::MAX_NODES;
+pub use preflight::{Demand, preflight};
+pub use sandbox::run_sandbox;
+pub use software::digest;
+pub use supervisor::LocalBackend;
+pub use sweeper::run_sweeper;
+pub use warden::run_warden;
+pub use watchdog::run_watchdog;
+
+/// Subcommand that must call [`run_sandbox`].
+pub const SANDBOX_COMMAND: &str = "__inner";
+/// Subcommand that must call [`run_agent`].
+pub const AGENT_COMMAND: &str = "agent";
+/// Subcommand that must call [`run_watchdog`].
+pub const WATCHDOG_COMMAND: &str = "__watchdog";
+/// Subcommand that must call [`run_sweeper`].
+pub const SWEEPER_COMMAND: &str = "__sweeper";
+/// Subcommand that must call [`run_warden`] with the words after `--`.
+pub const SCRIPT_COMMAND: &str = "__script";
+/// Subcommand that must call [`run_launcher`] with the words after `--`, if there are any.
+pub const LAUNCH_COMMAND: &str = "__launch";
+/// Subcommand that must call [`run_isolated`] with the words after `--`.
+pub const ISOLATED_COMMAND: &str = "__isolated";
+
+/// Why the sandbox, the link agent or the watchdog ended.
+#[derive(Debug, thiserror::Error)]
+pub enum LocalError {
+    #[error("cannot {what}")]
+    System {
+        what: &'static str,
+        #[source]
+        source: std::io::Error,
+    },
+    #[error("cannot decode the parent's message")]
+    Message(#[source] std::io::Error),
+    #[error("{0}")]
+    Launch(String),
+    #[error(transparent)]
+    Agent(#[from] netsplit_links::agent::AgentError),
+}
+
+impl LocalError {
+    fn system(what: &'static str) -> impl FnOnce(std::io::Error) -> Self {
+        move |source| Self::System { what, source }
+    }
+}
+
+/// Runs the link agent on standard input until the sandbox is gone.
+pub fn run_agent() -> Result<(), LocalError> {
+    let control = control_socket()?;
+    nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)
+        .map_err(|errno| LocalError::system("request the parent-death signal")(errno.into()))?;
+    let options = frame::receive(&control).map_err(LocalError::system("read the control socket"))?;
+    let Some(options) = options else { return Ok(()) };
+    let options = frame::decode(&options.bytes).map_err(LocalError::Message)?;
+    Ok(netsplit_links::agent::run(&control, options)?)
+}
+
+/// Runs a node until it ends, and returns its exit code. Without a command, the current directory has a launch file.
+pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
+    let ended = if command.is_empty() {
+        launch::run(netsplit_backend::LAUNCH_FILE.as_ref())
+    } else {
+        launch::run_command(command)
+    };
+    ended.map_err(LocalError::Launch)
+}
+
+/// Becomes a command in a network without any link; returns only if that fails.
+pub fn run_isolated(words: &[String]) -> LocalError {
+    let Some((program, arguments)) = words.split_first() else {
+        return LocalError::Launch("no command".to_owned());
+    };
+    if let Err(refusal) = namespaces::enter_hub() {
+        return LocalError::Launch(refusal.to_string());
+    }
+    let error = std::os::unix::process::CommandExt::exec(std::process::Command::new(program).args(arguments));
+    LocalError::Launch(format!("cannot start `{program}`: {error}"))
+}
+
+fn control_socket() -> Result<OwnedFd, LocalError> {
+    std::io::stdin()
+        .as_fd()
+        .try_clone_to_owned()
+        .map_err(LocalError::system("take the control socket from standard input"))
+}

@@ -1,0 +1,64 @@
+//! Applies the parts of a desired state: cuts, links and holds in the sandbox, settings in the nodes.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use netsplit_backend::{
+    Backend as _, BackendError, CutEvidence, CutRequest, LinksRequest, NodeHold, Parts, Settings,
+    translate::cut_evidence,
+};
+use netsplit_links::shape::LinkUpdate;
+
+use super::{
+    client::{locked, unexpected},
+    supervisor::LocalBackend,
+    wire::{Request, Response},
+};
+
+#[async_trait]
+impl Parts for LocalBackend {
+    async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError> {
+        let cuts = {
+            let names = locked(&self.places);
+            cuts.iter().map(|cut| names.cut(cut)).collect::<Result<Vec<_>, _>>()?
+        };
+        self.done(Request::SetCuts { cuts }).await
+    }
+
+    async fn set_links(&self, links: LinksRequest) -> Result<(), BackendError> {
+        // Locked until the end, so that two calls are applied in order.
+        let mut applied = self.applied_base.lock().await;
+        // After a failure in between, the applied base is not known.
+        let known = applied.take().filter(|(base, _)| *base == links.base).map(|(_, entries)| entries);
+        let is_known = known.is_some();
+        let table = locked(&self.places).link_table(&links, known)?;
+        let base = Arc::clone(table.base());
+        self.done(Request::SetLinks { update: LinkUpdate::of(table, is_known) }).await?;
+        *applied = Some((links.base, base));
+        Ok(())
+    }
+
+    async fn set_nodes(&self, holds: Vec<NodeHold>, lease: Duration) -> Result<(), BackendError> {
+        self.done(Request::SetNodes { holds, lease, grace: self.config.grace }).await
+    }
+
+    async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {
+        let nodes = if settings.is_empty() { Vec::new() } else { self.nodes().await? };
+        // A held node does not answer.
+        let answers = |node: &str| nodes.iter().any(|status| status.name == node && status.held.is_none());
+        self.settings.set(settings, lease, answers).await
+    }
+}
+
+impl LocalBackend {
+    /// One entry per active cut, and per cut that ended recently.
+    pub async fn cuts(&self) -> Result<Vec<CutEvidence>, BackendError> {
+        match self.call(Request::Evidence).await? {
+            Response::Evidence(evidence) => {
+                let names = locked(&self.places);
+                Ok(evidence.into_iter().map(|evidence| cut_evidence(evidence, &names)).collect())
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,479 @@
+//! The nodes' processes: start, signal, end, restart.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::fd::OwnedFd,
+    os::unix::process::ExitStatusExt,
+    path::PathBuf,
+    process::{Command, ExitStatus, Stdio},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use netsplit_backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus, Runs, Upgrade};
+use netsplit_node_shim::{
+    control,
+    direct_output::DirectOutput,
+    exits::{self, Cause, Journal},
+    kernel::is_stopped,
+    launch, processes, upgrade,
+};
+use nix::{
+    sys::signal::{Signal, killpg},
+    unistd::Pid,
+};
+use tokio::{sync::watch, time::timeout};
+
+use super::{
+    LAUNCH_COMMAND,
+    files::is_script,
+    spawn::{Group, confine},
+    wire::{Failure, NodeSpec, Startup},
+};
+
+/// The longest time from SIGKILL to the end of a process.
+const KILL_LIMIT: Duration = Duration::from_secs(5);
+const GROUP_POLL: Duration = Duration::from_millis(10);
+
+/// One node: its namespace, and its current process.
+#[derive(Debug)]
+pub(super) struct Node {
+    spec: NodeSpec,
+    pub(super) namespace: OwnedFd,
+    current: Mutex<Current>,
+    /// Locked during a restart or stop.
+    changing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug)]
+struct Current {
+    /// The last process. It leads the process group of the node.
+    pid: Option<u32>,
+    /// That process is a launcher, which shuts the node down and records its exits.
+    is_launcher: bool,
+    output: DirectOutput,
+    restarts: u32,
+    /// Of its next process.
+    startup: Startup,
+    /// Of its last one.
+    runs: Runs,
+    /// The state in which a fault holds it.
+    held: Option<Hold>,
+    /// A hold has ended its process, which starts again after the heal.
+    is_owed: bool,
+    /// That start is without its data.
+    forgets: bool,
+    /// How its last process was asked to end.
+    ending: Option<Cause>,
+    state: watch::Sender<NodeState>,
+}
+
+impl Node {
+    fn current(&self) -> MutexGuard<'_, Current> {
+        // Nothing panics while it holds the lock.
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn status(&self) -> NodeStatus {
+        let current = self.current();
+        let pid = current.pid.map(|pid| Pid::from_raw(pid.cast_signed()));
+        let pid =
+            pid.map(|pid| if current.is_launcher { control::node_pid(pid, &self.records()) } else { pid });
+        NodeStatus {
+            name: self.spec.name.clone(),
+            state: current.state.borrow().clone(),
+            pid: pid.map(|pid| pid.as_raw().cast_unsigned()),
+            address: self.spec.address,
+            restarts: current.restarts,
+            paused: current.running().and(pid).is_some_and(is_stopped),
+            held: current.held,
+            runs: current.runs.clone(),
+        }
+    }
+
+    /// The folder with the reports of its launcher, and with its exits.
+    fn records(&self) -> PathBuf {
+        self.spec.directory.join(launch::RECORDS)
+    }
+
+    /// For its next start.
+    pub(super) fn upgrade(&self, to: Upgrade) {
+        self.current().startup.upgrade = to;
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.spec.name
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.current().held.is_some()
+    }
+
+    /// The process id of a node that is paused or about to be.
+    pub(super) fn paused_pid(&self) -> Option<u32> {
+        let current = self.current();
+        current.running().filter(|_| current.held == Some(Hold::Paused))
+    }
+
+    /// Sets the hold that [`settle`] applies; returns whether it is new.
+    pub(super) fn hold(&self, hold: Option<Hold>) -> bool {
+        std::mem::replace(&mut self.current().held, hold) != hold
+    }
+
+    /// Starts the program. A failure is also stored as the node's state.
+    fn spawn(self: &Arc<Self>) -> Result<(), String> {
+        let result = self.try_spawn();
+        if let Err(reason) = &result {
+            self.current().state.send_replace(NodeState::Failed { reason: reason.clone() });
+        }
+        result
+    }
+
+    fn try_spawn(self: &Arc<Self>) -> Result<(), String> {
+        let spec = &self.spec;
+        let cannot =
+            |what: &str, error: &dyn std::fmt::Display| format!("cannot {what} for {}: {error}", spec.name);
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(&spec.log)
+            .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
+        let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
+        let startup = self.current().startup.clone();
+        let upgrade = startup.upgrade.of_command();
+        let mut words =
+            if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
+        // A start script has children to account for. Other programs save the memory of a launcher for each node.
+        let is_wrapped = !startup.has_launcher
+            && words.first().is_some_and(|program| is_script(&spec.directory.join(program)));
+        if is_wrapped {
+            words = ["/proc/self/exe", LAUNCH_COMMAND, "--"]
+                .map(str::to_owned)
+                .into_iter()
+                .chain(words)
+                .collect();
+        }
+        let is_launcher = startup.has_launcher || is_wrapped;
+        let mut command = self.command(&words)?;
+        if startup.has_launcher {
+            command.env(upgrade::VARIABLE, upgrade.encode());
+        } else {
+            command.envs(upgrade.environment);
+        }
+        if is_launcher {
+            command.env(processes::FOLDER_VARIABLE, self.records());
+        }
+        let output = DirectOutput::begin(&spec.log);
+        command.stdin(Stdio::null()).stdout(log).stderr(errors);
+        let namespace = self.namespace.try_clone().map_err(|error| cannot("share the namespace", &error))?;
+        confine(&mut command, namespace, Group::Own);
+        let mut child = tokio::process::Command::from(command)
+            .spawn()
+            .map_err(|error| cannot(&format!("start {:?}", words[0]), &error))?;
+        {
+            let mut current = self.current();
+            // Together with the new state, so that no status shows a restarted node with its old count.
+            current.restarts += u32::from(current.pid.is_some());
+            current.pid = child.id();
+            current.runs = Runs {
+                options: startup.upgrade.options(),
+                upgrade: upgrade.id,
+                program: upgrade.program.unwrap_or(startup.program),
+                ..Runs::default()
+            };
+            current.is_launcher = is_launcher;
+            current.output = output;
+            current.ending = None;
+            current.state.send_replace(NodeState::Running);
+        }
+        let node = Arc::clone(self);
+        let pid = child.id();
+        tokio::spawn(async move {
+            let state = match child.wait().await {
+                Ok(status) => {
+                    node.record_exit(status);
+                    let ExecExit { code, signal } = exit(status);
+                    NodeState::Exited { code, signal }
+                }
+                Err(error) => NodeState::Failed { reason: format!("cannot wait for the process: {error}") },
+            };
+            node.end_group(pid).await;
+            node.current().state.send_replace(state);
+        });
+        Ok(())
+    }
+
+    fn record_exit(&self, status: ExitStatus) {
+        let current = self.current();
+        let cause = current.ending.unwrap_or(Cause::ByItself);
+        let recorded = if current.is_launcher {
+            exits::account_for_launcher(&self.records())
+        } else {
+            current.output.exit(status, cause).and_then(|exit| Journal::new(Some(&self.records())).add(exit))
+        };
+        if let Err(error) = recorded {
+            tracing::warn!(node = self.spec.name, %error, "cannot record the exit of a node");
+        }
+    }
+
+    /// A node ends with its first process. Without a launcher, its children may still be shutting down then.
+    async fn end_group(&self, leader: Option<u32>) {
+        let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
+        while self.current().awaits_children() && killpg(group, None).is_ok() {
+            tokio::time::sleep(GROUP_POLL).await;
+        }
+        // Usually the group is empty.
+        killpg(group, Signal::SIGKILL).ok();
+    }
+
+    /// A command with the node's directory and environment.
+    pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
+        let (program, arguments) = argv.split_first().ok_or("an empty command")?;
+        let mut command = Command::new(program);
+        command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
+        command.envs(self.current().startup.environment.iter().map(|(name, value)| (name, value)));
+        Ok(command)
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        *self.current().state.borrow() == NodeState::Running
+    }
+
+    /// Sends a signal to the program and the children in its group; returns `false` if there is no process.
+    fn kill(&self, signal: Signal) -> Result<bool, String> {
+        self.send(|leader| killpg(leader, signal))
+    }
+
+    fn send(&self, signals: impl FnOnce(Pid) -> nix::Result<()>) -> Result<bool, String> {
+        let Some(pid) = self.current().running() else { return Ok(false) };
+        match signals(Pid::from_raw(pid.cast_signed())) {
+            Ok(()) => Ok(true),
+            Err(nix::errno::Errno::ESRCH) => Ok(false),
+            Err(errno) => Err(format!("cannot send a signal to {}: {errno}", self.spec.name)),
+        }
+    }
+
+    fn is_shutting_down(&self) -> bool {
+        self.is_running() && self.current().ending == Some(Cause::Shutdown)
+    }
+
+    /// Sends SIGTERM, unless the process was asked to end before. Returns `false` if there is no process.
+    fn request_shutdown(&self) -> Result<bool, String> {
+        if self.current().ending.is_some() {
+            return Ok(self.is_running());
+        }
+        self.current().ending = Some(Cause::Shutdown);
+        if self.current().is_launcher {
+            return self.send(control::stop);
+        }
+        self.send(|leader| {
+            self.current().output.begin_shutdown(leader);
+            killpg(leader, Signal::SIGTERM)?;
+            // A stopped process handles SIGTERM only after it resumes.
+            killpg(leader, Signal::SIGCONT)
+        })
+    }
+
+    /// Returns `false` if there is no process.
+    fn request_kill(&self) -> Result<bool, String> {
+        self.current().ending = Some(Cause::Killed);
+        if self.current().is_launcher {
+            return self.send(|launcher| control::kill(launcher, &self.records()));
+        }
+        self.kill(Signal::SIGKILL)
+    }
+
+    /// Returns whether the process has ended within this time.
+    async fn ends_within(&self, limit: Duration) -> bool {
+        let mut state = self.current().state.subscribe();
+        timeout(limit, state.wait_for(|state| *state != NodeState::Running)).await.is_ok()
+    }
+
+    /// Shuts the node down. A launcher has a grace period of its own for each process.
+    async fn end(&self, grace: Duration) -> Result<(), String> {
+        self.request_shutdown()?;
+        let limit = {
+            let current = self.current();
+            if current.is_launcher { current.startup.shutdown_limit } else { grace }
+        };
+        if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
+    }
+
+    /// Ends the node at once, as a crash would.
+    async fn crash(&self) -> Result<(), String> {
+        self.request_kill()?;
+        if self.ends_within(control::KILL_TIME).await { Ok(()) } else { self.kill_group(Cause::Killed).await }
+    }
+
+    /// Sends SIGKILL to all processes, including a launcher.
+    async fn kill_group(&self, cause: Cause) -> Result<(), String> {
+        self.current().ending = Some(cause);
+        if self.kill(Signal::SIGKILL)? && !self.ends_within(KILL_LIMIT).await {
+            return Err(format!("{} did not end within 5 s of SIGKILL", self.spec.name));
+        }
+        Ok(())
+    }
+}
+
+impl Current {
+    fn awaits_children(&self) -> bool {
+        !self.is_launcher && self.ending == Some(Cause::Shutdown)
+    }
+
+    /// The pid of the running process. The kernel does not reuse it before the exit was observed.
+    fn running(&self) -> Option<u32> {
+        self.pid.filter(|_| *self.state.borrow() == NodeState::Running)
+    }
+}
+
+fn exit(status: ExitStatus) -> ExecExit {
+    ExecExit { code: status.code(), signal: status.signal() }
+}
+
+/// All nodes, by name.
+#[derive(Debug, Default)]
+pub(super) struct Nodes {
+    members: BTreeMap<String, Arc<Node>>,
+    /// They have a namespace, and are not part of the testnet now.
+    spare: BTreeMap<String, Arc<Node>>,
+}
+
+impl Nodes {
+    pub(super) fn knows(&self, name: &str) -> bool {
+        self.members.contains_key(name) || self.spare.contains_key(name)
+    }
+
+    pub(super) fn add(&mut self, spec: NodeSpec, namespace: OwnedFd) {
+        let node = Node {
+            namespace,
+            current: Mutex::new(Current {
+                pid: None,
+                is_launcher: false,
+                output: DirectOutput::default(),
+                restarts: 0,
+                startup: spec.startup.clone(),
+                runs: Runs::default(),
+                held: None,
+                is_owed: false,
+                forgets: false,
+                ending: None,
+                state: watch::Sender::new(NodeState::Starting),
+            }),
+            changing: tokio::sync::Mutex::default(),
+            spec,
+        };
+        self.spare.insert(node.spec.name.clone(), Arc::new(node));
+    }
+
+    pub(super) fn get(&self, name: &str) -> Result<Arc<Node>, Failure> {
+        self.members.get(name).cloned().ok_or_else(|| Failure::UnknownNode(name.to_owned()))
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.members.values()
+    }
+
+    /// Makes these added nodes the testnet. Members whose files and commands are unchanged are left alone.
+    pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
+        let stays = |node: &Node| {
+            let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current().startup;
+            specs.iter().any(|spec| spec.name == node.spec.name && is_same(spec))
+        };
+        self.spare.extend(self.members.extract_if(.., |_, node| !stays(node)));
+        end_together(self.spare.values(), grace).await?;
+        for spec in specs {
+            let Some(node) = self.spare.remove(&spec.name) else { continue };
+            node.current().startup = spec.startup.clone();
+            self.members.entry(spec.name.clone()).or_insert(node).spawn().map_err(Failure::Failed)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn statuses(&self) -> Vec<NodeStatus> {
+        self.iter().map(|node| node.status()).collect()
+    }
+
+    /// Shuts all nodes down at the same time. A node that still runs after `limit` is killed, whatever time its
+    /// processes have left.
+    pub(super) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
+        if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter(), grace)).await {
+            return ended;
+        }
+        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group(Cause::Killed))).await;
+        kills.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
+    }
+}
+
+async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>, grace: Duration) -> Result<(), Failure> {
+    let ends = futures::future::join_all(nodes.map(|node| node.end(grace))).await;
+    ends.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
+}
+
+pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
+    let _changing = node.changing.lock().await;
+    ensure_free(node)?;
+    node.end(grace).await.map_err(Failure::Failed)?;
+    node.spawn().map_err(Failure::Failed)
+}
+
+/// Refuses a node that a fault holds: only the heal releases it.
+fn ensure_free(node: &Node) -> Result<(), Failure> {
+    if node.is_held() {
+        return Err(Failure::Invalid(format!("a fault holds {}: heal it first", node.spec.name)));
+    }
+    Ok(())
+}
+
+pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
+    ensure_free(node)?;
+    let sent = match signal {
+        NodeSignal::Terminate => node.request_shutdown(),
+        NodeSignal::Kill => node.request_kill(),
+        NodeSignal::Pause => node.kill(Signal::SIGSTOP),
+        NodeSignal::Resume => node.kill(Signal::SIGCONT),
+    };
+    if !sent.map_err(Failure::Failed)? {
+        return Err(Failure::Invalid(format!("{} has no running process", node.spec.name)));
+    }
+    Ok(())
+}
+
+/// Brings the process into the state of its hold, or lets it run without one. Of several calls the first
+/// applies the newest hold.
+pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
+    // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
+    let is_to_be_killed = node.current().held == Some(Hold::Killed);
+    if is_to_be_killed && node.is_shutting_down() {
+        node.request_kill().map_err(Failure::Failed)?;
+    }
+    let _changing = node.changing.lock().await;
+    let hold = node.current().held;
+    if hold.is_some_and(Hold::is_down) {
+        if node.is_running() {
+            let mut current = node.current();
+            current.is_owed = true;
+            current.forgets |= node.spec.is_launched && hold == Some(Hold::Failed);
+        }
+        let ended = match hold {
+            Some(Hold::Killed) => node.crash().await,
+            // It ends by itself, because of its settings. For that it must not be stopped.
+            Some(Hold::Failed) if !node.spec.is_launched => node.kill(Signal::SIGCONT).map(drop),
+            _ => node.end(grace).await,
+        };
+        return ended.map_err(Failure::Failed);
+    }
+    // A process that ended by itself stays down, as it would without a fault.
+    if std::mem::take(&mut node.current().is_owed) {
+        // A process that was expected to fail may still run.
+        node.end(grace).await.map_err(Failure::Failed)?;
+        if std::mem::take(&mut node.current().forgets) {
+            let cannot =
+                |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
+            launch::forget(&node.spec.directory).map_err(cannot)?;
+        }
+        node.spawn().map_err(Failure::Failed)?;
+    }
+    let signal = if hold == Some(Hold::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
+    node.kill(signal).map(drop).map_err(Failure::Failed)
+}

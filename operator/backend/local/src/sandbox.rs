@@ -1,0 +1,278 @@
+//! The sandbox: owns the hub, the nodes' namespaces and processes, and the link agent.
+//!
+//! Its runtime has one thread, the process's first: programs that it starts end with their parent *thread*,
+//! which must therefore not end.
+
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    os::fd::{AsFd as _, OwnedFd},
+    sync::{Arc, Mutex as StdMutex, PoisonError},
+    time::Duration,
+};
+
+use netsplit_backend::{error_chain, rpc::Channel};
+use netsplit_links::{
+    Family, PeerPorts,
+    frame::{self, Assembly, Frame},
+};
+use nix::sys::{prctl::set_pdeathsig, signal::Signal};
+use tokio::{
+    net::TcpStream,
+    sync::{Mutex, OnceCell},
+    task::AbortHandle,
+    time::timeout,
+};
+use tracing::warn;
+
+use super::{
+    LocalError,
+    agents::Agents,
+    control_socket, doctor,
+    holds::Holds,
+    logs, namespaces,
+    network::Network,
+    process::{self, Nodes},
+    sweeper::Sweeper,
+    topology, trials,
+    wire::{Failure, FromSandbox, Hello, NodeSpec, Opening, Request, Response, ToSandbox},
+};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs the sandbox on standard input until the supervisor stops it or is gone. Must be called before the
+/// program starts any thread.
+pub fn run_sandbox() -> Result<(), LocalError> {
+    let control = control_socket()?;
+    let entered = namespaces::enter_hub();
+    // After the namespaces, since a change of credentials clears the parent-death signal.
+    set_pdeathsig(Signal::SIGKILL)
+        .map_err(|errno| LocalError::system("request the parent-death signal")(errno.into()))?;
+    let hello = match entered {
+        Ok(rootless) => Hello::Ready { rootless },
+        Err(refusal) => Hello::Refused(refusal),
+    };
+    let bytes = frame::encode(&hello).map_err(LocalError::Message)?;
+    frame::send(control.as_fd(), &bytes, &[]).map_err(LocalError::system("greet the supervisor"))?;
+    if matches!(hello, Hello::Refused(_)) {
+        return Ok(());
+    }
+    let opening = frame::receive(&control).map_err(LocalError::system("read the control socket"))?;
+    let Some(opening) = opening else { return Ok(()) };
+    let opening = frame::decode(&opening.bytes).map_err(LocalError::Message)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(LocalError::system("start the runtime"))?;
+    match opening {
+        Opening::Testnet { family, ports } => runtime.block_on(serve(control, family, ports)),
+        Opening::Trial(demand) => {
+            let verdict = runtime.block_on(trials::all(demand));
+            let answer = frame::encode(&verdict).map_err(LocalError::Message)?;
+            frame::send(control.as_fd(), &answer, &[]).map_err(LocalError::system("answer the supervisor"))
+        }
+    }
+}
+
+struct Sandbox {
+    nodes: Mutex<Nodes>,
+    hub: OnceCell<topology::Hub>,
+    holds: Holds,
+    /// From the first node on.
+    sweeper: Mutex<Option<Sweeper>>,
+    agents: Agents,
+    channel: Channel,
+    /// Running calls, which can be cancelled.
+    running: StdMutex<HashMap<u64, AbortHandle>>,
+    stopped: tokio::sync::Notify,
+}
+
+async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(), LocalError> {
+    let channel = Channel::new(control).map_err(LocalError::system("use the control socket"))?;
+    let sandbox = Arc::new(Sandbox {
+        nodes: Mutex::default(),
+        hub: OnceCell::new(),
+        holds: Holds::default(),
+        sweeper: Mutex::default(),
+        agents: Agents::start(family, ports),
+        channel,
+        running: StdMutex::default(),
+        stopped: tokio::sync::Notify::new(),
+    });
+    let holds = Arc::clone(&sandbox);
+    tokio::spawn(async move { holds.holds.keep().await });
+    let mut assembly = Assembly::default();
+    loop {
+        let frame = tokio::select! {
+            frame = sandbox.channel.receive(&mut assembly) => frame.map_err(LocalError::system("read the control socket"))?,
+            () = sandbox.stopped.notified() => return Ok(()),
+        };
+        // The supervisor is gone: this process ends at once, and all others with it.
+        let Some(Frame { bytes, fds }) = frame else { return Ok(()) };
+        match frame::decode(&bytes).map_err(LocalError::Message)? {
+            ToSandbox::Call { id, request } => {
+                let handler = Arc::clone(&sandbox);
+                let mut running = sandbox.running.lock().unwrap_or_else(PoisonError::into_inner);
+                let task = tokio::spawn(async move { handler.call(id, request, fds).await });
+                running.insert(id, task.abort_handle());
+            }
+            ToSandbox::Cancel { id } => {
+                let task = sandbox.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+                if let Some(task) = task {
+                    task.abort();
+                }
+            }
+        }
+    }
+}
+
+impl Sandbox {
+    async fn call(self: Arc<Self>, id: u64, request: Request, fds: Vec<OwnedFd>) {
+        let stops = matches!(request, Request::Stop { .. });
+        let (result, fds) = match self.perform(request, fds).await {
+            Ok((response, fds)) => (Ok(response), fds),
+            Err(failure) => (Err(failure), Vec::new()),
+        };
+        self.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        let sandbox = Arc::clone(&self);
+        // In its own task, so that a cancelled call cannot send half a message.
+        let sent = tokio::spawn(async move {
+            let answer = FromSandbox { id, result };
+            let bytes = frame::encode(&answer)?;
+            sandbox.channel.send(&bytes, &fds).await
+        });
+        match sent.await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => warn!(%error, "cannot answer"),
+            Err(error) => warn!(%error, "the task that answers failed"),
+        }
+        if stops {
+            self.stopped.notify_one();
+        }
+    }
+
+    async fn perform(
+        &self,
+        request: Request,
+        fds: Vec<OwnedFd>,
+    ) -> Result<(Response, Vec<OwnedFd>), Failure> {
+        let response = match request {
+            Request::Start { network, uplink, nodes, grace } => {
+                self.start(network, uplink, nodes, grace).await.map(|()| Response::Done)?
+            }
+            Request::Nodes => Response::Nodes(self.nodes.lock().await.statuses()),
+            Request::Connect { address, port } => {
+                return connect(SocketAddr::new(address, port))
+                    .await
+                    .map(|fd| (Response::Connected, vec![fd]));
+            }
+            Request::SetCuts { cuts } => {
+                self.agents.set_cuts(cuts).await.map(|()| Response::Done).map_err(Failure::Failed)?
+            }
+            Request::SetLinks { update } => {
+                self.agents.set_links(update).await.map(|()| Response::Done).map_err(Failure::Failed)?
+            }
+            Request::Links => self.agents.links().await.map(Response::Links).map_err(Failure::Failed)?,
+            Request::SetNodes { holds, lease, grace } => {
+                let changed = self.holds.take(&*self.nodes.lock().await, holds, lease, grace)?;
+                self.holds.settle(changed, grace).await.map(|()| Response::Done)?
+            }
+            Request::Renew => {
+                // Before the link agent, which may be slow. If one fails, the other is renewed all the same.
+                let holds = self.holds.renew();
+                self.agents.renew().await.map_err(Failure::Failed)?;
+                holds.map(|()| Response::Done)?
+            }
+            Request::Evidence => {
+                self.agents.evidence().await.map(Response::Evidence).map_err(Failure::Failed)?
+            }
+            Request::Exec { node, argv, tty } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                let stdio = fds
+                    .try_into()
+                    .map_err(|_| Failure::Invalid("a command needs three standard streams".to_owned()))?;
+                Response::Exited(super::exec::exec(&node, &argv, stdio, tty).await?)
+            }
+            Request::Signal { node, signal } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                process::signal(&node, signal).map(|()| Response::Done)?
+            }
+            Request::Restart { node, grace } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                process::restart(&node, grace).await.map(|()| Response::Done)?
+            }
+            Request::Upgrade { nodes, to } => {
+                let known = self.nodes.lock().await;
+                nodes.iter().try_for_each(|node| known.get(node).map(|node| node.upgrade(to.clone())))?;
+                Response::Done
+            }
+            Request::Stop { grace, limit } => {
+                let ended = self.nodes.lock().await.end_all(grace, limit).await;
+                if let Some(sweeper) = self.sweeper.lock().await.take()
+                    && let Err(error) = sweeper.finish().await
+                {
+                    warn!(%error, "the sweeper has not ended");
+                }
+                ended.map(|()| Response::Done)?
+            }
+            Request::Doctor => Response::Checks(doctor::checks_in_hub().await),
+            Request::AgentPid => self.agents.pid().await.map(Response::Pid).map_err(Failure::Failed)?,
+        };
+        Ok((response, Vec::new()))
+    }
+
+    async fn sweep_later(&self, namespace: &OwnedFd) -> std::io::Result<()> {
+        let mut sweeper = self.sweeper.lock().await;
+        let running = sweeper.take().map_or_else(Sweeper::start, Ok)?;
+        sweeper.insert(running).add(namespace.as_fd())
+    }
+
+    async fn start(
+        &self,
+        network: Network,
+        uplink: bool,
+        specs: Vec<NodeSpec>,
+        grace: Duration,
+    ) -> Result<(), Failure> {
+        let mut nodes = self.nodes.lock().await;
+        let failed = |error: topology::TopologyError| Failure::Failed(error_chain(&error));
+        let build_hub = async || {
+            let hub = topology::build_hub(network).await?;
+            if uplink {
+                topology::join_host(&hub, network).await?;
+            }
+            Ok(hub)
+        };
+        let hub = self.hub.get_or_try_init(build_hub).await.map_err(failed)?;
+        let (mut shared, mut new_logs) = (Vec::new(), Vec::new());
+        for spec in &specs {
+            if nodes.knows(&spec.name) {
+                continue;
+            }
+            let namespace =
+                topology::build_node(hub, network, spec.place, &spec.name).await.map_err(failed)?;
+            let copy = namespace
+                .try_clone()
+                .map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
+            self.sweep_later(&namespace)
+                .await
+                .map_err(|error| Failure::Failed(format!("cannot tell the sweeper: {error}")))?;
+            shared.push((spec.address, copy));
+            new_logs.push(spec.log.clone());
+            nodes.add(spec.clone(), namespace);
+        }
+        if !shared.is_empty() {
+            self.agents.add_nodes(shared).await.map_err(Failure::Failed)?;
+            tokio::spawn(logs::keep(new_logs));
+        }
+        nodes.run_only(&specs, grace).await
+    }
+}
+
+/// Connects from the hub, whose traffic is not cut.
+async fn connect(address: SocketAddr) -> Result<OwnedFd, Failure> {
+    let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+    let socket = connected.unwrap_or_else(|_| Err(std::io::Error::from_raw_os_error(libc::ETIMEDOUT)));
+    let failure = |error: std::io::Error| Failure::Connect(error.raw_os_error().unwrap_or(libc::EIO));
+    Ok(socket.and_then(TcpStream::into_std).map_err(failure)?.into())
+}

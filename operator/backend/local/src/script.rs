@@ -1,0 +1,174 @@
+//! Runs a user's script on this machine, in the host's network. It reaches each node through loopback ports that
+//! last as long as it does, so it needs no root, and no fault is in its way.
+
+use std::{
+    net::Ipv4Addr,
+    os::{fd::OwnedFd, unix::process::CommandExt as _},
+    process::Stdio,
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt as _, future::join_all};
+use netsplit_backend::{Backend as _, BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink};
+use netsplit_node_shim::{
+    cpu_wait::{CpuWait, Meter},
+    kernel::ProcessTable,
+};
+use nix::unistd::Pid;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader, copy_bidirectional},
+    net::{TcpListener, TcpStream},
+    process::Command,
+    time::{sleep, timeout},
+};
+use tokio_stream::wrappers::TcpListenerStream;
+
+use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, warden::Told};
+
+/// Connections to one port at the same time; further ones wait.
+const MAX_CONNECTIONS: usize = 256;
+/// For the warden to end all processes, and for their last output.
+const END_LIMIT: Duration = Duration::from_secs(5);
+/// After a failed accept, such as without file descriptors, so that it does not spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Between two measurements of a script that overruns its deadline. Short, because the commands of a shell script may be.
+const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
+
+pub(super) async fn run(
+    backend: &LocalBackend,
+    script: &ScriptRequest,
+    sink: &dyn ScriptSink,
+) -> Result<ScriptExit, BackendError> {
+    let mut forwards = Vec::new();
+    let mut reached = Vec::new();
+    for node in &script.nodes {
+        let mut open = async |port| {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            let address = listener.local_addr()?;
+            forwards.push(forward(backend, listener, node, port));
+            Ok(address.to_string())
+        };
+        let api = open(script.api_port).await.map_err(io_error("listen on a loopback port"))?;
+        let metrics = open(script.metrics_port).await.map_err(io_error("listen on a loopback port"))?;
+        reached.push(Reached { api, metrics });
+    }
+    tokio::select! {
+        ended = attend(script, &reached, sink) => ended,
+        _ = join_all(forwards) => Err(BackendError::Failed("the script has no way to the nodes".to_owned())),
+    }
+}
+
+async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port: u16) {
+    let pass = async |mut outer: TcpStream| {
+        let mut inner = backend.connect(node, port).await.map_err(std::io::Error::other)?;
+        outer.set_nodelay(true)?;
+        copy_bidirectional(&mut outer, &mut inner).await
+    };
+    let serve = |accepted| async move {
+        match accepted {
+            // The script sees its connection closed, as by a node that is down.
+            Ok(outer) => drop(
+                pass(outer)
+                    .await
+                    .inspect_err(|error| tracing::debug!(node, %error, "a script's connection ended")),
+            ),
+            Err(error) => {
+                tracing::warn!(node, %error, "cannot accept a script's connection");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    };
+    TcpListenerStream::new(listener).for_each_concurrent(MAX_CONNECTIONS, serve).await;
+}
+
+/// Starts the [warden](super::warden), which ends the script when its standard input is closed.
+async fn attend(
+    script: &ScriptRequest,
+    reached: &[Reached],
+    sink: &dyn ScriptSink,
+) -> Result<ScriptExit, BackendError> {
+    let (output, written) = std::io::pipe().map_err(io_error("make a pipe"))?;
+    let mut command = std::process::Command::new("/proc/self/exe");
+    command
+        .arg0("netsplit")
+        .args([SCRIPT_COMMAND, "--"])
+        .args(&script.words)
+        .envs(script.environment(reached));
+    // In a group of its own, so that Ctrl-C does not end it before its work.
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(written).process_group(0);
+    let folder =
+        script.folder.as_deref().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(".".as_ref());
+    command.current_dir(folder);
+    let mut warden = Command::from(command)
+        .spawn()
+        .map_err(io_error(format!("start a script in {}", folder.display())))?;
+    let lifeline = warden.stdin.take();
+    let mut told = BufReader::new(warden.stdout.take().expect("it is a pipe")).lines();
+    let mut next = async || {
+        let line = told.next_line().await.map_err(io_error("read from the script's warden"))?;
+        match line.and_then(|line| serde_json::from_str(&line).ok()) {
+            Some(Told::Started) => Ok(None),
+            Some(Told::Ended(code)) => Ok(Some(code)),
+            Some(Told::NotStarted(why)) => Err(BackendError::Failed(why)),
+            None => Err(BackendError::Failed("the script's warden was ended".to_owned())),
+        }
+    };
+    let output = tokio::net::unix::pipe::Receiver::from_owned_fd(OwnedFd::from(output))
+        .map_err(io_error("use a pipe"))?;
+    let mut copying = std::pin::pin!(futures::future::maybe_done(copy(output, sink)));
+
+    next().await?;
+    sink.started();
+    let ended = tokio::select! {
+        biased;
+        ended = next() => Some(ended),
+        never = async { copying.as_mut().await; std::future::pending().await } => never,
+        expired = expire(script.deadline, warden.id(), sink) => expired.map(|()| None)?,
+    };
+    drop(lifeline);
+    let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(warden.wait(), copying) })
+        .await
+        .map_err(|_| BackendError::Failed("a process of the script could not be ended".to_owned()))?;
+    gone.map_err(io_error("wait for the script's warden"))?;
+    match ended {
+        Some(code) => code?
+            .map(ScriptExit::Code)
+            .ok_or_else(|| BackendError::Failed("the script started twice".to_owned())),
+        None => Ok(ScriptExit::Late),
+    }
+}
+
+/// Returns when the script has to be killed. One that may overrun its deadline is measured instead, without end.
+async fn expire(
+    deadline: Option<Duration>,
+    warden: Option<u32>,
+    sink: &dyn ScriptSink,
+) -> Result<(), BackendError> {
+    sleep(deadline.unwrap_or(Duration::MAX)).await;
+    let Some(warden) = warden.filter(|_| sink.may_overrun()) else { return Ok(()) };
+    sink.overruns(CpuWait::default());
+    let mut meter = Meter::default();
+    loop {
+        let sample = move || {
+            let family = ProcessTable::read().families([Pid::from_raw(warden.cast_signed())]);
+            (meter.sample(family, Instant::now()), meter)
+        };
+        let sampled = tokio::task::spawn_blocking(sample).await;
+        let waited;
+        (waited, meter) = sampled
+            .map_err(|error| BackendError::Failed(format!("cannot read the script's threads: {error}")))?;
+        sink.overruns(waited);
+        sleep(SAMPLE_PAUSE).await;
+    }
+}
+
+async fn copy(mut output: impl AsyncRead + Unpin, sink: &dyn ScriptSink) {
+    let mut piece = vec![0; 16 << 10];
+    loop {
+        match output.read(&mut piece).await {
+            Ok(0) => return,
+            Ok(read) => sink.wrote(&piece[..read]),
+            Err(error) => return sink.wrote(format!("\n(the rest cannot be read: {error})\n").as_bytes()),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Applies the settings of faults to all nodes, over admin sockets that only this user can open.
+
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard},
+    time::{Duration, Instant},
+};
+
+use futures::future::join_all;
+use netsplit_backend::{BackendError, NodeSetting, Setting, Settings, SettingsSeen};
+use tokio::time::timeout;
+
+use super::client::locked;
+
+/// A node that does not report its new setting within this time does not have it.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct AllSettings {
+    state: Mutex<State>,
+    /// Locked while a change is made and confirmed, so that undoing it does not undo another one.
+    changing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    sockets: BTreeMap<String, PathBuf>,
+    /// Every node that ever had a setting.
+    nodes: BTreeMap<String, NodeSetting>,
+    desired: Settings,
+    lasts: Duration,
+    /// When `desired` expires, unless it is renewed.
+    until: Option<Instant>,
+}
+
+impl State {
+    /// Applies the whole desired state to all nodes.
+    fn apply(&mut self, desired: Settings, lease: Duration) {
+        for node in desired.keys() {
+            if let (false, Some(socket)) = (self.nodes.contains_key(node), self.sockets.get(node)) {
+                self.nodes.insert(node.clone(), NodeSetting::follow(socket.clone()));
+            }
+        }
+        for (name, node) in &self.nodes {
+            node.set(desired.get(name).copied().unwrap_or_default(), lease);
+        }
+        (self.desired, self.lasts, self.until) = (desired, lease, Some(Instant::now() + lease));
+    }
+}
+
+impl AllSettings {
+    fn state(&self) -> MutexGuard<'_, State> {
+        locked(&self.state)
+    }
+
+    /// Sets the paths of the nodes' admin sockets.
+    pub(super) fn place(&self, sockets: BTreeMap<String, PathBuf>) {
+        self.state().sockets = sockets;
+    }
+
+    /// As [`Parts::set_settings`](netsplit_backend::Parts::set_settings). Waits only for nodes that `answers` accepts.
+    pub(super) async fn set(
+        &self,
+        settings: Settings,
+        lease: Duration,
+        answers: impl Fn(&str) -> bool,
+    ) -> Result<(), BackendError> {
+        let _changing = self.changing.lock().await;
+        let (before, new) = {
+            let mut state = self.state();
+            if let Some(node) = settings.keys().find(|node| !state.sockets.contains_key(*node)) {
+                return Err(BackendError::Invalid(format!(
+                    "{node} has no admin socket, which this fault needs"
+                )));
+            }
+            let before = (state.desired.clone(), state.lasts);
+            let is_new = |(node, setting): &(&String, &Setting)| {
+                before.0.get(*node) != Some(*setting) && answers(node.as_str())
+            };
+            let new: Settings =
+                settings.iter().filter(is_new).map(|(node, setting)| (node.clone(), *setting)).collect();
+            state.apply(settings, lease);
+            (before, new)
+        };
+        let confirmed = join_all(new.iter().map(|(node, setting)| self.confirmed(node, *setting))).await;
+        let Some(node) = new.keys().zip(confirmed).find(|(_, confirmed)| !confirmed).map(|(node, _)| node)
+        else {
+            return Ok(());
+        };
+        self.state().apply(before.0, before.1);
+        Err(BackendError::Failed(format!(
+            "cannot set the fault in {node}: the node did not confirm it within {} s",
+            CONFIRM_TIMEOUT.as_secs()
+        )))
+    }
+
+    async fn confirmed(&self, node: &str, setting: Setting) -> bool {
+        let shows = self.state().nodes.get(node).map(|node| node.shows(setting));
+        match shows {
+            Some(shows) => timeout(CONFIRM_TIMEOUT, shows).await.is_ok(),
+            None => false,
+        }
+    }
+
+    /// The error names the nodes whose lease had expired.
+    pub(super) fn renew(&self) -> Result<(), BackendError> {
+        let mut state = self.state();
+        let (desired, lasts) = (state.desired.clone(), state.lasts);
+        if desired.is_empty() {
+            return Ok(());
+        }
+        if state.until.is_some_and(|until| until <= Instant::now()) {
+            // It stays desired, so that its loss is observed.
+            let names: Vec<String> = desired.into_keys().collect();
+            let names = names.join(", ");
+            return Err(BackendError::Failed(format!(
+                "not renewed, the lease had ended: the settings of {names}"
+            )));
+        }
+        state.apply(desired, lasts);
+        Ok(())
+    }
+
+    pub(super) fn seen(&self) -> SettingsSeen {
+        self.state().nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.seen()?))).collect()
+    }
+}

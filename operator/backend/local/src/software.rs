@@ -1,0 +1,284 @@
+//! What the nodes of this machine run: their upgrades, the digests of their programs, and their single processes.
+//! All of it goes by files in the folder of each node's records.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    fs,
+    io::{self, ErrorKind, Read as _},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::{Duration, SystemTime},
+};
+
+use netsplit_backend::{
+    BackendError, NodeState, NodeStatus, ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits,
+};
+use netsplit_node_shim::{exits, launch::RECORDS, processes};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    client::{io_error, locked},
+    named_files,
+};
+
+const UPGRADE_FILE: &str = "upgrade.json";
+
+/// An upgrade stays with the data that it may have changed.
+#[derive(Serialize, Deserialize)]
+struct Record {
+    /// The program that it has replaced. A node that is given another one drops the upgrade.
+    over: String,
+    to: Upgrade,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Software {
+    nodes: Mutex<BTreeMap<String, Placed>>,
+    holds: Mutex<Holds>,
+    /// Locked while a file is read, so that each is read once.
+    digests: tokio::sync::Mutex<Digests>,
+}
+
+#[derive(Debug, Clone)]
+struct Placed {
+    directory: PathBuf,
+    program: String,
+    /// The node's own command without an upgrade, and then those of its sidecars.
+    commands: Arc<[Vec<String>]>,
+}
+
+impl Placed {
+    fn has_sidecars(&self) -> bool {
+        self.commands.len() > 1
+    }
+
+    /// The programs and scripts that the node runs beside its own program.
+    fn other_files(&self, runs: &Runs) -> BTreeSet<PathBuf> {
+        let mut commands = self.commands.to_vec();
+        commands.push(vec![String::new(), runs.options.clone()]);
+        let search: Vec<PathBuf> =
+            std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
+        let mut files = named_files::find(&commands, &self.directory, &search);
+        // An upgrade replaces the program in the sidecars, too.
+        files.retain(|file| file != Path::new(&self.program) && file != Path::new(&runs.program));
+        files
+    }
+}
+
+#[derive(Debug, Default)]
+struct Holds {
+    all: Vec<ProcessHold>,
+    lease: Duration,
+}
+
+#[derive(Debug, Default)]
+struct Digests {
+    of_files: BTreeMap<Stamp, String>,
+    of_nodes: BTreeMap<String, Started>,
+}
+
+/// The digests at the start of a node's process: the files may be replaced while it runs.
+#[derive(Debug, Clone)]
+struct Started {
+    pid: u32,
+    program: String,
+    files: BTreeMap<String, String>,
+}
+
+/// Changes with a file's contents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Stamp {
+    device: u64,
+    inode: u64,
+    changed: (i64, i64),
+}
+
+impl Software {
+    /// To be called before a node is started. Returns the upgrade that it has had.
+    pub(super) fn place(
+        &self,
+        node: &str,
+        directory: &Path,
+        program: &str,
+        commands: Arc<[Vec<String>]>,
+    ) -> Result<Upgrade, BackendError> {
+        let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
+        // An earlier supervisor may have left some.
+        write_holds(node, &placed, &locked(&self.holds))?;
+        locked(&self.nodes).insert(node.to_owned(), placed);
+        let file = directory.join(RECORDS).join(UPGRADE_FILE);
+        let read = || -> io::Result<Upgrade> {
+            let record: Record = match fs::read(&file) {
+                Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Upgrade::default()),
+                bytes => serde_json::from_slice(&bytes?)?,
+            };
+            if record.over == program {
+                Ok(record.to)
+            } else {
+                fs::remove_file(&file).map(|()| Upgrade::default())
+            }
+        };
+        read().map_err(io_error(format!("read {}", file.display())))
+    }
+
+    pub(super) fn record(&self, node: &str, to: &Upgrade) -> Result<(), BackendError> {
+        let placed = locked(&self.nodes).get(node).cloned();
+        let placed = placed.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
+        let folder = placed.directory.join(RECORDS);
+        let write = || -> io::Result<()> {
+            let text = serde_json::to_string(&Record { over: placed.program, to: to.clone() })?;
+            fs::create_dir_all(&folder)?;
+            processes::replace(&folder, UPGRADE_FILE, &text)
+        };
+        write().map_err(io_error(format!("record the upgrade of {node}")))
+    }
+
+    /// Holds exactly these processes, for a lease from now on.
+    pub(super) fn hold(&self, all: Vec<ProcessHold>, lease: Duration) -> Result<(), BackendError> {
+        let mut holds = locked(&self.holds);
+        let before = std::mem::replace(&mut *holds, Holds { all, lease });
+        self.write(&holds, before.all.iter().chain(&holds.all))
+    }
+
+    pub(super) fn renew(&self) -> Result<(), BackendError> {
+        let holds = locked(&self.holds);
+        self.write(&holds, holds.all.iter())
+    }
+
+    fn write<'a>(
+        &self,
+        holds: &Holds,
+        concerned: impl Iterator<Item = &'a ProcessHold>,
+    ) -> Result<(), BackendError> {
+        let nodes = locked(&self.nodes);
+        let concerned: BTreeSet<&String> = concerned.map(|held| &held.node).collect();
+        concerned.into_iter().try_for_each(|node| {
+            write_holds(node, nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?, holds)
+        })
+    }
+
+    /// Adds the digests of each node's programs and scripts, its processes and their exits.
+    pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
+        let mut digests = self.digests.lock().await;
+        for status in nodes {
+            let placed = locked(&self.nodes).get(&status.name).cloned();
+            let Some((placed, pid)) = placed.zip(status.pid) else { continue };
+            match digests.of_node(&status.name, pid, &placed, &status.runs).await {
+                Ok(Started { program, files, .. }) => {
+                    status.runs.digest = program;
+                    status.runs.files = files;
+                }
+                // The launcher may not have written it yet.
+                Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
+            }
+            match exits::read(&placed.directory.join(RECORDS)) {
+                Ok(text) => status.runs.exits = decode_exits(&text),
+                Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's exits"),
+            }
+            if placed.has_sidecars() && status.state == NodeState::Running {
+                match processes::read_states(&placed.directory.join(RECORDS)) {
+                    Ok(text) => status.runs.processes = ProcessStatus::all(&text, status.pid),
+                    Err(error) => {
+                        tracing::debug!(node = status.name, %error, "cannot read the node's processes");
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn write_holds(node: &str, placed: &Placed, holds: &Holds) -> Result<(), BackendError> {
+    if !placed.has_sidecars() {
+        return Ok(());
+    }
+    let until = SystemTime::now() + holds.lease;
+    let own = ProcessHold::of_node(&holds.all, node).into_iter();
+    let own: Vec<_> =
+        own.map(|(process, hold)| processes::Held { process, hold: hold.into(), until }).collect();
+    processes::write_holds(&placed.directory.join(RECORDS), &own)
+        .map_err(io_error(format!("hold a process of {node}")))
+}
+
+impl Digests {
+    async fn of_node(&mut self, node: &str, pid: u32, placed: &Placed, runs: &Runs) -> io::Result<Started> {
+        if let Some(started) = self.of_nodes.get(node).filter(|started| started.pid == pid) {
+            return Ok(started.clone());
+        }
+        let program = self.of_file(&placed.directory.join(&runs.program)).await?;
+        let mut files = BTreeMap::new();
+        for path in placed.other_files(runs) {
+            match self.of_file(&path).await {
+                Ok(digest) => {
+                    files.insert(path.to_string_lossy().into_owned(), digest);
+                }
+                // A program may be executable without being readable.
+                Err(error) => {
+                    tracing::debug!(node, path = %path.display(), %error, "cannot read a file of the node");
+                }
+            }
+        }
+        let started = Started { pid, program, files };
+        self.of_nodes.insert(node.to_owned(), started.clone());
+        Ok(started)
+    }
+
+    async fn of_file(&mut self, path: &Path) -> io::Result<String> {
+        let file = fs::File::open(path)?;
+        let about = file.metadata()?;
+        let stamp =
+            Stamp { device: about.dev(), inode: about.ino(), changed: (about.ctime(), about.ctime_nsec()) };
+        let digest = match self.of_files.get(&stamp) {
+            Some(known) => known.clone(),
+            None => tokio::task::spawn_blocking(move || digest(file)).await??,
+        };
+        self.of_files.insert(stamp, digest.clone());
+        Ok(digest)
+    }
+}
+
+/// As `sha256sum` prints it, after `sha256:`.
+pub fn digest(mut file: fs::File) -> io::Result<String> {
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; 1 << 18];
+    loop {
+        match file.read(&mut buffer)? {
+            0 => break,
+            read => hasher.update(&buffer[..read]),
+        }
+    }
+    Ok(hasher.finalize().iter().fold("sha256:".to_owned(), |mut text, byte| {
+        write!(text, "{byte:02x}").expect("writing to a String succeeds");
+        text
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_files_of_a_node_are_read_when_its_process_starts() {
+        let folder = tempfile::tempdir().unwrap();
+        let [program, script, sidecar] =
+            ["node", "app.py", "sidecar"].map(|name| folder.path().join(name).display().to_string());
+        for file in [&program, &script, &sidecar] {
+            fs::write(file, "old").unwrap();
+        }
+        let commands = [vec![program.clone(), script.clone()], vec![sidecar.clone()]].into();
+        let runs = Runs { program: program.clone(), ..Runs::default() };
+        let placed = Placed { directory: folder.path().join("own"), program, commands };
+        let mut digests = Digests::default();
+        let first = digests.of_node("a", 7, &placed, &runs).await.unwrap().files;
+        assert_eq!(first.keys().collect::<Vec<_>>(), [&script, &sidecar]);
+
+        let new = folder.path().join("new");
+        fs::write(&new, "new").unwrap();
+        fs::rename(&new, &script).unwrap();
+        assert_eq!(digests.of_node("a", 7, &placed, &runs).await.unwrap().files, first);
+        let second = digests.of_node("a", 8, &placed, &runs).await.unwrap().files;
+        assert!(second[&script] != first[&script] && second[&sidecar] == first[&sidecar]);
+    }
+}

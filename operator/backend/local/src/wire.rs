@@ -1,0 +1,155 @@
+//! The messages between supervisor and sandbox. Both are the same program, so the protocol has no versions.
+
+use std::{net::IpAddr, path::PathBuf, time::Duration};
+
+use netsplit_backend::{ExecExit, NodeHold, NodeSignal, NodeStatus, Refusal, Upgrade};
+use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
+use serde::{Deserialize, Serialize};
+
+use super::{doctor::Check, network::Network, preflight::Demand};
+
+/// The sandbox's first message.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Hello {
+    Ready {
+        rootless: bool,
+    },
+    /// The machine cannot run a testnet; nothing was started.
+    Refused(Refusal),
+}
+
+/// The supervisor's first message, once the sandbox is ready.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Opening {
+    Testnet {
+        family: Family,
+        ports: PeerPorts,
+    },
+    /// Only checks whether such a testnet can run. The sandbox answers a `Result<(), Refusal>` and ends.
+    Trial(Demand),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct NodeSpec {
+    pub(super) name: String,
+    /// The number of its address and its veth.
+    pub(super) place: usize,
+    pub(super) address: IpAddr,
+    /// Its files are not those that it was last started with.
+    pub(super) is_changed: bool,
+    pub(super) directory: PathBuf,
+    pub(super) log: PathBuf,
+    pub(super) is_launched: bool,
+    pub(super) startup: Startup,
+}
+
+/// How a node's process is started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Startup {
+    pub(super) command: Vec<String>,
+    pub(super) environment: Vec<(String, String)>,
+    /// The command is that of the launcher, which applies the upgrade itself.
+    pub(super) has_launcher: bool,
+    /// The node's own, without the upgrade.
+    pub(super) program: String,
+    pub(super) upgrade: Upgrade,
+    /// How long a launcher may take to shut the node down.
+    pub(super) shutdown_limit: Duration,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum ToSandbox {
+    Call {
+        id: u64,
+        request: Request,
+    },
+    /// The caller has given up.
+    Cancel {
+        id: u64,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Again with other nodes: see [`Backend::start`](netsplit_backend::Backend::start).
+    Start {
+        network: Network,
+        /// Whether the supervisor has connected the hub to the host's network.
+        uplink: bool,
+        nodes: Vec<NodeSpec>,
+        grace: Duration,
+    },
+    Nodes,
+    /// The connected socket is attached to the answer.
+    Connect {
+        address: IpAddr,
+        port: u16,
+    },
+    SetCuts {
+        cuts: Vec<Cut>,
+    },
+    SetLinks {
+        update: LinkUpdate,
+    },
+    SetNodes {
+        holds: Vec<NodeHold>,
+        lease: Duration,
+        grace: Duration,
+    },
+    Renew,
+    Evidence,
+    Links,
+    /// Standard input, output and error are attached to the request.
+    Exec {
+        node: String,
+        argv: Vec<String>,
+        tty: bool,
+    },
+    Signal {
+        node: String,
+        signal: NodeSignal,
+    },
+    Restart {
+        node: String,
+        grace: Duration,
+    },
+    Upgrade {
+        nodes: Vec<String>,
+        to: Upgrade,
+    },
+    Stop {
+        grace: Duration,
+        /// For the whole shutdown, whatever the grace periods of single processes add up to.
+        limit: Option<Duration>,
+    },
+    Doctor,
+    /// The agent's process id, for tests and `doctor`.
+    AgentPid,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct FromSandbox {
+    pub(super) id: u64,
+    pub(super) result: Result<Response, Failure>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Response {
+    Done,
+    Connected,
+    Nodes(Vec<NodeStatus>),
+    Evidence(Vec<CutEvidence>),
+    Links(LinksEvidence),
+    Exited(ExecExit),
+    Checks(Vec<Check>),
+    Pid(Option<u32>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Failure {
+    UnknownNode(String),
+    Invalid(String),
+    /// An operating system error number.
+    Connect(i32),
+    Failed(String),
+}
