@@ -8,10 +8,10 @@ use nix::sys::{statvfs::statvfs, utsname::uname};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    backend::LocalBackend,
     config::LocalConfig,
     limits::{self, Limits},
     network::Network,
-    supervisor::LocalBackend,
     topology::Hub,
     trials,
     wire::{Request, Response},

@@ -19,6 +19,7 @@
 //! it starts any thread. Each has its control socket as standard input.
 
 mod agents;
+mod backend;
 mod client;
 mod config;
 mod cpu_waits;
@@ -44,7 +45,6 @@ mod script;
 mod settings;
 mod software;
 mod spawn;
-mod supervisor;
 mod sweeper;
 mod topology;
 mod trials;
@@ -58,6 +58,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use netsplit_links::frame;
 use netsplit_node_shim::launch;
 
+pub use backend::LocalBackend;
 pub use config::LocalConfig;
 pub use doctor::{Check, CheckStatus, doctor};
 pub use files::is_program;
@@ -66,7 +67,6 @@ pub use network::MAX_NODES;
 pub use preflight::{Demand, preflight};
 pub use sandbox::run_sandbox;
 pub use software::digest;
-pub use supervisor::LocalBackend;
 pub use sweeper::run_sweeper;
 pub use warden::run_warden;
 pub use watchdog::run_watchdog;

@@ -10,8 +10,8 @@ use netsplit_backend::{
 use netsplit_links::shape::LinkUpdate;
 
 use super::{
+    backend::LocalBackend,
     client::{locked, unexpected},
-    supervisor::LocalBackend,
     wire::{Request, Response},
 };
 
