@@ -43,8 +43,8 @@ setup-chains: ## install the nodes of other chains that the tests run (litecoind
 
 setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium, Node.js)
 	@scripts/setup.sh observe
-	@e2e/observe/python.sh -c ''
-	@e2e/observe/node.sh --eval ''
+	@e2e/tools/python.sh -c ''
+	@e2e/tools/node.sh --eval ''
 
 setup-bench: ## install what the baseline of the benchmarks needs (Debian packages)
 	@scripts/setup.sh bench

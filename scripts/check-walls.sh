@@ -35,13 +35,13 @@ forbid netsplit-explore tokio kube-client tonic
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chains,builtin,declared,links,observe,node-shim,backend,backend-local,backend-kubernetes,engine,monitor,web,controller,host,supervisor,report} netsplit; do
+for package in netsplit-{spec,plan,explore,chains,builtin,declared,links,observe,node-shim,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
 forbid netsplit-engine clap maud prometheus
 # These work on any backend, so they depend on neither implementation, and not on the client of Kubernetes.
-for package in netsplit-{backend,engine,monitor,report}; do
+for package in netsplit-{backend,engine,live-view,report}; do
     forbid "$package" kube kube-client netsplit-backend-local netsplit-backend-kubernetes
 done
 # What the two backends share belongs in operator/backend/api.
@@ -60,21 +60,21 @@ forbid_in() { # FOLDER NAME...
     done
 }
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,explore,chains,observe,backend,backend-local,backend-kubernetes,engine,monitor,web,controller,host,supervisor,report}; do
+for package in netsplit-{spec,plan,explore,chains,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
 # Only the built-in chain may use its node's configuration.
 forbid_in operator/cli netsplit-config
 # What a chain can do is asked of its capabilities, never of its name.
-if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend/{api,local,kubernetes},engine,monitor,web,controller,host,supervisor,report}/src} >&2; then
+if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend/{api,local,kubernetes},engine,live-view,web,controller,host,supervisor,report}/src} >&2; then
     echo "wall broken: these lines branch on a chain's name" >&2
     failed=1
 fi
 # The engine drives any backend, by the Backend trait.
 forbid_in operator/engine kube k8s-openapi nix tonic netsplit-proto
 # A testnet looks the same on every backend.
-forbid_in operator/monitor kube k8s-openapi axum netsplit-proto
+forbid_in operator/live-view kube k8s-openapi axum netsplit-proto
 forbid_in operator/web kube k8s-openapi netsplit-backend{,-local,-kubernetes} netsplit-proto
 # The operator is controlled through the API server, not by the command line's protocol.
 forbid_in operator/controller netsplit-proto

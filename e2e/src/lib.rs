@@ -11,13 +11,13 @@ mod generous;
 mod http;
 mod lab;
 mod leases;
-mod observe;
 mod outcome;
 mod pod;
 mod process;
 mod programs;
 mod shape;
 mod spec;
+mod tools;
 
 pub use netsplit_testkit::{until, until_some};
 
@@ -28,7 +28,6 @@ pub use generous::{PATIENCE, with_generous_limits, without_links};
 pub use http::http_get;
 pub use lab::{Background, Ended, Lab};
 pub use leases::held_beyond_their_lease;
-pub use observe::{address_in, assert_well_formed, observe_script};
 pub use outcome::{
     Expectation, FaultOutcome, Link, LoadStatus, MeasuredLink, NodeOutcome, NodeStatus, Outcome, Status,
     Verdict,
@@ -38,6 +37,7 @@ pub use process::{Kind, Process, kill, of_state_dir as processes_of};
 pub use programs::{cometbft, programs};
 pub use shape::shape_differences;
 pub use spec::{Experiment, Testnet};
+pub use tools::{address_in, assert_well_formed, observe_script};
 
 /// Exit codes of `netsplit`, as its help promises them.
 pub mod exit {

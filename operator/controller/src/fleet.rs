@@ -12,7 +12,7 @@ use kube::{
 };
 use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
-use netsplit_monitor::Monitor;
+use netsplit_live_view::Monitor;
 use netsplit_spec::crd::{Experiment, Testnet};
 use tokio::{sync::watch, time::MissedTickBehavior};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};

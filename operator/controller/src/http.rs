@@ -10,8 +10,8 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
+use netsplit_live_view::metrics::{self, LinkDetail};
 use netsplit_metrics::TEXT_FORMAT;
-use netsplit_monitor::metrics::{self, LinkDetail};
 
 use super::{context::Leadership, fleet::Stores};
 

@@ -10,7 +10,7 @@ use kube::{
     api::{DeleteParams, PostParams},
 };
 use netsplit_engine::{Session, faults::Shape};
-use netsplit_monitor::Monitor;
+use netsplit_live_view::Monitor;
 use netsplit_spec::{Experiment, crd};
 use netsplit_web::{Action, Host, TestnetId, Token};
 use tokio::net::TcpListener;

@@ -11,7 +11,7 @@ pub mod launch;
 pub mod lease;
 mod members;
 mod memory;
-mod observe;
+mod metrics_stack;
 pub mod options;
 pub mod programs;
 pub mod progress;
@@ -73,7 +73,7 @@ pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
         },
         () = shutdown.asked() => {}
     }
-    observe::targets::remove(&testnet.dir);
+    metrics_stack::targets::remove(&testnet.dir);
     let stopped = testnet.stop().await;
     if let Some(prometheus) = prometheus {
         prometheus.stop().await?;

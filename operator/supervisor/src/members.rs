@@ -8,7 +8,7 @@ use netsplit_backend_local::LocalConfig;
 use netsplit_chains::Catalog;
 use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;
-use netsplit_monitor::Monitor;
+use netsplit_live_view::Monitor;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Testnet as Spec, node_names};
 

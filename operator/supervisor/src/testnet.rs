@@ -36,7 +36,7 @@ use super::{
     addresses::Addresses,
     forward::forward,
     members::{Forwards, Members},
-    observe::targets,
+    metrics_stack::targets,
 };
 use crate::{options::Observe, progress, quality};
 

@@ -11,16 +11,16 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use netsplit_metrics::{Process, TEXT_FORMAT};
-use netsplit_monitor::{
+use netsplit_live_view::{
     Monitor,
     metrics::{self, LinkDetail},
 };
+use netsplit_metrics::{Process, TEXT_FORMAT};
 use netsplit_proto::control::Page;
 use netsplit_web::{Action, Host, TestnetId, Token};
 
 use super::{
-    observe::{Prometheus, provision_grafana, targets},
+    metrics_stack::{Prometheus, provision_grafana, targets},
     testnet::Testnet,
 };
 

@@ -1,4 +1,4 @@
-// Follows one testnet, and draws what has changed. Its data is the `Snapshot` of operator/monitor.
+// Follows one testnet, and draws what has changed. Its data is the `Snapshot` of operator/live-view.
 
 import { act, copy, drawSelection, takeToken } from "./actions.js";
 import { $, setText } from "./dom.js";

@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use anyhow::Result;
 use async_trait::async_trait;
 use netsplit_engine::faults::Shape;
-use netsplit_monitor::Monitor;
+use netsplit_live_view::Monitor;
 
 #[async_trait]
 pub trait Host: Send + Sync {

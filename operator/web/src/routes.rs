@@ -11,7 +11,7 @@ use axum::{
     serve::ListenerExt as _,
 };
 use netsplit_chains::NotShown;
-use netsplit_monitor::Monitor;
+use netsplit_live_view::Monitor;
 use serde::Serialize;
 use tokio::{net::TcpListener, sync::Semaphore};
 

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_monitor::{Monitor, snapshot::Chain};
+use netsplit_live_view::{Monitor, snapshot::Chain};
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 

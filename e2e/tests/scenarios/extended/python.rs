@@ -28,7 +28,7 @@ fn the_explorer_shows_a_market_and_a_client_in_python_sends_to_it() {
 fn a_client_in_python_signs_and_sends(lab: &Lab) {
     let client = |key: &str, transfer: &[&str]| {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let mut python = Command::new(folder.join("observe/python.sh"));
+        let mut python = Command::new(folder.join("tools/python.sh"));
         python.arg(folder.join("../examples/transfer.py")).arg(lab.state().join(key)).args(transfer);
         let ended = python.output().expect("python.sh can be started");
         assert!(ended.status.success(), "{ended:?}");

@@ -1,6 +1,6 @@
 //! The screen of `top`.
 
-use netsplit_monitor::snapshot::{NodeState, Tone};
+use netsplit_live_view::snapshot::{NodeState, Tone};
 use ratatui::{
     Frame,
     layout::{Constraint, Layout, Rect},
@@ -97,7 +97,7 @@ fn style(tone: Tone) -> Style {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_monitor::snapshot::{Chain, Health, Node, Place, Snapshot, Usage};
+    use netsplit_live_view::snapshot::{Chain, Health, Node, Place, Snapshot, Usage};
     use ratatui::{Terminal, backend::TestBackend, crossterm::event::KeyCode};
 
     use super::*;

@@ -13,7 +13,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
 use netsplit_engine::table;
-use netsplit_monitor::snapshot::Snapshot;
+use netsplit_live_view::snapshot::Snapshot;
 use ratatui::{
     DefaultTerminal,
     crossterm::event::{self, Event},

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use netsplit_monitor::snapshot::{Health, NodeState, Snapshot, Tone};
+use netsplit_live_view::snapshot::{Health, NodeState, Snapshot, Tone};
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use crate::cli::Sort;

@@ -1,4 +1,4 @@
-//! The programs that look at a testnet from outside: promtool, and the scripts of `e2e/observe`.
+//! The programs that look at a testnet from outside: promtool, and the scripts of `e2e/tools`.
 
 use std::{
     io::{Seek as _, Write as _},
@@ -7,9 +7,9 @@ use std::{
     process::Command,
 };
 
-/// Runs a script of `e2e/observe` that must succeed.
+/// Runs a script of `e2e/tools` that must succeed.
 pub fn observe_script(script: &str, arguments: &[&str]) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("observe");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tools");
     let status = Command::new(folder.join("python.sh")).arg(folder.join(script)).args(arguments).status();
     assert!(status.expect("python.sh can be started").success(), "{script} failed");
 }

@@ -1,6 +1,6 @@
 """Measures the scrapes and the live page of a testnet that runs on this machine:
 
-    netsplit page --json | e2e/observe/python.sh e2e/observe/measure.py
+    netsplit page --json | e2e/tools/python.sh e2e/tools/measure.py
 """
 
 import json
