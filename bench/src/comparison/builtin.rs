@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use netsplit_chains::load::Wallet;
+use netsplit_chain_api::load::Wallet;
 use netsplit_proto::node::{SubmitTransactionsRequest, node_client::NodeClient};
 use netsplit_spec::Document;
 use tonic::transport::{Channel, Endpoint};

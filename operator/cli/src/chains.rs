@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use netsplit_backend_local::{Check, CheckStatus, LocalConfig};
 use netsplit_builtin::Netsplit;
-use netsplit_chains::{ArtifactsError, Chain, Program};
+use netsplit_chain_api::{ArtifactsError, Chain, Program};
 use netsplit_declared::Declared;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Declaration, Document, Testnet, bundled};
@@ -13,7 +13,7 @@ use netsplit_supervisor::programs::find_and_try;
 
 use crate::problem::Usage;
 
-/// The [`netsplit_chains::Catalog`] of this program.
+/// The [`netsplit_chain_api::Catalog`] of this program.
 pub fn of(plan: &TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError> {
     Ok(match plan.chain {
         netsplit_spec::Chain::Netsplit => Arc::new(Netsplit),

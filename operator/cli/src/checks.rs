@@ -7,7 +7,7 @@ use std::{
 };
 
 use netsplit_backend_local::is_program;
-use netsplit_chains::{Connector, Network};
+use netsplit_chain_api::{Connector, Network};
 use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::Script};
 
 use crate::{cli::Place, problem::Usage};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use netsplit_backend_local::LocalConfig;
-use netsplit_chains::Program;
+use netsplit_chain_api::Program;
 use netsplit_host::{
     disk,
     paths::{self, TestnetDir},

@@ -40,7 +40,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 pub struct Context {
     pub client: Client,
     pub args: OperatorArgs,
-    pub catalog: netsplit_chains::Catalog,
+    pub catalog: netsplit_chain_api::Catalog,
     pub hub: Arc<TableHub>,
     pub tables: TablesAddress,
     pub metrics: Metrics,
@@ -54,7 +54,7 @@ impl Context {
     pub fn new(
         client: Client,
         args: OperatorArgs,
-        catalog: netsplit_chains::Catalog,
+        catalog: netsplit_chain_api::Catalog,
         hub: Arc<TableHub>,
         tables: TablesAddress,
         metrics: Metrics,

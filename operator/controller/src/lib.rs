@@ -34,7 +34,7 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use kube::{Client, Config};
 use netsplit_backend_kubernetes::{Images, TableHub, TablesAddress, TablesTls, tables::ApiReviewer};
-use netsplit_chains::Catalog;
+use netsplit_chain_api::Catalog;
 use netsplit_engine::{Shutdown, lease, unix_ms};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::{Identity, Server, ServerTlsConfig};

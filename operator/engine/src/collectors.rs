@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use netsplit_chains::LoadReport;
+use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
     Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use netsplit_chains::{Id, MinedBlock};
+use netsplit_chain_api::{Id, MinedBlock};
 use netsplit_observe::{ChainBlock, NodeView};
 use netsplit_plan::{TestnetPlan, experiment::Branches};
 use serde::{Deserialize, Serialize};
@@ -244,7 +244,7 @@ impl Tree {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chains::ConsensusState;
+    use netsplit_chain_api::ConsensusState;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use http::{Request, header::HOST};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use netsplit_chains::Io;
+use netsplit_chain_api::Io;
 
 const MAX_BODY: usize = 16 << 20;
 

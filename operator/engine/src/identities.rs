@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_chains::Chain;
+use netsplit_chain_api::Chain;
 use netsplit_observe::NodeView;
 use netsplit_plan::TestnetPlan;
 

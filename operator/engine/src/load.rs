@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_chains::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
+use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
 use netsplit_plan::experiment::Accepted;
 use tokio::sync::{Mutex, mpsc, watch};
 

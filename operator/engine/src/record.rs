@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_chains::LoadReport;
+use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 
 use crate::{
@@ -114,7 +114,7 @@ fn outcome(link: SeenLink) -> Option<LinkOutcome> {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chains::Latency;
+    use netsplit_chain_api::Latency;
 
     use super::*;
 

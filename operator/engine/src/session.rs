@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus, Sidecar};
-use netsplit_chains::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
+use netsplit_chain_api::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
@@ -432,7 +432,7 @@ fn connector(backend: &Arc<dyn Backend>, node: &str, port: u16) -> Connector {
         let (backend, node) = (Arc::clone(&backend), node.clone());
         Box::pin(async move {
             let stream = backend.connect(&node, port).await.map_err(std::io::Error::other)?;
-            Ok(Box::new(stream) as Box<dyn netsplit_chains::Io>)
+            Ok(Box::new(stream) as Box<dyn netsplit_chain_api::Io>)
         })
     })
 }
@@ -446,8 +446,8 @@ pub fn family(family: IpFamily) -> Family {
 }
 
 /// Converts a chain's files and command of a node to the backend's type.
-pub fn for_backend(node: netsplit_chains::NodeArtifacts) -> NodeArtifacts {
-    let file = |file: netsplit_chains::ArtifactFile| NodeFile {
+pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
+    let file = |file: netsplit_chain_api::ArtifactFile| NodeFile {
         path: file.path,
         contents: file.bytes.to_vec(),
         mode: file.mode,
@@ -460,7 +460,7 @@ pub fn for_backend(node: netsplit_chains::NodeArtifacts) -> NodeArtifacts {
         admin_socket: node.admin_socket,
         is_launched: false,
     };
-    let sidecar = |netsplit_chains::Sidecar { name, command, port }| Sidecar { name, command, port };
+    let sidecar = |netsplit_chain_api::Sidecar { name, command, port }| Sidecar { name, command, port };
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),

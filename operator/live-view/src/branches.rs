@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_chains::Id;
+use netsplit_chain_api::Id;
 use netsplit_engine::forks;
 use netsplit_observe::{ChainBlock, NodeView};
 use netsplit_plan::NodeIndex;
@@ -91,7 +91,7 @@ pub(crate) fn of<'a>(
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chains::{ConsensusState, MinedBlock};
+    use netsplit_chain_api::{ConsensusState, MinedBlock};
 
     use super::*;
 

@@ -37,7 +37,7 @@ pub struct Snapshot {
 pub struct Held {
     pub node: NodeIndex,
     #[serde(flatten)]
-    pub file: netsplit_chains::SharedFile,
+    pub file: netsplit_chain_api::SharedFile,
 }
 
 /// What the spec says about a node.

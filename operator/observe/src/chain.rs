@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_chains::{BlockSeen, Id};
+use netsplit_chain_api::{BlockSeen, Id};
 
 /// A node that is further behind is no longer compared with the others.
 const HEIGHTS_KEPT: usize = 4_096;

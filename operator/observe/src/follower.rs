@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use netsplit_chains::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
+use netsplit_chain_api::{BlockSeen, BlocksQuery, ChainClient, ClientError, Id, StartAt};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::clock::now_ms;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use netsplit_chains::{BlockSeen, ClientError, Complaint, ConsensusState, Id, NodeState};
+use netsplit_chain_api::{BlockSeen, ClientError, Complaint, ConsensusState, Id, NodeState};
 use netsplit_plan::experiment::{Fall, limits::MUTE_MS};
 use serde::Serialize;
 
@@ -433,7 +433,7 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chains::PeerState;
+    use netsplit_chain_api::PeerState;
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use netsplit_chains::{ChainClient, Id};
+use netsplit_chain_api::{ChainClient, Id};
 use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observed};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

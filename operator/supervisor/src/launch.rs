@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use netsplit_backend::NodePlace;
 use netsplit_backend_local::{ISOLATED_COMMAND, LocalConfig};
-use netsplit_chains::{ArtifactFile, Ceremony, CeremonyStep, Chain, NodeArtifacts, NodeHost};
+use netsplit_chain_api::{ArtifactFile, Ceremony, CeremonyStep, Chain, NodeArtifacts, NodeHost};
 use netsplit_engine::for_backend;
 use netsplit_plan::TestnetPlan;
 

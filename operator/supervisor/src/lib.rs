@@ -25,7 +25,7 @@ use std::{path::Path, sync::Arc};
 
 use anyhow::{Context as _, Result};
 pub use exec::{ExecAnswer, ExecRequest};
-use netsplit_chains::Catalog;
+use netsplit_chain_api::Catalog;
 use netsplit_engine::Shutdown;
 use netsplit_host::{lock, paths::TestnetDir};
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Result;
 use netsplit_backend::{Backend, NodePlace};
 use netsplit_backend_local::LocalConfig;
-use netsplit_chains::Catalog;
+use netsplit_chain_api::Catalog;
 use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;
 use netsplit_live_view::Monitor;

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use clap::Args;
 use netsplit_backend_local::LocalConfig;
-use netsplit_chains::Program;
+use netsplit_chain_api::Program;
 use netsplit_host::{Usage, paths::TestnetDir};
 use serde::{Deserialize, Serialize};
 

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use netsplit_backend_local::LocalConfig;
-use netsplit_chains::Program;
+use netsplit_chain_api::Program;
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     sys::signal::{Signal, killpg},

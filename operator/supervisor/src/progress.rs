@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use anyhow::{Context as _, Result};
-use netsplit_chains::{Bar, LoadReport};
+use netsplit_chain_api::{Bar, LoadReport};
 use netsplit_plan::experiment::TimelineEvent;
 use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use futures::FutureExt as _;
 use netsplit_backend::{BackendError, NodeSignal, NodeState, NodeStatus};
 use netsplit_backend_local::{LocalBackend, LocalConfig};
-use netsplit_chains::Catalog;
+use netsplit_chain_api::Catalog;
 use netsplit_engine::{
     Phase, Session, State,
     changes::{self, Takes},

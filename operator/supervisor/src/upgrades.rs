@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use netsplit_backend_local::LocalConfig;
-use netsplit_chains::{Program, launch::is_own_file};
+use netsplit_chain_api::{Program, launch::is_own_file};
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};
 

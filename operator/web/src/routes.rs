@@ -10,7 +10,7 @@ use axum::{
     routing::{get, post},
     serve::ListenerExt as _,
 };
-use netsplit_chains::NotShown;
+use netsplit_chain_api::NotShown;
 use netsplit_live_view::Monitor;
 use serde::Serialize;
 use tokio::{net::TcpListener, sync::Semaphore};

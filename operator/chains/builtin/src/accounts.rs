@@ -7,8 +7,8 @@ use netsplit_plan::TestnetPlan;
 
 use super::keys::{Purpose, derive};
 use super::mix::Mixed;
-use netsplit_chains::load::{SignedTransfer, Wallet, account_count};
-use netsplit_chains::{ClientError, Id, RefusalKind, Submission, Submitter};
+use netsplit_chain_api::load::{SignedTransfer, Wallet, account_count};
+use netsplit_chain_api::{ClientError, Id, RefusalKind, Submission, Submitter};
 
 /// The initial balance of each account: a thousand million transfers of [`AMOUNT`] and [`FEE`] use two
 /// thousandths of it, and a million accounts still fit the ledger's total.

@@ -20,7 +20,7 @@ use tower::service_fn;
 
 use super::spies::Sighting;
 use super::wire;
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Connector, NodeState, StartAt, Submission, Submitter,
 };
 

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use futures::future::{BoxFuture, join_all, try_join_all};
-use netsplit_chains::{ClientError, Network, SharedFile, Sharing};
+use netsplit_chain_api::{ClientError, Network, SharedFile, Sharing};
 use netsplit_plan::{
     PlannedNode, TestnetPlan,
     experiment::{Downloaded, Speeds},

@@ -1,7 +1,7 @@
 //! What the live page shows of a block, a transaction, an account or a contract.
 
 use async_trait::async_trait;
-use netsplit_chains::{Network, NotShown};
+use netsplit_chain_api::{Network, NotShown};
 
 use crate::{
     API_PORT,
@@ -11,7 +11,7 @@ use crate::{
 pub(crate) struct Explorer(pub Network);
 
 #[async_trait]
-impl netsplit_chains::Explorer for Explorer {
+impl netsplit_chain_api::Explorer for Explorer {
     async fn find(&self, node: Option<&str>, key: &str) -> Result<String, NotShown> {
         let node = node.map(|node| (node.to_owned(), self.0(node, API_PORT)));
         match async { Ledger::connect(node, false).await?.find(key).await }.await {

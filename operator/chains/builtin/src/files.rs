@@ -10,7 +10,7 @@ use tonic::{Status, transport::Channel};
 
 use super::answers::gather;
 use super::client::{called, channel, failed};
-use netsplit_chains::{ClientError, Connector};
+use netsplit_chain_api::{ClientError, Connector};
 
 /// The most of one chunk that is added.
 pub const CHUNK_BYTES: usize = 128 << 10;

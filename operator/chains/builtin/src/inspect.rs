@@ -4,7 +4,7 @@
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use async_trait::async_trait;
-use netsplit_chains::{ArtifactsError, ClientError, Connector, Inspector, Network};
+use netsplit_chain_api::{ArtifactsError, ClientError, Connector, Inspector, Network};
 use netsplit_config::{API_PORT, HTTP_PORT};
 use netsplit_declared::{Declared, Rpc};
 use netsplit_plan::TestnetPlan;

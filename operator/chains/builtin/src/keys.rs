@@ -3,7 +3,7 @@
 use netsplit_core::SecretKey;
 use netsplit_plan::TestnetPlan;
 
-use netsplit_chains::load::account_count;
+use netsplit_chain_api::load::account_count;
 
 /// What a key is for. The contexts keep the purposes apart: equal inputs give unrelated keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub fn ready_key(plan: &TestnetPlan) -> SecretKey {
 
 /// Derives the key of a holder for a purpose from a testnet's seed.
 pub(super) fn derive(seed: u64, purpose: Purpose, holder: &str) -> SecretKey {
-    SecretKey::from_seed(netsplit_chains::keys::derive(seed, purpose.context(), holder))
+    SecretKey::from_seed(netsplit_chain_api::keys::derive(seed, purpose.context(), holder))
 }
 
 /// The name by which its peers know a node.

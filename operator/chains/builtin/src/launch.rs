@@ -20,11 +20,11 @@ use netsplit_spec as spec;
 use crate::accounts::{BALANCE, LoadWallet};
 use crate::keys::{Purpose, delegator_key, derive, identity};
 use crate::{Netsplit, peers};
-use netsplit_chains::launch::{
+use netsplit_chain_api::launch::{
     Additions, AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
     Program, Protocol, Sidecar, Start, at_port, hosts_fit, is_own_file,
 };
-use netsplit_chains::load::Wallet;
+use netsplit_chain_api::load::Wallet;
 
 const PROGRAM: &str = "netsplit-node";
 const CONFIG_FILE: &str = "node.toml";

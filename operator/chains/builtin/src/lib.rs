@@ -17,7 +17,7 @@ mod wire;
 
 use std::sync::Arc;
 
-use netsplit_chains::{
+use netsplit_chain_api::{
     ArtifactsError, Chain, ChainClient, Connector, Extras, Inspector, LoadSource, Network, Submitter,
 };
 pub use netsplit_config::API_PORT;

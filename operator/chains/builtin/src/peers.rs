@@ -9,7 +9,7 @@ use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::{Discovery, DiscoveryMethod, LARGEST_MESH, Role};
 
 use super::keys::{Purpose, derive};
-use netsplit_chains::launch::{ArtifactsError, NodeHost, at_port, neighbours};
+use netsplit_chain_api::launch::{ArtifactsError, NodeHost, at_port, neighbours};
 
 /// What seeds answer for where the backend has no DNS. `.test` is reserved (RFC 2606).
 const SEED_NAME: &str = "seed.netsplit.test";

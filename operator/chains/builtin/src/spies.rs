@@ -9,7 +9,7 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Id, NodeState, Submission, Submitter,
 };
 use netsplit_plan::experiment::Guesses;
@@ -28,7 +28,7 @@ const MAX_OPEN: usize = 100_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Sighting {
     pub transaction: Id,
-    /// See [`netsplit_chains::NodeState::identity`].
+    /// See [`netsplit_chain_api::NodeState::identity`].
     pub peer: String,
     /// Unix microseconds.
     pub time_us: u64,
@@ -71,7 +71,7 @@ impl Spies {
 }
 
 #[async_trait]
-impl netsplit_chains::Spies for Spies {
+impl netsplit_chain_api::Spies for Spies {
     fn guesses(&self) -> Guesses {
         self.score().guesses
     }

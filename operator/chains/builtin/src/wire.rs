@@ -4,7 +4,7 @@ use netsplit_proto::node::submit_result::Outcome;
 use netsplit_proto::node::{FinalBlock, RefusalCode, Status, SubmitResult};
 
 use super::spies::Sighting;
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlockSeen, ClientError, ConsensusState, Id, MinedBlock, NodeState, PeerState, Refusal, RefusalKind,
     Submission,
 };

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use minijinja::Value;
-use netsplit_chains::{Attendant, ClientError, Complaint, NodeHost, Process};
+use netsplit_chain_api::{Attendant, ClientError, Complaint, NodeHost, Process};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval, sleep},

@@ -11,7 +11,7 @@ use sha3::{Digest as _, Keccak256};
 pub(crate) fn derive(seed: u64, chain: &str, key: &str, kind: KeyKind, node: &str) -> Value {
     // Stored testnets depend on this text.
     let context = format!("netsplit testnet v1 {chain} {key} key");
-    let secret = netsplit_chains::keys::derive(seed, &context, node);
+    let secret = netsplit_chain_api::keys::derive(seed, &context, node);
     let mut parts = BTreeMap::from([("secret", hex::encode(secret))]);
     match kind {
         KeyKind::Ed25519 => {

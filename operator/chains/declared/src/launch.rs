@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
 use minijinja::Value;
-use netsplit_chains::{
+use netsplit_chain_api::{
     Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
     Port, Ports, Program, Protocol, Sidecar, Start,
     launch::{hosts_fit, is_own_file},

@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use netsplit_chains::{
+use netsplit_chain_api::{
     ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network, Sender,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -117,7 +117,7 @@ impl Declared {
         Ok(Some(LoadSource::Sent {
             senders,
             followed: nodes.into_iter().map(|node| Arc::new(Client::of_final_blocks(node)) as _).collect(),
-            accounts: netsplit_chains::load::account_count(plan),
+            accounts: netsplit_chain_api::load::account_count(plan),
             is_checked: declaration.signed,
         }))
     }

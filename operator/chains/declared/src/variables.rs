@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use minijinja::{Value, value::Object};
-use netsplit_chains::NodeHost;
+use netsplit_chain_api::NodeHost;
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
 

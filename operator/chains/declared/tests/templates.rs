@@ -4,7 +4,7 @@
 
 use std::net::Ipv4Addr;
 
-use netsplit_chains::{Launch as _, NodeArtifacts, NodeHost};
+use netsplit_chain_api::{Launch as _, NodeArtifacts, NodeHost};
 use netsplit_declared::Declared;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 use netsplit_backend_local::Check;
-use netsplit_chains::Connector;
+use netsplit_chain_api::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, Node, RestartRequest,

@@ -6,7 +6,7 @@ use netsplit_backend::NodeArtifacts;
 use netsplit_backend_kubernetes::{
     Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render,
 };
-use netsplit_chains::{AdminPlace, Chain, NodeHost, Pods};
+use netsplit_chain_api::{AdminPlace, Chain, NodeHost, Pods};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};

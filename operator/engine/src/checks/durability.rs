@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlocksQuery, ChainClient, ClientError, StartAt,
     load::{Final, Kept},
 };

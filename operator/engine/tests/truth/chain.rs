@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use netsplit_chains::Id;
+use netsplit_chain_api::Id;
 
 use crate::{
     history::{Fate, History, Transfer},

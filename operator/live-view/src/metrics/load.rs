@@ -1,6 +1,6 @@
 //! The load that was started last. Its counters begin at 0 with each load.
 
-use netsplit_chains::LoadReport;
+use netsplit_chain_api::LoadReport;
 use netsplit_metrics::{CountedHistogram, Registry};
 use prometheus::Result;
 

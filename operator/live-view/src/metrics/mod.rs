@@ -53,7 +53,7 @@ pub async fn text(families: Vec<MetricFamily>) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chains::LoadReport;
+    use netsplit_chain_api::LoadReport;
     use netsplit_observe::ChainView;
     use netsplit_testkit::assert_generated;
 

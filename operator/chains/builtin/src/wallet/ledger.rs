@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use netsplit_chains::Connector;
+use netsplit_chain_api::Connector;
 use netsplit_core::Hash;
 use netsplit_proto::node::{self as wire, node_client::NodeClient};
 use tokio::time::timeout;

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use netsplit_builtin::Netsplit;
-use netsplit_chains::{AdminPlace, ArtifactsError, Launch, NodeArtifacts, NodeHost};
+use netsplit_chain_api::{AdminPlace, ArtifactsError, Launch, NodeArtifacts, NodeHost};
 use netsplit_config::{AdminConfig, Genesis, NodeConfig};
 use netsplit_core::{Action, SecretKey, SignedTransaction};
 use netsplit_plan::{TestnetPlan, plan_testnet};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::fake::{Chain, FakeNode, Link};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
-use netsplit_chains::{BlocksQuery, ClientError, Connector, RefusalKind, StartAt, Submission, Submitter};
+use netsplit_chain_api::{BlocksQuery, ClientError, Connector, RefusalKind, StartAt, Submission, Submitter};
 use tokio::time::{Instant, sleep, timeout};
 
 fn node() -> (Arc<Chain>, Arc<FakeNode>, Arc<dyn Submitter>) {

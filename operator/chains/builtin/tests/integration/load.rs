@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::fake::{Chain, FakeNode, Link};
 use netsplit_builtin::Netsplit;
-use netsplit_chains::{
+use netsplit_chain_api::{
     Launch, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Submitter, Wallet,
 };
 use netsplit_plan::{TestnetPlan, plan_testnet};
@@ -397,7 +397,9 @@ fn funded_accounts_do_not_depend_on_addresses() {
     let plan = plan(5);
     let build = |net: u8| {
         let hosts: Vec<_> = (0..4)
-            .map(|n| netsplit_chains::NodeHost::local(IpAddr::V4(Ipv4Addr::new(10, net, 0, n)), ".".into()))
+            .map(|n| {
+                netsplit_chain_api::NodeHost::local(IpAddr::V4(Ipv4Addr::new(10, net, 0, n)), ".".into())
+            })
             .collect();
         Netsplit.build(&plan, &hosts).unwrap()[0].files[0].clone()
     };

@@ -27,7 +27,7 @@ pub(super) fn add_to(environment: &mut Environment<'static>) {
         super::json::parse(&bytes(value)?).map_err(|_| not_a("JSON", value))
     });
     environment.add_filter("join", join);
-    environment.add_filter("at", |host: &str, port: u16| netsplit_chains::launch::at_port(host, port));
+    environment.add_filter("at", |host: &str, port: u16| netsplit_chain_api::launch::at_port(host, port));
 }
 
 fn not_a(what: &str, value: impl std::fmt::Display) -> Error {

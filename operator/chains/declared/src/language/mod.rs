@@ -14,7 +14,7 @@ pub(crate) use self::numbers::number;
 use std::sync::LazyLock;
 
 use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, Value, syntax::SyntaxConfig};
-use netsplit_chains::ArtifactsError;
+use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::Declaration;
 
 pub(crate) use self::{

@@ -9,7 +9,7 @@ use std::{
 };
 
 use minijinja::{Environment, ErrorKind, Value};
-use netsplit_chains::ArtifactsError;
+use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::{Declaration, SHELL_OPERATORS};
 
 use super::{EXPRESSIONS, TEMPLATES, environment, explain, rewrite};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use minijinja::Value;
-use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt};
+use netsplit_chain_api::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt};
 
 use super::{Node, With, history::Transactions, values};
 

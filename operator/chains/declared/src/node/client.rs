@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, HeightStream, NodeState, PeerState, StartAt,
 };
 use netsplit_plan::experiment::Replaced;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use netsplit_chains::{BlockSeen, BlocksQuery, ClientError, HeightStream, Id};
+use netsplit_chain_api::{BlockSeen, BlocksQuery, ClientError, HeightStream, Id};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use minijinja::Value;
-use netsplit_chains::{ClientError, Id};
+use netsplit_chain_api::{ClientError, Id};
 use netsplit_plan::experiment::{BlockField, Replaced};
 
 use super::{Node, With, blocks::Block, client::Inner, shorten, values};
@@ -80,7 +80,7 @@ fn changed<T: PartialEq + ToString>(was: Option<T>, is: Option<T>) -> Option<(St
     Some((shorten(&was.to_string()), shorten(&is.to_string())))
 }
 
-/// See [`ChainClient::replaced_block`](netsplit_chains::ChainClient::replaced_block).
+/// See [`ChainClient::replaced_block`](netsplit_chain_api::ChainClient::replaced_block).
 pub(super) async fn replaced_block(
     client: &Inner,
     up_to: u64,

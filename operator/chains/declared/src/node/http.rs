@@ -21,7 +21,7 @@ use hyper_util::{
     },
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
-use netsplit_chains::{Connector, Io};
+use netsplit_chain_api::{Connector, Io};
 use tokio::time::timeout;
 
 /// The limit for a new connection.

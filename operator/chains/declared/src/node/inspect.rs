@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use async_trait::async_trait;
 use futures::future::join_all;
 use minijinja::{Value, value::ValueKind};
-use netsplit_chains::{ClientError, Inspector};
+use netsplit_chain_api::{ClientError, Inspector};
 use netsplit_plan::experiment::Answer;
 use serde_json::Value as Json;
 use tokio::time::timeout;

@@ -21,7 +21,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use hyper::Method;
 use minijinja::Value;
-use netsplit_chains::{ClientError, Complaint, Id, Network, Sender};
+use netsplit_chain_api::{ClientError, Complaint, Id, Network, Sender};
 use serde_json::json;
 use tokio::time::timeout;
 

@@ -2,7 +2,7 @@
 //! node, and look like agreement. Each error is what was wanted instead.
 
 use minijinja::{Value, value::ValueKind};
-use netsplit_chains::Id;
+use netsplit_chain_api::Id;
 
 use super::shorten;
 

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use futures::{StreamExt as _, TryStreamExt as _, future::join_all};
-use netsplit_chains::{
+use netsplit_chain_api::{
     BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Connector, Launch as _, LoadSource,
     Network, NodeHost, Process, StartAt,
 };

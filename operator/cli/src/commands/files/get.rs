@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use futures::TryStreamExt as _;
 use indicatif::DecimalBytes;
 use netsplit_builtin::files::{File, Files, ask_all};
-use netsplit_chains::ClientError;
+use netsplit_chain_api::ClientError;
 use netsplit_spec::format_duration;
 
 use super::{Held, explained, is_standard, progress::Progress, state};

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use futures::future::try_join_all;
 use indicatif::DecimalBytes;
 use netsplit_builtin::files::{File, Files, ask_all};
-use netsplit_chains::ClientError;
+use netsplit_chain_api::ClientError;
 use netsplit_engine::table;
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_spec::{Chain, Role};

@@ -16,7 +16,7 @@ use kube::{
 };
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state};
-use netsplit_chains::{Connector, Io, Network};
+use netsplit_chain_api::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
 use netsplit_host::nearest;
 use netsplit_proto::control::RestartRequest;

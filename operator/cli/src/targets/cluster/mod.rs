@@ -27,7 +27,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_backend_kubernetes::TESTNET_LABEL;
 use netsplit_backend_local::Check;
-use netsplit_chains::Connector;
+use netsplit_chain_api::Connector;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,

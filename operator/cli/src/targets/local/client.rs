@@ -39,7 +39,7 @@ pub async fn running(dir: &TestnetDir) -> Option<(Client, State)> {
 }
 
 /// Connects to one of the supervisor's ports.
-pub fn loopback(address: String) -> netsplit_chains::Connector {
+pub fn loopback(address: String) -> netsplit_chain_api::Connector {
     std::sync::Arc::new(move || {
         let connecting = tokio::net::TcpStream::connect(address.clone());
         Box::pin(async {

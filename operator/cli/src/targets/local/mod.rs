@@ -19,7 +19,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend_local::{Check, LocalConfig};
-use netsplit_chains::Connector;
+use netsplit_chain_api::Connector;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
     lock,

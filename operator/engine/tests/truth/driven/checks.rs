@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use netsplit_backend::{BackendError, LogAsks, LogSink, ScriptExit};
-use netsplit_chains::{ClientError, Inspector};
+use netsplit_chain_api::{ClientError, Inspector};
 use netsplit_plan::experiment::Answer;
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use netsplit_chains::{
+use netsplit_chain_api::{
     ArtifactsError, BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, ConsensusState, Extras,
     Id, Inspector, Launch, LoadSource, MinedBlock, Network, NodeArtifacts, NodeHost, NodeState, PeerState,
     Ports, Program, Sender, SignedTransfer, StartAt, Submission, Submitter, Wallet,
@@ -41,7 +41,7 @@ impl Nodes {
     }
 }
 
-impl netsplit_chains::Chain for Nodes {
+impl netsplit_chain_api::Chain for Nodes {
     fn client(&self, node: &str, _: &Network) -> Arc<dyn ChainClient> {
         self.node(node)
     }
@@ -73,7 +73,7 @@ impl Launch for Nodes {
         Ok(Vec::new())
     }
 
-    fn pods(&self) -> Result<netsplit_chains::Pods, String> {
+    fn pods(&self) -> Result<netsplit_chain_api::Pods, String> {
         Err("a model has no pods".to_owned())
     }
 

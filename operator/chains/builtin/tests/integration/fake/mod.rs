@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, SinkExt};
-use netsplit_chains::{Connector, Io};
+use netsplit_chain_api::{Connector, Io};
 use netsplit_core::{Address, SignedTransaction};
 use netsplit_proto::node::node_server::{Node, NodeServer};
 use netsplit_proto::node::submit_result::Outcome;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 
-use netsplit_chains::{NodeArtifacts, NodeHost};
+use netsplit_chain_api::{NodeArtifacts, NodeHost};
 use netsplit_plan::TestnetPlan;
 use netsplit_spec::{
     Chain, Consensus, Load, NodeGroup, Origin, PodFields, Role, Testnet, Timeouts, Topology,

@@ -1,7 +1,7 @@
 use std::io;
 
 use async_trait::async_trait;
-use netsplit_chains::{ChainClient as _, Connector, Network, StartAt};
+use netsplit_chain_api::{ChainClient as _, Connector, Network, StartAt};
 use netsplit_spec::Document;
 use serde_json::{Value as Json, json};
 
