@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::checks::Place;
+use super::custom_expectations::Place;
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;

@@ -63,7 +63,7 @@ pub(crate) fn check(
         }
     }
     if let Some(script) = &testnet.load_script {
-        super::checks::script(report, "spec.loadScript", script);
+        super::custom_expectations::script(report, "spec.loadScript", script);
     }
     if let Some(size) = &testnet.storage {
         storage(report, size);
