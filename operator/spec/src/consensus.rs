@@ -15,9 +15,9 @@ pub enum Consensus {
     /// Byzantine fault tolerant: a block is final when more than 2/3 of the validators have signed it.
     #[serde(rename_all = "camelCase")]
     Bft {
-        /// Pause between a final block and the next proposal, such as 500ms.
+        /// This field is an alternative to `spec.blockTime`. Set only one of the two.
         #[serde(with = "units::serde_duration")]
-        #[field(need = "blockTime: 500ms", or = BLOCK_TIME)]
+        #[field(or = BLOCK_TIME)]
         block_time: Duration,
         /// Timeouts of a round's steps; the chain's own where absent.
         #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
@@ -38,7 +38,7 @@ pub enum Consensus {
         #[serde(with = "units::serde_duration")]
         #[field(or = epoch.saturating_mul(2))]
         unbonding: Duration,
-        /// As for `bft`; 500ms by default.
+        /// This field is an alternative to `spec.blockTime`. If neither is set, the block time is 500ms.
         #[serde(with = "units::serde_duration")]
         #[field(or = BLOCK_TIME)]
         block_time: Duration,
@@ -50,9 +50,9 @@ pub enum Consensus {
     /// Proof of work: the branch with most work counts.
     #[serde(rename_all = "camelCase")]
     Pow {
-        /// The mean time between blocks, such as 2s.
+        /// This field is an alternative to `spec.blockTime`. Set only one of the two.
         #[serde(with = "units::serde_duration")]
-        #[field(need = "blockTime: 2s", or = BLOCK_TIME)]
+        #[field(or = BLOCK_TIME)]
         block_time: Duration,
         /// A block with so many blocks above it is never replaced; 12 by default.
         #[field(form = between(2, 100), or = 12)]
@@ -86,6 +86,14 @@ impl Consensus {
         let (Self::Bft { block_time, .. } | Self::Dpos { block_time, .. } | Self::Pow { block_time, .. }) =
             *self;
         block_time
+    }
+
+    /// Returns the same consensus with another block time.
+    pub(crate) fn with_block_time(mut self, time: Duration) -> Self {
+        let (Self::Bft { block_time, .. } | Self::Dpos { block_time, .. } | Self::Pow { block_time, .. }) =
+            &mut self;
+        *block_time = time;
+        self
     }
 
     pub fn timeouts(&self) -> Timeouts {

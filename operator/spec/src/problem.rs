@@ -156,6 +156,11 @@ impl Origin {
         line_of(&self.lines, path)
     }
 
+    /// Returns whether the document or an override names exactly this path.
+    pub(crate) fn mentions(&self, path: &str) -> bool {
+        self.lines.contains_key(path)
+    }
+
     /// Describes a problem with the value at `path`, and names the source of that value: its file and line, or
     /// the option that set it. `document` is `kind/name`.
     pub fn problem(&self, document: &str, path: &str, message: impl Into<String>) -> Problem {

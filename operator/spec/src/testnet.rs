@@ -15,6 +15,7 @@ use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, 
 use crate::links::BaseLinks;
 use crate::pods::PodFields;
 use crate::problem::Origin;
+use crate::read::consensus::{ConsensusFields, consensus_of};
 use crate::read::testnet as read;
 use crate::software::{Software, is_relative};
 use crate::topology::Topology;
@@ -36,8 +37,9 @@ pub struct Testnet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub declaration: Option<Arc<Declaration>>,
-    /// How the nodes agree on blocks.
-    #[field(need = "consensus: {bft: {blockTime: 500ms}}", or = Consensus::default())]
+    /// The consensus says how the nodes agree on blocks. It also holds the value of `spec.blockTime`, so a
+    /// testnet is compared and serialized in the same way wherever its file sets the block time.
+    #[field(flatten = ConsensusFields, with = consensus_of, or = Consensus::default())]
     pub consensus: Consensus,
     /// The revision of the built-in chain's rules, 1 or 2. A new testnet gets the newest, and keeps what it got.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -18,7 +18,14 @@ const LEAST_HASH_RATE: u32 = 1000;
 
 pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     let consensus = testnet.consensus;
-    let path = |field: &str| format!("spec.consensus.{}.{field}", consensus.as_str());
+    let nested = |field: &str| format!("spec.consensus.{}.{field}", consensus.as_str());
+    // A problem names the block time by the field in which the user has set it.
+    let is_top_level =
+        testnet.origin.mentions("spec.blockTime") && !testnet.origin.mentions(&nested("blockTime"));
+    let path = |field: &str| match field {
+        "blockTime" if is_top_level => "spec.blockTime".to_owned(),
+        _ => nested(field),
+    };
     let mut time = |field, value: Option<Duration>, (least, most)| {
         if value.is_some_and(|value| value < least || value > most) {
             report.problem(
@@ -71,7 +78,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     for (n, group) in testnet.nodes.iter().enumerate() {
         let (role, attack) = (group.role, group.conduct.byzantine);
         let rules = [
-            (role == Role::Miner && !is_mined, "role", "miners need `consensus: {pow: {blockTime: 2s}}`"),
+            (role == Role::Miner && !is_mined, "role", "miners need `consensus: {pow: {}}`"),
             (
                 is_mined && matches!(role, Role::Validator | Role::Light),
                 "role",

@@ -25,6 +25,7 @@ pub fn json_schema() -> Value {
     ]);
     let description = testnet["properties"]["topology"]["description"].take();
     testnet["properties"]["topology"] = topology(&description);
+    testnet["anyOf"] = json!([{ "required": ["blockTime"] }, { "required": ["consensus"] }]);
     let one_kind = FAULT_KINDS.map(|kind| json!({ "required": [kind] }));
     experiment["properties"]["faults"]["items"]["oneOf"] = json!(one_kind);
     experiment["anyOf"] = json!([{ "required": ["faults"] }, { "required": ["expect"] }]);

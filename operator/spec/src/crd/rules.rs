@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use super::schema::Rule;
+use crate::consensus::Consensus;
+use crate::form::Kinds as _;
 
 const SHORT_NAME: Rule =
     ("size(self.metadata.name) <= 40", "metadata.name: at most 40 characters are allowed");
@@ -36,6 +38,51 @@ pub(super) const EXPERIMENT: &[Rule] = &[
     ),
 ];
 
+/// Returns an expression that is true if `spec`, which is `self` or `oldSelf`, has this kind of consensus.
+fn has_kind(spec: &str, kind: &str) -> String {
+    format!("(has({spec}.consensus) && has({spec}.consensus.{kind}))")
+}
+
+/// Returns an expression that is true if `spec` sets `consensus.<kind>.<field>`.
+fn has_option(spec: &str, kind: &str, field: &str) -> String {
+    format!("({} && has({spec}.consensus.{kind}.{field}))", has_kind(spec, kind))
+}
+
+/// Returns an expression that is true if `self` sets the block time within `consensus`.
+fn has_nested_block_time() -> String {
+    let cases: Vec<_> =
+        Consensus::KINDS.iter().map(|kind| has_option("self", kind.word, "blockTime")).collect();
+    format!("({})", cases.join(" || "))
+}
+
+/// Returns an expression for the block time of `spec`, wherever it is set. Only `dpos` can reach the default.
+fn block_time(spec: &str) -> String {
+    let nested = Consensus::KINDS.iter().fold("'500ms'".to_owned(), |otherwise, kind| {
+        let word = kind.word;
+        format!("({} ? {spec}.consensus.{word}.blockTime : {otherwise})", has_option(spec, word, "blockTime"))
+    });
+    format!("(has({spec}.blockTime) ? {spec}.blockTime : {nested})")
+}
+
+/// Returns an expression that is true if the consensus is unchanged. It compares field by field, so that an
+/// update may move the block time between `blockTime` and `consensus`.
+fn same_consensus() -> String {
+    let mut parts = vec![format!("[{}] == [{}]", block_time("self"), block_time("oldSelf"))];
+    for kind in Consensus::KINDS {
+        let word = kind.word;
+        // A spec that has none of the other kinds has `bft`, whether or not it says so.
+        if word != "bft" {
+            parts.push(format!("{} == {}", has_kind("self", word), has_kind("oldSelf", word)));
+        }
+        for field in kind.known().into_iter().filter(|field| *field != "blockTime") {
+            let (is_set, was_set) = (has_option("self", word, field), has_option("oldSelf", word, field));
+            let path = format!("consensus.{word}.{field}");
+            parts.push(format!("{is_set} == {was_set} && (!{is_set} || self.{path} == oldSelf.{path})"));
+        }
+    }
+    parts.join(" && ")
+}
+
 /// API servers before 1.34 know no size of a list that `map` or `filter` has made, and refuse a rule whose cost
 /// depends on one. So one `map` filters, too; its results are compared inside lists of one item; and the sums
 /// of nodes and of validators are left to the reader.
@@ -50,9 +97,19 @@ pub(crate) fn testnet() -> Value {
             "message": "spec.nodes: no group with `role: validator` has a node: no node would make blocks",
         },
         {
-            "rule": "self.consensus == oldSelf.consensus && has(self.seed) == has(oldSelf.seed) \
-                     && (!has(self.seed) || self.seed == oldSelf.seed)",
-            "message": "`consensus` and `seed` cannot be changed, since the chain's genesis depends on them: make another testnet",
+            "rule": format!("has(self.blockTime) || {} || {}", has_nested_block_time(), has_kind("self", "dpos")),
+            "message": "spec.blockTime: is missing: write for example `blockTime: 500ms`",
+        },
+        {
+            "rule": format!("!has(self.blockTime) || !{}", has_nested_block_time()),
+            "message": "spec.blockTime: conflicts with the `blockTime` in `consensus`: remove one of them",
+        },
+        {
+            "rule": format!(
+                "{} && has(self.seed) == has(oldSelf.seed) && (!has(self.seed) || self.seed == oldSelf.seed)",
+                same_consensus()
+            ),
+            "message": "`blockTime`, `consensus` and `seed` cannot be changed, since the chain's genesis depends on them: make another testnet",
         },
         {
             "rule": "[self.nodes.map(g, g.role == 'validator', g.name)] == [oldSelf.nodes.map(g, g.role == 'validator', g.name)] \

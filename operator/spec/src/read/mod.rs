@@ -2,7 +2,7 @@
 //! (`None`), and reading continues. Most readers are [derived](crate::form); these are their parts, and those
 //! of values that can be written in several ways.
 
-mod consensus;
+pub(crate) mod consensus;
 pub(crate) mod declaration;
 pub(crate) mod document;
 pub(crate) mod expectation;

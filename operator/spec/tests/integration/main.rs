@@ -11,6 +11,7 @@ mod overrides;
 mod peers;
 mod pods;
 mod problems;
+mod short_forms;
 mod software;
 mod tables;
 mod units;

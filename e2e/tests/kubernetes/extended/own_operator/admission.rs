@@ -53,6 +53,18 @@ fn changes() -> Vec<(&'static str, String, String, &'static str)> {
         (
             "Testnet",
             testnet(""),
+            format!("{{blockTime: 2s, {NODES}}}"),
+            "`blockTime`, `consensus` and `seed` cannot",
+        ),
+        (
+            "Testnet",
+            format!("{{blockTime: 1s, {NODES}}}"),
+            format!("{{blockTime: 1s, consensus: {{bft: {{timeouts: {{propose: 2s}}}}}}, {NODES}}}"),
+            "`blockTime`, `consensus` and `seed` cannot",
+        ),
+        (
+            "Testnet",
+            testnet(""),
             of_nodes("{name: b, role: validator}"),
             "validators cannot be changed, since the chain's genesis names them",
         ),
@@ -122,7 +134,9 @@ fn refused() -> Vec<Refused> {
         (testnet("topology: torus"), "mesh|full|ring|star"),
         (testnet("ipFamily: IPv5"), "Unsupported value: \"IPv5\""),
         (testnet("chain: other"), "should match '^netsplit$'"),
-        (format!("{{{NODES}}}"), "spec.consensus: Required value"),
+        (format!("{{{NODES}}}"), "spec.blockTime: is missing"),
+        (format!("{{consensus: {{pow: {{}}}}, {NODES}}}"), "spec.blockTime: is missing"),
+        (testnet("blockTime: 1s"), "conflicts with the `blockTime` in `consensus`"),
         (of_nodes(""), "should have at least 1 items"),
         (of_nodes("{name: a, role: archive}"), "Unsupported value: \"archive\""),
         (of_nodes("{name: A, role: validator}"), "spec.nodes[0].name in body should match"),
@@ -231,11 +245,11 @@ pub fn refuses_invalid_objects(cluster: &Cluster) {
 
     let documents = refused.iter().map(|Refused { kind, name, spec, .. }| yaml(kind, name, spec));
     // The first is a change: it adds a group before the validators, and spells out their default count.
-    let grown = format!(
-        "{{{CONSENSUS}, seed: 1, nodes: [{{name: f, role: full}}, {{name: a, role: validator, count: 1}}]}}"
-    );
+    // It also uses the short forms, which mean the same as those of the existing object.
+    let grown =
+        "{blockTime: 1s, seed: 1, nodes: [{name: f, role: full}, {name: a, role: validator, count: 1}]}";
     namespace.apply(&yaml("Testnet", "good", &testnet("seed: 1")));
-    let good = [yaml("Testnet", "good", &grown), yaml("Experiment", "good", &fault("kill: [a]"))];
+    let good = [yaml("Testnet", "good", grown), yaml("Experiment", "good", &fault("kill: [a]"))];
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     std::fs::write(file.path(), documents.chain(good).collect::<String>()).expect("it can be written");
     let mut kubectl = namespace.kubectl(&["apply", "--dry-run=server", "--filename"]);
