@@ -4,6 +4,7 @@
 //! file.
 
 mod apply;
+mod block_time;
 mod path;
 mod schema;
 
@@ -239,6 +240,9 @@ impl Overrides {
             let changed =
                 changed.get_or_insert_with(|| Overridden { node: document.clone(), by: Vec::new() });
             if let Some(removed) = apply::set(&mut changed.node, &one.steps, &one.value) {
+                if kind == Kind::Testnet && !matches!(one.value.value, Value::Null) {
+                    block_time::remove_other(&mut changed.node, &one.steps);
+                }
                 changed.by.push(Applied { text: Arc::clone(&one.text), line: one.value.line, removed });
             }
         }

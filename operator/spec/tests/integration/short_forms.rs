@@ -87,3 +87,34 @@ fn a_wrong_block_time_is_reported_once_and_where_it_is_written() {
         assert_eq!(read(&[NODES, field]).unwrap_err(), format!("t.yaml:6: Testnet/t: {problem}"));
     }
 }
+
+#[test]
+fn an_override_of_either_block_time_works_on_both_forms() {
+    let expected = read(&["blockTime: 3s", NODES]).unwrap();
+    let overrides: [&[&str]; 5] = [
+        &["spec.blockTime=3s"],
+        &["spec.consensus.bft.blockTime=3s"],
+        &["spec.consensus={bft: {blockTime: 3s}}"],
+        &["spec.blockTime=1s", "spec.consensus.bft.blockTime=3s"],
+        &["spec.consensus.bft.blockTime=1s", "spec.blockTime=3s"],
+    ];
+    for time in ["blockTime: 2s", "consensus: {bft: {blockTime: 2s}}"] {
+        for set in overrides {
+            assert_eq!(read_with(&[time, NODES], set).unwrap(), expected, "{time}: {set:?}");
+        }
+        for path in ["spec.blockTime", "spec.consensus.bft.blockTime"] {
+            assert_eq!(
+                read_with(&[time, NODES], &[&format!("{path}=1ms")]).unwrap_err(),
+                format!("--set: Testnet/t: {path}: must be between 10ms and 10m")
+            );
+        }
+    }
+}
+
+#[test]
+fn other_overrides_of_the_consensus_keep_the_block_time() {
+    for set in ["spec.consensus.bft.timeouts.propose=3s", "spec.consensus={dpos: {validators: 1}}"] {
+        let testnet = read_with(&["blockTime: 2s", NODES], &[set]).unwrap();
+        assert_eq!(testnet.consensus.block_time().as_secs(), 2, "{set}");
+    }
+}
