@@ -47,6 +47,22 @@ impl Testnet {
         Ok(Self::new(&testnet.name, TestnetSpec(super::spec_of(testnet)?)))
     }
 
+    /// Replaces the spec with that of `wanted`. An unchanged consensus stays as it was written: otherwise a later
+    /// `kubectl apply` of the original file would add its `blockTime` beside the one in `consensus`.
+    pub fn set_spec(&mut self, wanted: &crate::Testnet) -> serde_json::Result<()> {
+        let mut spec = Self::of(wanted)?.spec;
+        if self.read().is_ok_and(|current| current.consensus == wanted.consensus)
+            && let Some(fields) = spec.0.as_object_mut()
+        {
+            for name in ["blockTime", "consensus"] {
+                fields.remove(name);
+                fields.extend(self.spec.0.get(name).map(|value| (name.to_owned(), value.clone())));
+            }
+        }
+        self.spec = spec;
+        Ok(())
+    }
+
     /// Reads the object with the reader of files, and reports every problem at once. A declared chain is the
     /// one that the operator has kept, if it has.
     pub fn read(&self) -> Result<crate::Testnet, Problems> {

@@ -115,6 +115,18 @@ fn a_chain_is_a_name_or_a_map_with_its_options() {
     }
 }
 
+#[test]
+fn a_change_of_an_object_leaves_its_block_time_where_it_was_written() {
+    let mut net = testnet("{blockTime: 1000ms, nodes: [{name: a, role: validator}, {name: b, role: full}]}");
+    let mut wanted = net.read().unwrap();
+    wanted.nodes[1].count = 3;
+    net.set_spec(&wanted).unwrap();
+    assert_eq!(net.read().unwrap(), wanted);
+    let spec = serde_json::to_value(&net.spec).unwrap();
+    assert_eq!(spec["blockTime"], "1000ms");
+    assert!(spec.get("consensus").is_none(), "{spec}");
+}
+
 /// The pattern of a testnet's field.
 fn pattern(field: &str) -> regex::Regex {
     let [(_, testnet), ..] = crd::definitions();

@@ -139,12 +139,12 @@ impl Cluster {
 
     /// Replaces the spec of a testnet's object. The operator reconciles it, and experiments wait for that.
     pub async fn change(&self, wanted: &Testnet) -> Result<()> {
-        let object = crd::Testnet::of(wanted)
-            .map_err(|error| Usage(format!("testnet `{}` cannot be an object: {error}", wanted.name)))?;
         let api = self.testnets();
         let explain = |error| self.explain(error, "cannot change the testnet");
         let mut there = api.get(&wanted.name).await.map_err(explain)?;
-        there.spec = object.spec;
+        there
+            .set_spec(wanted)
+            .map_err(|error| Usage(format!("testnet `{}` cannot be an object: {error}", wanted.name)))?;
         api.replace(&wanted.name, &PostParams::default(), &there).await.map_err(explain).map(drop)
     }
 
