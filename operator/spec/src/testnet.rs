@@ -47,7 +47,7 @@ pub struct Testnet {
     pub rules: Option<u32>,
     /// Groups of nodes with the same configuration. The pod settings of a group are laid over those of `spec`:
     /// maps are merged key by key, any other value replaces that of `spec`.
-    #[field(need = "nodes: [{name: validator, role: validator, count: 4}]", form = read::groups(), or = Vec::new())]
+    #[field(need = "nodes: [{name: validator, count: 4}]", form = read::groups(), or = Vec::new())]
     pub nodes: Vec<NodeGroup>,
     /// Which nodes are neighbours: `mesh` (the default up to 16 nodes), `ring`, `star`, a layer such as
     /// `{regular: {degree: 4}}`, or a list of layers.
@@ -248,8 +248,9 @@ pub struct NodeGroup {
     /// Its nodes are called name-0, name-1, ...
     #[field(need = "name: validator", form = label(), or = String::new())]
     pub name: String,
-    /// `validator` signs votes; `full` follows and relays; `light` verifies headers; `miner` mines.
-    #[field(need = "role: validator", form = words("role", &Role::ALL, Role::as_str), or = Role::Validator)]
+    /// `validator` signs votes; `full` follows and relays; `light` verifies headers; `miner` mines. The
+    /// default is `validator`, or `miner` with `pow`.
+    #[field(form = words("role", &Role::ALL, Role::as_str), or = Role::Validator)]
     pub role: Role,
     /// The number of nodes; 1 by default.
     #[serde(default = "one")]

@@ -139,8 +139,7 @@ pub(super) fn between(report: &mut Report, path: &str, value: u64, least: u64, m
 
 fn nodes(report: &mut Report, testnet: &Testnet) {
     if testnet.nodes.is_empty() {
-        report
-            .problem("spec.nodes", "a testnet needs nodes: `[{name: validator, role: validator, count: 4}]`");
+        report.problem("spec.nodes", "a testnet needs nodes: `[{name: validator, count: 4}]`");
         return;
     }
     let mut names: BTreeMap<&str, usize> = BTreeMap::new();

@@ -83,6 +83,15 @@ fn same_consensus() -> String {
     parts.join(" && ")
 }
 
+/// Returns an expression that is true if `value` is unchanged for each group `g` of validators.
+fn same_of_validators(value: &str) -> String {
+    let values = |spec: &str| {
+        let is_mined = has_kind(spec, "pow");
+        format!("[{spec}.nodes.map(g, has(g.role) ? g.role == 'validator' : !{is_mined}, {value})]")
+    };
+    format!("{} == {}", values("self"), values("oldSelf"))
+}
+
 /// API servers before 1.34 know no size of a list that `map` or `filter` has made, and refuse a rule whose cost
 /// depends on one. So one `map` filters, too; its results are compared inside lists of one item; and the sums
 /// of nodes and of validators are left to the reader.
@@ -93,7 +102,7 @@ pub(crate) fn testnet() -> Value {
             "message": "spec.links: `faults: off` leaves out the link agents, which shape links: remove one of the two",
         },
         {
-            "rule": "self.nodes.exists(g, g.role in ['validator', 'miner'] && (!has(g.count) || g.count > 0))",
+            "rule": "self.nodes.exists(g, (!has(g.role) || g.role in ['validator', 'miner']) && (!has(g.count) || g.count > 0))",
             "message": "spec.nodes: no group with `role: validator` has a node: no node would make blocks",
         },
         {
@@ -112,14 +121,11 @@ pub(crate) fn testnet() -> Value {
             "message": "`blockTime`, `consensus` and `seed` cannot be changed, since the chain's genesis depends on them: make another testnet",
         },
         {
-            "rule": "[self.nodes.map(g, g.role == 'validator', g.name)] == [oldSelf.nodes.map(g, g.role == 'validator', g.name)] \
-                     && [self.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)] \
-                     == [oldSelf.nodes.map(g, g.role == 'validator', has(g.count) ? g.count : 1)]",
+            "rule": format!("{} && {}", same_of_validators("g.name"), same_of_validators("has(g.count) ? g.count : 1")),
             "message": "validators cannot be changed, since the chain's genesis names them: make another testnet",
         },
         {
-            "rule": "[self.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)] \
-                     == [oldSelf.nodes.map(g, g.role == 'validator', has(g.stake) ? g.stake : 0)]",
+            "rule": same_of_validators("has(g.stake) ? g.stake : 0"),
             "message": "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
         },
         {

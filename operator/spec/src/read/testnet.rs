@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::document::field;
 use super::tables::Tables;
 use super::{Fields, fields};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
@@ -9,7 +10,7 @@ use crate::form::{Form, HasForm, Written, label, list, some_name};
 use crate::links::Matrix;
 use crate::report::Report;
 use crate::suggest;
-use crate::testnet::{Chain, NodeGroup, Testnet};
+use crate::testnet::{Chain, NodeGroup, Role, Testnet};
 use crate::tree::{Node, Value};
 use crate::units::clip;
 
@@ -29,6 +30,9 @@ pub(crate) fn read(
 ) -> Draft {
     let mut testnet = super::spec::<Testnet>(report, spec);
     testnet.name = name;
+    if testnet.consensus.is_pow() {
+        default_to_miners(&mut testnet.nodes, spec);
+    }
     if let Some(Matrix::File(name)) = testnet.links.as_ref().and_then(|links| links.matrix.as_ref())
         && let Some(tables) = tables
     {
@@ -49,6 +53,19 @@ pub(crate) fn read(
     let nodes_known =
         report.was_read("spec.nodes") && (0..testnet.nodes.len()).flat_map(is_known).all(|is| is);
     Draft { testnet, nodes_known }
+}
+
+/// Makes miners of the groups that name no role. The reader of a group cannot, since it does not see the consensus.
+fn default_to_miners(groups: &mut [NodeGroup], spec: Option<&Node>) {
+    let Some(Value::List(items)) = spec.and_then(|spec| field(spec, "nodes")).map(|nodes| &nodes.value)
+    else {
+        return;
+    };
+    for (group, item) in groups.iter_mut().zip(items) {
+        if field(item, "role").is_none_or(|role| matches!(role.value, Value::Null)) {
+            group.role = Role::Miner;
+        }
+    }
 }
 
 impl HasForm for Chain {

@@ -77,7 +77,7 @@ fn a_wrong_value_is_blamed_on_the_override_and_not_on_a_line_of_the_file() {
 
 #[test]
 fn a_removed_value_is_blamed_on_the_override() {
-    for text in ["spec.testnet=null", "spec.nodes[old].role=null", "spec.faults[first].kill[0]=null"] {
+    for text in ["spec.testnet=null", "spec.nodes[old].name=null", "spec.faults[first].kill[0]=null"] {
         let problems = read(FILE, &[text]).unwrap_err().to_string();
         assert!(problems.starts_with("--set: "), "{text}: {problems}");
     }

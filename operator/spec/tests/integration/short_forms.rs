@@ -1,6 +1,6 @@
 //! The short forms of a testnet mean the same as the long ones.
 
-use netsplit_spec::{Document, Files, Overrides, Testnet, crd, spec_of};
+use netsplit_spec::{Document, Files, Overrides, Role, Testnet, crd, spec_of};
 use serde_json::json;
 
 const NODES: &str = "nodes: [{name: a, role: validator}]";
@@ -117,4 +117,26 @@ fn other_overrides_of_the_consensus_keep_the_block_time() {
         let testnet = read_with(&["blockTime: 2s", NODES], &[set]).unwrap();
         assert_eq!(testnet.consensus.block_time().as_secs(), 2, "{set}");
     }
+}
+
+#[test]
+fn a_group_without_a_role_makes_blocks() {
+    let nodes = "nodes: [{name: a}, {name: b, role: full}, {name: c, role: null}]";
+    for (consensus, role) in [
+        ("", Role::Validator),
+        ("consensus: {bft: {}}", Role::Validator),
+        ("consensus: {dpos: {validators: 1}}", Role::Validator),
+        ("consensus: {pow: {}}", Role::Miner),
+    ] {
+        let testnet = read(&[nodes, "blockTime: 2s", consensus]).unwrap();
+        let roles: Vec<_> = testnet.nodes.iter().map(|group| group.role).collect();
+        assert_eq!(roles, [role, Role::Full, role], "{consensus}");
+        assert_eq!(spec_of(&testnet).unwrap()["nodes"][0]["role"], role.as_str());
+    }
+}
+
+#[test]
+fn a_written_validator_is_still_refused_under_pow() {
+    let problems = read(&["blockTime: 2s", "consensus: {pow: {}}", NODES]).unwrap_err();
+    assert!(problems.contains("spec.nodes[0].role: `pow` has only `miner` and `full` nodes"), "{problems}");
 }

@@ -92,6 +92,7 @@ fn changes() -> Vec<(&'static str, String, String, &'static str)> {
             of_nodes("{name: a, role: validator, stake: 5}"),
             "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
         ),
+        ("Testnet", of_nodes("{name: a}"), of_nodes("{name: a, count: 2}"), "validators cannot be changed"),
         ("Testnet", testnet(""), testnet("ipFamily: IPv6"), "spec.ipFamily: cannot be changed"),
         (
             "Testnet",
@@ -246,8 +247,7 @@ pub fn refuses_invalid_objects(cluster: &Cluster) {
     let documents = refused.iter().map(|Refused { kind, name, spec, .. }| yaml(kind, name, spec));
     // The first is a change: it adds a group before the validators, and spells out their default count.
     // It also uses the short forms, which mean the same as those of the existing object.
-    let grown =
-        "{blockTime: 1s, seed: 1, nodes: [{name: f, role: full}, {name: a, role: validator, count: 1}]}";
+    let grown = "{blockTime: 1s, seed: 1, nodes: [{name: f, role: full}, {name: a, count: 1}]}";
     namespace.apply(&yaml("Testnet", "good", &testnet("seed: 1")));
     let good = [yaml("Testnet", "good", grown), yaml("Experiment", "good", &fault("kill: [a]"))];
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
