@@ -78,7 +78,7 @@ fn errors_become_conditions(here: &Installed<'_>) {
     here.wait_for("experiment/typo", "condition=Complete=false");
     here.namespace.ok(&["delete", "experiment/typo"]);
 
-    let other = QUICKSTART.edited("  consensus:", "  chain: {cometbft: {}}\n  consensus:");
+    let other = QUICKSTART.edited("  blockTime:", "  chain: {cometbft: {}}\n  blockTime:");
     here.namespace.apply(&other.edited("name: quickstart", "name: other"));
     here.wait_for("testnet/other", "condition=Accepted=false");
     let why = here.message("testnet/other", "Accepted");

@@ -79,7 +79,7 @@ fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
     }
     let here = Installed::shared("evicted");
     let _volumes = volumes(&here);
-    here.namespace.apply(&quickstart().edited("  consensus:", "  storage: 64Mi\n  consensus:"));
+    here.namespace.apply(&quickstart().edited("  blockTime:", "  storage: 64Mi\n  blockTime:"));
     here.wait_for("testnet/quickstart", "condition=Ready");
     until("there is something to keep", PATIENCE, || here.height() >= 10);
     here.namespace.apply(&experiment(
