@@ -176,7 +176,7 @@ bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QU
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## hours of trials that CI has no time for (docs/soak.md; SOAK_ONLY=hour: one part; SOAK=3m: a short form; SEED=2)
+soak: build ## hours of trials that CI has no time for (docs/internals/soak-tests.md; SOAK_ONLY=hour: one part; SOAK=3m: a short form; SEED=2)
 	@CARGO=$(CARGO) SOAK='$(SOAK)' SEED='$(SEED)' scripts/soak/run.sh $(BIN) $(SOAK_ONLY)
 
 clean: ## remove what was built

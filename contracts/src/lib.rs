@@ -1,4 +1,4 @@
-//! Write contracts for netsplit's built-in chain in Rust. `examples/` has three, and docs/contracts.md the rules.
+//! Write contracts for netsplit's built-in chain in Rust. `examples/` has three, and docs/built-in-chain/contracts.md the rules.
 
 pub mod abi;
 mod host;

@@ -1,4 +1,4 @@
-//! A registry of Prometheus metrics that documents itself: docs/metrics.md is generated from what programs
+//! A registry of Prometheus metrics that documents itself: docs/reference/metrics.md is generated from what programs
 //! register. Also the standard metrics of a process.
 
 mod counted;

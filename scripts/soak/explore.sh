@@ -44,7 +44,7 @@ clean() {
 }
 
 published() {
-    local flawed mended options=(docs/findings/etcd-diverges.yaml --for 30m --kinds kill --load 2000 --jobs 2)
+    local flawed mended options=(docs/reference/findings/etcd-diverges.yaml --for 30m --kinds kill --load 2000 --jobs 2)
     flawed=$(scripts/go-node.sh etcd 3.5.2)
     mended=$(scripts/go-node.sh etcd 3.5.4)
     NETSPLIT_ETCD=$flawed search 3.5.2 '"Fork" in reasons' "${options[@]}"

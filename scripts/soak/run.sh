@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the parts of the soak that docs/soak.md describes, and stops at the first one that fails.
+# Runs the parts of the soak that docs/internals/soak-tests.md describes, and stops at the first one that fails.
 # Usage: run.sh FOLDER_OF_RELEASE_BINARIES [PART...]
 #
 # Without a part it runs all of them. SOAK is the duration of the part `hour`, and scales `busy`, `clean` and `leases`.

@@ -6,7 +6,7 @@
 set -euo pipefail
 bin=$(realpath "$1")
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# 0.39 and 0.40 are not compatible (docs/findings.md).
+# 0.39 and 0.40 are not compatible (docs/reference/findings.md).
 old_release=0.39.3
 new_release=0.39.4
 work=$(mktemp -d)

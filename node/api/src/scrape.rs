@@ -180,7 +180,7 @@ mod tests {
             ("node work", Metrics::new().unwrap().registry),
             ("process", Process::started_now().read().unwrap()),
         ] {
-            assert_generated("docs/metrics.md", section, &registry.reference());
+            assert_generated("docs/reference/metrics.md", section, &registry.reference());
         }
     }
 }

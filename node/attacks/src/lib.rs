@@ -1,4 +1,4 @@
-//! A node that attacks its own testnet (docs/attacks.md). It is a correct node whose frames are intercepted, so
+//! A node that attacks its own testnet (docs/built-in-chain/attacks.md). It is a correct node whose frames are intercepted, so
 //! only the strategies of miners are elsewhere. It aims only at nodes that have proven to run its chain.
 
 mod flood;

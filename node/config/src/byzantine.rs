@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// docs/attacks.md describes each.
+/// docs/built-in-chain/attacks.md describes each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, tag = "attack", rename_all = "snake_case")]
 pub enum Attack {

@@ -6,7 +6,7 @@ use netsplit_metrics::Registry;
 use netsplit_net::Class;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-/// Each one's description is in [`Metrics::new`], from which docs/metrics.md is generated.
+/// Each one's description is in [`Metrics::new`], from which docs/reference/metrics.md is generated.
 #[derive(Debug)]
 pub struct Metrics {
     pub registry: Registry,

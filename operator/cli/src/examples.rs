@@ -13,7 +13,7 @@ const SCHEMA_FILE: &str = "netsplit.schema.json";
 #[derive(Debug, PartialEq, Eq)]
 pub struct Example {
     pub file: &'static str,
-    /// One line, as in docs/guide.md.
+    /// One line, as in docs/guides/everyday-commands.md.
     pub about: &'static str,
     /// The files that it is of no use without.
     pub needs: &'static [&'static str],

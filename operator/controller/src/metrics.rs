@@ -77,6 +77,6 @@ mod tests {
     #[test]
     fn the_generated_docs_list_every_metric() {
         let reference = super::Metrics::new().unwrap().registry.reference();
-        netsplit_testkit::assert_generated("docs/metrics.md", "operator", &reference);
+        netsplit_testkit::assert_generated("docs/reference/metrics.md", "operator", &reference);
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::form::{Written, between, text, words};
 
-/// docs/attacks.md describes each.
+/// docs/built-in-chain/attacks.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Attack {

@@ -1,4 +1,4 @@
-//! One machine and a cluster accept each list and number up to its limit in docs/spec.md. That the schema has
+//! One machine and a cluster accept each list and number up to its limit in docs/reference/file-format.md. That the schema has
 //! no lower limit than the reader is tested without a cluster, in operator/spec.
 
 use netsplit_e2e::{Cluster, Lab};

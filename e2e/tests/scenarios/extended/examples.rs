@@ -31,7 +31,7 @@ fn the_page_about_releases_works_as_it_is_written() {
         let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
         script(&lab, &format!("{version}/netsplit-node"), &node);
     }
-    let page = include_str!("../../../../docs/releases.md");
+    let page = include_str!("../../../../docs/guides/gate-a-release.md");
     let mut printed = String::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
         let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
@@ -56,7 +56,7 @@ fn the_page_about_releases_works_as_it_is_written() {
 #[test]
 fn the_tutorial_works_as_it_is_written_and_a_mistake_is_named_with_its_line() {
     let lab = Lab::new();
-    let page = read("docs/bring-your-own-node.md");
+    let page = read("docs/guides/bring-your-own-node.md");
     let parts: Vec<&str> =
         page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     let [chain, rest] = parts.as_slice() else { panic!("{parts:?}") };

@@ -11,7 +11,7 @@ use netsplit_config::NodeConfig;
 /// fixture is written again.
 ///
 /// * `format-1`: the node of 4d9412f (store and log of schema 1).
-/// * `format-2`: store of schema 2, log of schema 1; docs/node.md names the commit.
+/// * `format-2`: store of schema 2, log of schema 1; docs/built-in-chain/node.md names the commit.
 const FORMATS: [&str; 2] = ["format-1", "format-2"];
 /// Where the stored node listened.
 const STORED_IP: &str = "127.2.0.1";

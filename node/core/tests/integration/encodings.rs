@@ -208,7 +208,7 @@ fn block_of_zeros() -> Block {
 
 #[test]
 fn the_documented_vector_is_what_is_signed() {
-    let docs = include_str!("../../../../docs/node.md");
+    let docs = include_str!("../../../../docs/built-in-chain/node.md");
     let rows = docs.lines().skip_while(|line| !line.contains("in the test vector")).skip(2);
     let cells = rows.take_while(|row| row.starts_with('|')).map(|row| row.rsplit('`').nth(1).unwrap());
     let key = SecretKey::from_seed([1; 32]);

@@ -54,7 +54,7 @@ pub struct Reached {
 }
 
 impl ScriptRequest {
-    /// `reached` has an entry for each node. docs/checks.md lists the variables.
+    /// `reached` has an entry for each node. docs/reference/custom-checks.md lists the variables.
     pub fn environment(&self, reached: &[Reached]) -> Vec<(String, String)> {
         let apis: Vec<&str> = reached.iter().map(|node| node.api.as_str()).collect();
         let mut all = vec![

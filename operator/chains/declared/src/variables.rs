@@ -1,4 +1,4 @@
-//! What templates and expressions know of a testnet. docs/chains.md lists it.
+//! What templates and expressions know of a testnet. docs/reference/chain.md lists it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -152,8 +152,8 @@ fn validate_first(text: &str) -> Result<(), String> {
 #[test]
 fn the_chains_in_the_docs_and_scenarios_are_valid() {
     for text in [
-        include_str!("../../../../docs/bring-your-own-node.md"),
-        include_str!("../../../../docs/findings/etcd-diverges.yaml"),
+        include_str!("../../../../docs/guides/bring-your-own-node.md"),
+        include_str!("../../../../docs/reference/findings/etcd-diverges.yaml"),
         // This test reads no files beside the Chain.
         &include_str!("../../../../e2e/chains/flawed.yaml").replace("{from: flawed.py}", "pass"),
     ] {

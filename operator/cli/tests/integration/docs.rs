@@ -99,8 +99,11 @@ fn save_files(folder: &Folder, page: &str) {
 #[test]
 fn the_commands_of_each_page_work_in_an_empty_folder() {
     let mut typed = 0;
-    let pages = ["docs", "docs/getting-started", "docs/guides"].map(|folder| files(folder, &["md"]));
-    for page in pages.into_iter().flatten().chain([repository().join("README.md")]) {
+    let parts = ["getting-started", "guides", "reference", "built-in-chain", "internals"];
+    let pages = parts.map(|part| files(&format!("docs/{part}"), &["md"]));
+    for page in
+        pages.into_iter().flatten().chain(files("docs", &["md"])).chain([repository().join("README.md")])
+    {
         println!("{}", page.display());
         let folder = Folder::new();
         let text = fs::read_to_string(&page).unwrap();
@@ -116,12 +119,15 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
 
 #[test]
 fn each_example_is_in_the_program_and_in_the_guide_and_works_alone() {
-    let guide = fs::read_to_string(repository().join("docs/guide.md")).unwrap();
+    let guide = fs::read_to_string(repository().join("docs/guides/everyday-commands.md")).unwrap();
     for source in
         files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
     {
         let name = source.file_name().unwrap().to_str().unwrap();
-        assert!(guide.contains(&format!("| [{name}](")), "docs/guide.md does not list {name}");
+        assert!(
+            guide.contains(&format!("| [{name}](")),
+            "docs/guides/everyday-commands.md does not list {name}"
+        );
         let folder = Folder::new();
         folder.ok(["examples", name]);
         if source.extension().is_some_and(|extension| extension == "yaml") {

@@ -9,7 +9,7 @@ use crate::Kind;
 
 /// The longest `within` of an expectation.
 const LONGEST_WATCH: Duration = Duration::from_hours(1);
-/// What measuring a link takes, on the slower of the two backends (docs/links.md).
+/// What measuring a link takes, on the slower of the two backends (docs/reference/links.md).
 const PROBES_FOR_LATENCY: u64 = 30;
 const PROBES_FOR_LOSS: u64 = 70;
 const PROBE_GAP_MS: u64 = 50;

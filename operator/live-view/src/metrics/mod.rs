@@ -68,7 +68,7 @@ mod tests {
         testnet::experiment(&mut whole, None).unwrap();
         load::register(&mut whole, &LoadReport::default()).unwrap();
         links::register(&mut of_links, &[], std::iter::empty(), LinkDetail::All).unwrap();
-        assert_generated("docs/metrics.md", "testnet", &whole.reference());
-        assert_generated("docs/metrics.md", "links", &of_links.reference());
+        assert_generated("docs/reference/metrics.md", "testnet", &whole.reference());
+        assert_generated("docs/reference/metrics.md", "links", &of_links.reference());
     }
 }

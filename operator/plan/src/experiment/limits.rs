@@ -1,4 +1,4 @@
-//! Every limit of a run, in milliseconds. They are part of what a verdict means: docs/verdicts.md repeats
+//! Every limit of a run, in milliseconds. They are part of what a verdict means: docs/internals/verdicts.md repeats
 //! them.
 
 /// A fault that is not applied, not proven or not healed within this time makes the run Invalid. A pause

@@ -97,8 +97,8 @@ pub(super) fn check(kind: Kind, name: &str, arguments: Arguments<'_>) -> Result<
     let noun = kind.noun();
     let signature = kind.signatures().iter().find(|(names, ..)| names.split(' ').any(|known| known == name));
     let Some((_, counts, keywords)) = signature else {
-        let hint =
-            did_you_mean(name, kind.names()).unwrap_or_else(|| format!(": docs/chains.md lists the {noun}s"));
+        let hint = did_you_mean(name, kind.names())
+            .unwrap_or_else(|| format!(": docs/reference/chain.md lists the {noun}s"));
         return Err(format!("unknown {noun} `{name}`{hint}"));
     };
     if *keywords != ANY_KEYWORD
@@ -178,7 +178,7 @@ mod tests {
     fn unknown_names_and_arguments_are_found_without_an_answer() {
         for (text, words) in [
             ("get('/') | lenght > 0", "unknown filter `lenght`, did you mean `length`?"),
-            ("get('/' ~ (1 | bech33))", "unknown filter `bech33`: docs/chains.md"),
+            ("get('/' ~ (1 | bech33))", "unknown filter `bech33`: docs/reference/chain.md"),
             ("true or get('/') is not defnied", "unknown test `defnied`, did you mean `defined`?"),
             ("get('/') | map('nubmer')", "unknown filter `nubmer`, did you mean `number`?"),
             ("get('/') | select('od')", "unknown test `od`, did you mean `odd`?"),

@@ -14,7 +14,7 @@ use crate::{
     world::{BLOCK_MS, LATENCY_MS, NODES, STEP_MS},
 };
 
-/// docs/verdicts.md lets a node refuse transfers for so long after a fault.
+/// docs/internals/verdicts.md lets a node refuse transfers for so long after a fault.
 const AFTER_FAULT_MS: u64 = 5_000;
 
 pub fn acceptance(past: &Past<'_>) -> Finding {
