@@ -1,5 +1,5 @@
-//! One machine and a cluster accept each list and number up to its limit in docs/reference/file-format.md. That the schema has
-//! no lower limit than the reader is tested without a cluster, in operator/spec.
+//! One machine and a cluster accept each list and number up to its limit in docs/reference. That the
+//! schema has no lower limit than the reader is tested without a cluster, in operator/spec.
 
 use netsplit_e2e::{Cluster, Lab};
 use netsplit_spec::crd;
