@@ -1,4 +1,4 @@
-//! Why a run did not pass, as a code for programs. docs/internals/verdicts.md says what each means.
+//! Why a run did not pass, as a code for programs. docs/reference/reason-codes.md says what each means.
 
 use std::fmt;
 
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn the_documentation_has_every_code_and_no_other() {
-        let page = include_str!("../../../../docs/internals/verdicts.md");
+        let page = include_str!("../../../../docs/reference/reason-codes.md");
         let (_, table) = page.split_once("| code | meaning |\n").expect("the page has the codes");
         let rows = table.lines().take_while(|line| !line.is_empty());
         let documented: BTreeSet<&str> =
