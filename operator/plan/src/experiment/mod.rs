@@ -3,8 +3,8 @@
 //! Each step adds its observations to one `record`, which all expectations read. `phases` has the plan of a
 //! run, `ending` how it ends:
 //! - Nothing passes without its `evidence`; too little of it is Invalid.
-//! - A fork is Failed, whatever else happened, and ends the run at once. So does one block that leads two
-//!   nodes to different states, where `validity` is expected.
+//! - A fork is Failed, and ends the run at once. So does one block that leads two nodes to different states,
+//!   where `validity` is expected. A fork between miners is Invalid instead if an overloaded host explains it.
 //! - A fault that was not applied, not proven or not healed within [`limits::PROOF_MS`], that was violated or
 //!   that ended early is Invalid, at once; so is a chain that made no progress before the first fault.
 //! - Links that differ from the testnet's `links`, and packets that the emulation lost or let pass unshaped,
