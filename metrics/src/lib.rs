@@ -1,5 +1,5 @@
-//! A registry of Prometheus metrics that documents itself: docs/reference/metrics.md is generated from what programs
-//! register. Also the standard metrics of a process.
+//! A registry of Prometheus metrics that documents itself: docs/reference/metrics.md is generated from what
+//! programs register. Also the standard metrics of a process.
 
 mod counted;
 mod process;

@@ -1,5 +1,6 @@
-//! A node that attacks its own testnet (docs/built-in-chain/attacks.md). It is a correct node whose frames are intercepted, so
-//! only the strategies of miners are elsewhere. It aims only at nodes that have proven to run its chain.
+//! A node that attacks its own testnet (docs/built-in-chain/attacks.md). It is a correct node whose frames
+//! are intercepted, so only the strategies of miners are elsewhere. It aims only at nodes that have proven to
+//! run its chain.
 
 mod flood;
 mod forge;

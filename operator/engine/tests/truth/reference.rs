@@ -1,8 +1,8 @@
 //! Which verdicts and reason codes are right, by what has happened in a world.
 //!
-//! The reference follows docs/internals/verdicts.md and reads nothing of the judge's state. Each code that it allows has a cause
-//! in the world, such as an operator that was away. If the judge disagrees, look for such a cause. Never copy one of
-//! the judge's thresholds into the reference.
+//! The reference follows docs/internals/verdicts.md and reads nothing of the judge's state. Each code that it
+//! allows has a cause in the world, such as an operator that was away. If the judge disagrees, look for such
+//! a cause. Never copy one of the judge's thresholds into the reference.
 
 mod checks;
 mod delays;

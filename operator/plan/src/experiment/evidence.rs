@@ -1,4 +1,5 @@
-//! What has to be in the record before anything passes. docs/internals/verdicts.md has a table of what each expectation needs.
+//! What has to be in the record before anything passes. docs/internals/verdicts.md has a table of what each
+//! expectation needs.
 
 use super::{
     log::listed,

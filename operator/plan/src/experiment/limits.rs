@@ -1,5 +1,5 @@
-//! Every limit of a run, in milliseconds. They are part of what a verdict means: docs/internals/verdicts.md repeats
-//! them.
+//! Every limit of a run, in milliseconds. They are part of what a verdict means: docs/internals/verdicts.md
+//! repeats them.
 
 /// A fault that is not applied, not proven or not healed within this time makes the run Invalid. A pause
 /// between two steps counts for at most [`STEP_GAP_MS`].
