@@ -4,8 +4,8 @@ kind: Testnet
 metadata: {name: clique}
 spec:
   chain: {name: clique}
-  consensus: {bft: {blockTime: 1s}}
-  nodes: [{name: signer, role: validator, count: 4}]
+  blockTime: 1s
+  nodes: [{name: signer, count: 4}]
   load: {transfersPerSecond: 2}
 ---
 apiVersion: netsplit.dev/v1alpha1

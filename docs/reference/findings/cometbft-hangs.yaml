@@ -6,10 +6,10 @@ kind: Testnet
 metadata: {name: hangs}
 spec:
   chain: {name: cometbft}
-  consensus: {bft: {blockTime: 50ms, timeouts: {propose: 500ms}}}
+  blockTime: 50ms
+  consensus: {bft: {timeouts: {propose: 500ms}}}
   nodes:
     - name: validator
-      role: validator
       count: 4
       args: ["--proxy_app=tcp://127.0.0.1:26658"]
       sidecars: [{name: app, command: "abci-cli kvstore --address tcp://127.0.0.1:26658", port: 26658}]

@@ -6,10 +6,11 @@ kind: Testnet
 metadata: {name: mixed}
 spec:
   chain: {name: cometbft}
-  consensus: {bft: {blockTime: 300ms, timeouts: {propose: 1s}}}
+  blockTime: 300ms
+  consensus: {bft: {timeouts: {propose: 1s}}}
   nodes:
-    - {name: old, role: validator, count: 2, program: old}
-    - {name: new, role: validator, count: 2, program: new}
+    - {name: old, count: 2, program: old}
+    - {name: new, count: 2, program: new}
 ---
 apiVersion: netsplit.dev/v1alpha1
 kind: Experiment

@@ -25,8 +25,8 @@ kind: Testnet
 metadata: {name: etcd}
 spec:
   chain: {name: busy-etcd}
-  consensus: {bft: {blockTime: 200ms}}
-  nodes: [{name: member, role: validator, count: 3}]
+  blockTime: 200ms
+  nodes: [{name: member, count: 3}]
   load: {transfersPerSecond: 2000}
 ---
 apiVersion: netsplit.dev/v1alpha1

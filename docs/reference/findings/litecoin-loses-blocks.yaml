@@ -4,8 +4,8 @@ kind: Testnet
 metadata: {name: litecoin}
 spec:
   chain: {name: litecoin}
-  consensus: {bft: {blockTime: 500ms}}
-  nodes: [{name: miner, role: validator, count: 4}]
+  blockTime: 500ms
+  nodes: [{name: miner, count: 4}]
 ---
 apiVersion: netsplit.dev/v1alpha1
 kind: Experiment
