@@ -36,9 +36,10 @@ const MAX_KNOWN_LINES: usize = 1 << 16;
 /// All that one run follows; each once, whatever the number of its patterns.
 pub(super) struct Logs {
     nodes: BTreeMap<NodeIndex, Arc<Log>>,
-    ask: watch::Sender<u64>,
-    /// By check, the number that was asked when it became due.
-    asked: BTreeMap<usize, u64>,
+    /// The id of the newest request to read every log up to its end.
+    flush_request: watch::Sender<u64>,
+    /// The id of the flush that each check requested when it became due.
+    flush_id_by_check: BTreeMap<usize, u64>,
     began: Instant,
     _tasks: JoinSet<()>,
 }
@@ -56,7 +57,8 @@ struct Scan {
     lost: Option<String>,
     /// The node may print old lines again.
     may_repeat: bool,
-    whole: u64,
+    /// The id of the newest flush that this log has completed.
+    flushed_up_to: u64,
 }
 
 struct Pattern {
@@ -81,20 +83,26 @@ impl Logs {
                 nodes.entry(*node).or_default().scan().patterns.push(Pattern::new(check, regex.clone()));
             }
         }
-        let ask = watch::Sender::new(0);
+        let flush_request = watch::Sender::new(0);
         let mut tasks = JoinSet::new();
         for (node, log) in &nodes {
             let backend = Arc::clone(&session.backend);
             let name = valid.nodes[*node].clone();
-            let asks = ask.subscribe();
+            let flush_requests = flush_request.subscribe();
             let log = Arc::clone(log);
             tasks.spawn(async move {
-                if let Err(error) = backend.follow_log(&name, asks, log.as_ref()).await {
+                if let Err(error) = backend.follow_log(&name, flush_requests, log.as_ref()).await {
                     log.lost(format!("{:#}", anyhow::Error::from(error)));
                 }
             });
         }
-        Ok(Self { nodes, ask, asked: BTreeMap::new(), began: Instant::now(), _tasks: tasks })
+        Ok(Self {
+            nodes,
+            flush_request,
+            flush_id_by_check: BTreeMap::new(),
+            began: Instant::now(),
+            _tasks: tasks,
+        })
     }
 
     /// Whether a log is neither open nor given up.
@@ -112,14 +120,14 @@ impl Logs {
 
     /// How the logs of one check stand.
     pub fn read(&mut self, check: usize, is_due: bool) -> Vec<Checked> {
-        if is_due && !self.asked.contains_key(&check) {
-            self.ask.send_modify(|number| *number += 1);
-            self.asked.insert(check, *self.ask.borrow());
+        if is_due && !self.flush_id_by_check.contains_key(&check) {
+            self.flush_request.send_modify(|id| *id += 1);
+            self.flush_id_by_check.insert(check, *self.flush_request.borrow());
         }
         let read = |(node, log): (&NodeIndex, &Arc<Log>)| {
             let scan = log.scan();
             let pattern = scan.patterns.iter().find(|pattern| pattern.check == check)?;
-            let is_whole = self.asked.get(&check).is_some_and(|asked| scan.whole >= *asked);
+            let is_whole = self.flush_id_by_check.get(&check).is_some_and(|id| scan.flushed_up_to >= *id);
             // One that logs into a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
             let doubt = is_mute.then_some(MUTE).or(pattern.has_doubtful_line.then_some(REPEATED));
@@ -178,7 +186,7 @@ impl LogSink for Log {
     fn whole(&self, number: u64) {
         let mut scan = self.scan();
         // A node's last words may lack the end of their line.
-        if std::mem::replace(&mut scan.whole, number) < number && !scan.unfinished.is_empty() {
+        if std::mem::replace(&mut scan.flushed_up_to, number) < number && !scan.unfinished.is_empty() {
             let unfinished = scan.unfinished.clone();
             scan.match_lines(&unfinished);
         }
