@@ -232,7 +232,8 @@ impl<'a> Resolver<'a> {
         let picks = selection.picks.len();
         let differs_next = match written {
             FaultKind::Leave { .. } | FaultKind::Join { .. } if !is_check_only => picks > 0,
-            // Other picks can make a problem only of a later pick, or of a validator that would join.
+            // Validate each repeat only if another random choice could be invalid. That can happen to a later
+            // pick, or to a validator that would join.
             FaultKind::Leave { leave: selectors } | FaultKind::Join { join: selectors } => {
                 let may_be_refused =
                     matches!(written, FaultKind::Join { .. }) && selection.could_pick_validator;
