@@ -1,6 +1,6 @@
 //! One file a command.
 
-mod agree;
+mod apply;
 pub mod chain;
 pub mod compare;
 pub mod completions;

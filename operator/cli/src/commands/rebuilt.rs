@@ -70,7 +70,7 @@ impl Upgraded {
         let plan = plan_testnet(testnet);
         let mut upgraded = Self::default();
         // Without a program, an upgrade leads to that of the node's group; `None` is the chain's.
-        let mut of_groups = BTreeSet::new();
+        let mut default_programs = BTreeSet::new();
         for fault in upgrades::validate(experiment, testnet)?.faults {
             let FaultKind::Upgrade { upgrade, to, .. } = fault.kind else { continue };
             let nodes = upgrade.iter().map(|index| &plan.nodes[*index]);
@@ -78,13 +78,13 @@ impl Upgraded {
             if let Some(program) = to.program {
                 upgraded.programs.insert(program.into());
             } else {
-                of_groups.extend(nodes.map(|node| node.software.program.as_ref()));
+                default_programs.extend(nodes.map(|node| node.software.program.as_ref()));
             }
         }
         for program in crate::chains::programs(testnet)? {
             let mut named = plan.nodes.iter().filter_map(|node| node.software.program.as_ref());
-            if of_groups.contains(&named.find(|name| **name == program.name)) {
-                // One that cannot be found excuses no node.
+            if default_programs.contains(&named.find(|name| **name == program.name)) {
+                // If the program is missing, its nodes are still checked.
                 upgraded.programs.extend(programs::find(&program, &LocalConfig::new(PathBuf::new())?).ok());
             }
         }

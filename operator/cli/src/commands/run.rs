@@ -18,7 +18,7 @@ use netsplit_report::{
 use netsplit_spec::Testnet;
 
 use super::{
-    agree, page, rebuilt,
+    apply, page, rebuilt,
     request::{self, Request, Selection},
     start,
     story::Story,
@@ -58,7 +58,7 @@ async fn alone(target: &dyn Target, args: &RunArgs, request: &Request) -> Result
         output: if args.json { Output::Json } else { Output::Text },
     };
     let run = Run::new(target, &request.asked, options, &interrupt);
-    match agree::for_run(target, request, &interrupt).await {
+    match apply::for_run(target, request, &interrupt).await {
         Ok(Some(found)) => run.on_running(&found).await,
         Ok(None) => run.on_new(&request.find_testnet()?).await,
         Err(error) if error.is::<Interrupted>() => {

@@ -8,7 +8,7 @@ use netsplit_proto::control::Testnet as State;
 use netsplit_spec::Testnet;
 use netsplit_supervisor::options::Observe;
 
-use super::{agree, page, patience::Patience, screen, start, status};
+use super::{apply, page, patience::Patience, screen, start, status};
 use crate::{
     cli::UpArgs,
     documents, output, overrides,
@@ -53,7 +53,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
 
 /// Applies the file to the running testnet; fails if they do not differ.
 async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
-    if !agree::with_file(found, file, testnet).await? {
+    if !apply::with_file(found, file, testnet).await? {
         bail!(runs_already(&target.command(), &testnet.name));
     }
     println!("{} keeps running", testnet.name);

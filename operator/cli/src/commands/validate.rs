@@ -58,7 +58,7 @@ pub fn run(args: &ValidateArgs, place: Place) -> Result<()> {
 
 type Read = Result<Vec<Document>, Vec<Problem>>;
 
-/// Of the documents of the files, and of the testnets and chains that they take from beside them.
+/// Returns the origin of each document, including those loaded from sibling files.
 fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
     let of_testnet = |testnet: &Testnet| overrides::origins(testnet).into_iter().cloned().collect::<Vec<_>>();
     let mut origins = Vec::new();
@@ -106,9 +106,9 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             Document::Chain(chain) => {
                 checked.documents.push(format!("Chain/{}", chain.name));
                 // Its templates may need the nodes of its own testnet.
-                let is_its =
+                let uses_chain =
                     |one: &&Document| matches!(one, Document::Testnet(it) if it.chain.as_str() == chain.name);
-                if !given.iter().any(is_its) {
+                if !given.iter().any(uses_chain) {
                     let trial = crate::chains::trial(chain);
                     let mistake =
                         trial.map_or_else(|error| Some(format!("{error:#}")), |it| mistake_in_chain(&it));
@@ -118,11 +118,11 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
                 // Reading has checked it against a testnet of its own file, within the file's limits.
-                let its = own.iter().find_map(|one| match one {
+                let own_testnet = own.iter().find_map(|one| match one {
                     Document::Testnet(it) if it.name == experiment.testnet => Some(it),
                     _ => None,
                 });
-                checked.problems.extend(match its {
+                checked.problems.extend(match own_testnet {
                     Some(testnet) => crate::checks::problems(experiment, testnet, place),
                     None => against_its_testnet(path, experiment, given.iter().copied(), place, set),
                 });

@@ -12,7 +12,7 @@ use netsplit_spec::{Testnet, ValidExperiment};
 
 use self::names::Names;
 use super::{
-    agree,
+    apply,
     request::{self, Request, Selection},
     suite::plan::{Job, Plan},
 };
@@ -31,7 +31,7 @@ pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
     match request::select(args)? {
         Selection::One(request) => {
             let running = match target {
-                Some(target) => agree::for_dry_run(target, &request).await?,
+                Some(target) => apply::for_dry_run(target, &request).await?,
                 None => None,
             };
             let testnet = running.map_or_else(|| request.find_testnet(), Ok)?;

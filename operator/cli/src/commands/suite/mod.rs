@@ -13,7 +13,7 @@ use netsplit_report::{
 
 use self::plan::{Ground, Job, Plan};
 use super::{
-    agree,
+    apply,
     request::Files,
     run::{self, Finished, Options, Output, Run},
 };
@@ -118,7 +118,7 @@ impl Runner<'_> {
         let Finished { outcome, has_report } = match &job.ground {
             Ground::New => run.on_new(&job.testnet).await?,
             Ground::Running(given) => {
-                let found = agree::again(self.target, &job.request, given.as_deref(), self.interrupt).await?;
+                let found = apply::again(self.target, &job.request, given.as_deref(), self.interrupt).await?;
                 run.on_running(&found).await?
             }
         };

@@ -8,7 +8,7 @@ use crate::{
     checks,
     cli::RunArgs,
     commands::{
-        agree,
+        apply,
         request::{Described, Files, Located, Named, Request},
     },
     overrides,
@@ -76,10 +76,10 @@ impl Plan {
             let running = match target {
                 // Without a directory for testnets none runs, and a dry run needs none.
                 Some(target) if args.dry_run => {
-                    agree::started_by_user(target, request.testnet()).await.ok().flatten()
+                    apply::started_by_user(target, request.testnet()).await.ok().flatten()
                 }
                 Some(target) => {
-                    match problems.note(agree::started_by_user(target, request.testnet()).await) {
+                    match problems.note(apply::started_by_user(target, request.testnet()).await) {
                         Some(running) => running,
                         // A cluster that does not answer would keep each further experiment waiting.
                         None => break,

@@ -23,8 +23,8 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
     Ok(true)
 }
 
-/// The running testnet of an experiment, if a user has started it. The given files are applied to it first,
-/// since the verdict is about them. A signal waits for such a change, which may restart the testnet.
+/// Returns the running testnet of an experiment, if a user has started it. The given files are applied to it
+/// first, since the verdict is about them. A signal waits for such a change, which may restart the testnet.
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
     let found = interrupt.unless_asked(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
@@ -38,7 +38,7 @@ pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interru
     settled(target, found, request, given.as_ref()).await
 }
 
-/// As [`for_run`], for a testnet that ran when a suite was checked.
+/// Does the same as [`for_run`], for a testnet that ran when a suite was checked.
 pub async fn again(
     target: &dyn Target,
     request: &Request,
@@ -64,7 +64,7 @@ async fn settled(
     Ok(Some(found))
 }
 
-/// The running testnet that [`for_run`] would take as it is; nothing is changed.
+/// Returns the running testnet that [`for_run`] would take as it is; nothing is changed.
 pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Option<Testnet>> {
     // Without a directory for testnets none runs, and a dry run needs none.
     let Ok(Some(found)) = started_by_user(target, request.testnet()).await else {
@@ -79,7 +79,7 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
     found.handle.current_spec().await.map(Some)
 }
 
-/// The testnet of that name, if it runs and does not end with another run.
+/// Returns the testnet of that name, if it runs and does not end with another run.
 pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
 }
@@ -103,7 +103,7 @@ async fn note_file_beside(request: &Request, found: &Found) -> Result<()> {
     Ok(())
 }
 
-/// The running testnet once the file is applied, which may have restarted it.
+/// Returns the running testnet once the file is applied, which may have restarted it.
 async fn changed(target: &dyn Target, found: Found, file: &str, wanted: &Testnet) -> Result<Option<Found>> {
     if with_file(&found, file, wanted).await? { target.get(found.name()).await } else { Ok(Some(found)) }
 }
