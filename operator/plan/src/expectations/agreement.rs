@@ -7,13 +7,13 @@ use crate::experiment::{
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
-        return Some(Ruling::broken(
+        return Some(Ruling::failed(
             Reason::Fork,
             format!("{}{}", fork_text(conflict, record.nodes), fork_story(conflict, record)),
         ));
     }
     if let Some(problem) = record.closing.rewritten.as_ref().filter(|it| it.reason == Reason::Fork) {
-        return Some(Ruling::broken(Reason::Fork, problem.text.clone()));
+        return Some(Ruling::failed(Reason::Fork, problem.text.clone()));
     }
     if !record.at_end {
         return None;

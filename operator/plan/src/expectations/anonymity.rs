@@ -46,7 +46,7 @@ impl Anonymity {
         );
         Some(
             if right * u64::from(Share::ALL.as_millionths()) > all * u64::from(self.at_most.as_millionths()) {
-                Ruling::broken(Reason::OriginsGuessed, detail)
+                Ruling::failed(Reason::OriginsGuessed, detail)
             } else {
                 Ruling::passed_with(record, &[Need::Streams], detail, None)
             },

@@ -130,9 +130,9 @@ impl Converge {
         }
         self.is_in_doubt |= (self.target + 1..=self.certain_target()).contains(&self.seen.agreed);
         let stored_pause = self.excused_ms.take().map(|to_ms| Span::new(healed_ms, to_ms));
-        let is_excused = record.excused(self.fault);
+        let is_blocked = record.blocked_nodes(self.fault);
         for (node, _) in record.honest() {
-            for pause in stored_pause.into_iter().chain(is_excused[node].then(|| record.step())) {
+            for pause in stored_pause.into_iter().chain(is_blocked[node].then(|| record.step())) {
                 self.pauses.add(node, pause);
             }
         }
@@ -204,9 +204,9 @@ impl Converge {
 
     /// The honest nodes whose limit runs now, and how much of it each has used.
     fn free_nodes(&self, record: &Record<'_>, healed_ms: u64) -> BTreeMap<NodeIndex, u64> {
-        let is_excused = record.excused(self.fault);
+        let is_blocked = record.blocked_nodes(self.fault);
         let since_heal = Span::new(healed_ms, record.now_ms);
-        let free = record.honest().map(|(node, _)| node).filter(|node| !is_excused[*node]);
+        let free = record.honest().map(|(node, _)| node).filter(|node| !is_blocked[*node]);
         free.map(|node| (node, self.pauses.counted_ms(node, since_heal))).collect()
     }
 
@@ -237,7 +237,7 @@ impl Converge {
             |(node, _): &(NodeIndex, u64)| (self.in_doubt.contains(node), self.took_ms.contains_key(node));
         if let Some((node, used_ms)) = late.min_by_key(least_excused) {
             if let Some(block) = self.doubtful.filter(|_| self.in_doubt.contains(&node)) {
-                return Some(Ruling::lacks(block.problem(record)));
+                return Some(Ruling::invalid_because(block.problem(record)));
             }
             let limit = self.pauses.window(node, healed_ms, self.within_ms);
             if !self.took_ms.contains_key(&node) && record.awaits_polls(limit.to_ms) {
@@ -258,7 +258,7 @@ impl Converge {
         let all_free = Span::new(self.pauses.last_end_ms().unwrap_or(0).max(healed_ms), record.now_ms);
         if all_free.lasts_ms() > self.within_ms {
             if let Some(block) = self.doubtful.filter(|_| self.is_in_doubt) {
-                return Some(Ruling::lacks(block.problem(record)));
+                return Some(Ruling::invalid_because(block.problem(record)));
             }
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
@@ -304,7 +304,7 @@ impl Converge {
             .or_else(|| has_just_returned().filter(|_| record.interference(delay.window).is_none()))
         {
             Some(node) if !node.is_known_down() => {
-                return Ruling::lacks(record.not_watched(&[node], delay.window));
+                return Ruling::invalid_because(record.not_watched(&[node], delay.window));
             }
             Some(node) => format!("{} does not run", node.name),
             None if self.seen.agreed > self.target => self.agreement(after),

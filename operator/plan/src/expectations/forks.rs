@@ -71,6 +71,6 @@ impl Forks {
         // A busy host explains no more losses than blocks were mined meanwhile.
         let run = record.so_far();
         let mining_ms = too_deep.max(too_many) * run.lasts_ms() / mined;
-        Some(Ruling::unless(record.excuse_lasting(run, mining_ms), reason, detail))
+        Some(Ruling::failed_unless(record.invalidating_cause_lasting(run, mining_ms), reason, detail))
     }
 }

@@ -140,14 +140,14 @@ impl HonestPeer {
             (is_given_up || is_disconnected(&record.nodes.list[*node]))
                 && self.pauses.counted_ms(*node, *window) > self.within_ms
         })?;
-        Some(Ruling::lacks(record.not_watched(&[&record.nodes.list[node]], window)))
+        Some(Ruling::invalid_because(record.not_watched(&[&record.nodes.list[node]], window)))
     }
 
     /// The result of a run in which no miss was proven.
     fn without_miss(&self, record: &Record<'_>, longest_ms: u64) -> Ruling {
         let longest = seconds(longest_ms);
         if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
-            Ruling::lacks(gap)
+            Ruling::invalid_because(gap)
         } else if longest_ms <= self.within_ms && self.longest_with_lag_ms > self.within_ms {
             let detail = format!(
                 "host overloaded: netsplit was held up when a node lost its honest peers, so it may have had none for {}",

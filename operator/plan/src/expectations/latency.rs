@@ -56,7 +56,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     }
     let window = match record.load.window() {
         Ok(window) => window,
-        Err(lack) => return Some(Ruling::lacks(lack)),
+        Err(lack) => return Some(Ruling::invalid_because(lack)),
     };
     let missed = |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), reason, detail));
     if window.measured() == 0 && window.offered <= window.refused_under_faults {

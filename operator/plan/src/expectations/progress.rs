@@ -91,7 +91,7 @@ impl Progress {
         let lagged = || {
             let Pause { most, lag_ms, .. } = self.lagged.or(self.may_exceed(open).then_some(open))?;
             let doubt = format!("the pause after it may have lasted {}", seconds(most.lasts_ms() + lag_ms));
-            Some(Ruling::lacks(record.read_late(most.from_ms, &doubt)))
+            Some(Ruling::invalid_because(record.read_late(most.from_ms, &doubt)))
         };
         self.worst_miss(record, Some(open)).or_else(lagged).or_else(|| {
             let pause_ms = self.longest.0.max(open.most.lasts_ms());
@@ -136,7 +136,7 @@ impl Progress {
         // That node may have had the blocks that no other reported.
         let unwatched = record.gaps.nodes(pause).next().map(|node| &record.nodes.list[node]);
         if let Some(node) = unwatched.or(record.unwatched().filter(|_| pause.to_ms == record.now_ms)) {
-            return Ruling::lacks(record.not_watched(&[node], pause));
+            return Ruling::invalid_because(record.not_watched(&[node], pause));
         }
         let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
         let by_ms = least_ms - self.within_ms;

@@ -106,10 +106,10 @@ impl Recover {
         for (node, released_ms) in std::mem::take(&mut self.released_ms) {
             self.pauses.add(node, Span::new(heal_ms, released_ms));
         }
-        let is_excused = record.excused(self.fault);
+        let is_blocked = record.blocked_nodes(self.fault);
         for (node, _) in record.honest() {
             let is_in_doubt = self.lagged.is_some() && !self.past_lagged_ms.contains_key(&node);
-            if is_excused[node] && (self.back_ms[node].is_none() || is_in_doubt) {
+            if is_blocked[node] && (self.back_ms[node].is_none() || is_in_doubt) {
                 self.pauses.add(node, record.step());
             }
         }
@@ -190,7 +190,7 @@ impl Recover {
                 Some(node) => record.unseen_before_hold(node, block.height, &doubt),
                 None => record.read_late(block.at_ms, &doubt),
             };
-            return is_over.then(|| Ruling::lacks(problem).missed_at(one.window.to_ms));
+            return is_over.then(|| Ruling::invalid_because(problem).missed_at(one.window.to_ms));
         }
         let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
@@ -227,11 +227,12 @@ impl Recover {
         let Some(worst) = sure.iter().max_by_key(|one| one.took_ms.unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
             let nodes: Vec<_> = unsure.iter().map(node).collect();
-            return is_given_up
-                .then(|| Ruling::lacks(record.not_watched(&nodes, Span::new(healed_ms, record.now_ms))));
+            return is_given_up.then(|| {
+                Ruling::invalid_because(record.not_watched(&nodes, Span::new(healed_ms, record.now_ms)))
+            });
         };
         if let Some(node) = self.untimed {
-            return Some(Ruling::lacks(record.untimed(node)));
+            return Some(Ruling::invalid_because(record.untimed(node)));
         }
         let since = self.pauses.origin(worst.node, Span::new(healed_ms, worst.window.to_ms));
         let detail = if let Some(took_ms) = worst.took_ms {

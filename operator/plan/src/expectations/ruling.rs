@@ -47,19 +47,20 @@ impl Ruling {
     ) -> Self {
         record
             .evidence(needs)
-            .map_or_else(Self::lacks, |evidence| Self::passed(evidence, detail, measured_ms))
+            .map_or_else(Self::invalid_because, |evidence| Self::passed(evidence, detail, measured_ms))
     }
 
     pub fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
         Self::new(Outcome::Invalid, Some(reason), detail.into())
     }
 
-    pub fn lacks(Problem { reason, text }: Problem) -> Self {
+    /// Returns an Invalid ruling with the reason and text of this problem.
+    pub fn invalid_because(Problem { reason, text }: Problem) -> Self {
         Self::invalid(reason, text)
     }
 
-    /// Failed on any host.
-    pub fn broken(reason: Reason, detail: String) -> Self {
+    /// Returns a Failed ruling, which stands however busy the host was.
+    pub fn failed(reason: Reason, detail: String) -> Self {
         Self::new(Outcome::Failed, Some(reason), detail)
     }
 
@@ -67,18 +68,18 @@ impl Ruling {
     pub fn late(record: &Record<'_>, delay: Delay, reason: Reason, detail: String) -> Self {
         let excuse = delay.excuse(record);
         let miss = Problem::new(reason.clone(), detail.clone());
-        let ruling = Self::unless(excuse.clone(), reason, detail).missed_at(delay.window.to_ms);
+        let ruling = Self::failed_unless(excuse.clone(), reason, detail).missed_at(delay.window.to_ms);
         let overload =
             excuse.filter(|excuse| excuse.reason == Reason::HostOverloaded && !delay.awaited.is_empty());
         let limit_from_ms = Some(delay.window.from_ms);
         Self { limit_from_ms, open: overload.map(|overload| OpenMiss { delay, miss, overload }), ..ruling }
     }
 
-    /// Failed, or Invalid with this excuse.
-    pub fn unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
+    /// Returns a Failed ruling, or an Invalid one if there is an excuse.
+    pub fn failed_unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
         match excuse {
-            Some(_) => Self::lacks(Problem::new(reason, detail).unless(excuse)),
-            None => Self::broken(reason, detail),
+            Some(_) => Self::invalid_because(Problem::new(reason, detail).unless(excuse)),
+            None => Self::failed(reason, detail),
         }
     }
 

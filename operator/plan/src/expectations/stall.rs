@@ -93,8 +93,8 @@ impl Seen {
         }
         let held = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
         let is_free = |at_ms| {
-            let excused = record.excused_at(fault, at_ms);
-            record.honest().any(|(node, _)| !excused[node] && !held.contains(&node))
+            let is_blocked = record.blocked_nodes_at(fault, at_ms);
+            record.honest().any(|(node, _)| !is_blocked[node] && !held.contains(&node))
         };
         if is_free(step.from_ms) && is_free(step.to_ms) {
             self.free_ms += step.lasts_ms();
@@ -129,7 +129,7 @@ impl Seen {
                 return Some(Problem::new(Reason::NodeNotWatched, text));
             }
             let text = format!("{name} did not answer, which may have stopped the chain");
-            Some(Problem::new(Reason::NodeNotWatched, text).unless(record.excuse(during)))
+            Some(Problem::new(Reason::NodeNotWatched, text).unless(record.invalidating_cause(during)))
         };
         let hidden = || {
             let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_held)?.0);
@@ -358,19 +358,21 @@ impl Stall {
             let window = Span::new(applied_ms, offence.at_ms);
             let measured_ms = Some(window.lasts_ms());
             // A slow host delays a few blocks. Whether more follow shows by the end of the fault.
-            if record.excuse(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded) {
+            if record.invalidating_cause(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded)
+            {
                 if let Some(later) = self.went_on(fault) {
-                    return Some(Ruling::broken(Reason::NotStalled, detail(later)).measured(measured_ms));
+                    return Some(Ruling::failed(Reason::NotStalled, detail(later)).measured(measured_ms));
                 }
                 reported_ms?;
             }
-            let ruling = Ruling::unless(record.excuse(window), Reason::NotStalled, detail(offence));
+            let ruling =
+                Ruling::failed_unless(record.invalidating_cause(window), Reason::NotStalled, detail(offence));
             return Some(ruling.measured(measured_ms).missed_at(window.to_ms));
         }
         let heal_ms = reported_ms?;
         let seen = self.seen.as_ref()?;
         if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms)) {
-            return Some(Ruling::lacks(doubt));
+            return Some(Ruling::invalid_because(doubt));
         }
         let had_stopped = seen.silent_before_ms > STOPPED_MS.max(record.silence_ms(STOPPED_BLOCKS));
         if had_stopped && self.last_ms.is_none() {
@@ -379,7 +381,7 @@ impl Stall {
                 format!("the chain had stopped {silent} before the fault: the silence proves no stall");
             let requested_ms = fault.requested_at_ms.unwrap_or(applied_ms);
             let silence = Span::new(requested_ms.saturating_sub(seen.silent_before_ms), requested_ms);
-            return Some(Ruling::lacks(unless_away(
+            return Some(Ruling::invalid_because(unless_away(
                 record,
                 silence,
                 Problem::new(Reason::NoProgressInBaseline, text),
@@ -390,10 +392,10 @@ impl Stall {
             Ok(_) if record.has_backlog_before(heal_ms) && !is_given_up => return None,
             Ok(_) if may_poll_earlier_block(record, heal_ms) && !is_given_up => return None,
             Ok(evidence) => evidence,
-            Err(lack) => return is_given_up.then(|| Ruling::lacks(lack)),
+            Err(lack) => return is_given_up.then(|| Ruling::invalid_because(lack)),
         };
         if let Some((_, node)) = seen.untimed.filter(|(height, _)| *height > seen.allowed_height) {
-            return Some(Ruling::lacks(record.untimed(node)));
+            return Some(Ruling::invalid_because(record.untimed(node)));
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
         let silence = Span::new(self.last_ms.unwrap_or(applied_ms), heal_ms);
@@ -403,10 +405,12 @@ impl Stall {
         if let Some(doubt) =
             self.too_short(record, silence, if was_blocked { seen.free_ms } else { silent_ms })
         {
-            return Some(Ruling::lacks(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
+            return Some(Ruling::invalid_because(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
         }
         if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {
-            return Some(Ruling::lacks(record.read_late(block.at_ms, "it may be from before the heal")));
+            return Some(Ruling::invalid_because(
+                record.read_late(block.at_ms, "it may be from before the heal"),
+            ));
         }
         let silent = seconds(silent_ms);
         let detail = if self.last_ms.is_some() {

@@ -63,7 +63,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     }
     let window = match record.load.window() {
         Ok(window) => window,
-        Err(lack) => return Some(Ruling::lacks(lack)),
+        Err(lack) => return Some(Ruling::invalid_because(lack)),
     };
     let at_least = f64::from(at_least);
     let rate = window.per_second(window.committed);

@@ -6,17 +6,17 @@ use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Node
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     let seen = record.validity?;
     if let Some(conflict) = seen.conflict() {
-        return Some(Ruling::broken(Reason::StatesDiffer, states_text(conflict, record.nodes)));
+        return Some(Ruling::failed(Reason::StatesDiffer, states_text(conflict, record.nodes)));
     }
     if let Some(problem) = record.closing.rewritten.as_ref().filter(|it| it.reason == Reason::StatesDiffer) {
-        return Some(Ruling::broken(Reason::StatesDiffer, problem.text.clone()));
+        return Some(Ruling::failed(Reason::StatesDiffer, problem.text.clone()));
     }
     record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
             let detail = format!("{compared} states compared, to height {}", record.nodes.height);
             Ruling::passed_with(record, &[Need::Blocks], detail, None)
         }
-        Err(lack) => Ruling::lacks(lack),
+        Err(lack) => Ruling::invalid_because(lack),
     })
 }
 

@@ -85,7 +85,7 @@ impl Watch {
     }
 
     pub fn excused(&self) -> Ruling {
-        Ruling::lacks(self.excused.clone()).missed_at(self.missed_at_ms)
+        Ruling::invalid_because(self.excused.clone()).missed_at(self.missed_at_ms)
     }
 
     /// To be called at each step, which `step_ms` of observed time have preceded.
@@ -132,7 +132,7 @@ impl Watch {
             "{}; the host was busy, but the expectation was still not met after {elapsed} more, although the nodes answered and were not starved",
             open.miss.text
         );
-        Ruling::broken(open.miss.reason.clone(), detail)
+        Ruling::failed(open.miss.reason.clone(), detail)
     }
 
     /// Why the node may have been unable to work during the watch.

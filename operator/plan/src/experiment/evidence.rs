@@ -107,7 +107,7 @@ impl Record<'_> {
 
     /// A node that gets no processor, or is paused by hand, looks like one that hangs, and the user has to mend something else.
     fn unanswered(&self, text: String, window: Span) -> Problem {
-        let excuse = self.excuse(window).filter(|excuse| excuse.reason != Reason::RunNotWatched);
+        let excuse = self.invalidating_cause(window).filter(|excuse| excuse.reason != Reason::RunNotWatched);
         Problem::new(Reason::NodeNotWatched, text).unless(excuse)
     }
 }

@@ -141,7 +141,7 @@ impl State {
         if let Some(earlier) = Others::earlier(self.started_ms, others).next() {
             return Problem::new(Reason::NoProgressInBaseline, format!("{why}; {earlier}"));
         }
-        let excuse = self.record(baseline.to_ms, false).excuse(baseline);
+        let excuse = self.record(baseline.to_ms, false).invalidating_cause(baseline);
         Problem::new(Reason::NoProgressInBaseline, why).unless(excuse)
     }
 

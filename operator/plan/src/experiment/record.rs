@@ -147,13 +147,13 @@ impl Record<'_> {
             && self.has_backlog_before(self.now_ms)
     }
 
-    /// By node, whether faults other than this one keep it from making progress now.
-    pub fn excused(&self, except: usize) -> Vec<bool> {
-        self.excused_at(except, self.now_ms)
+    /// Returns for each node whether faults other than `except` keep it from making progress now.
+    pub fn blocked_nodes(&self, except: usize) -> Vec<bool> {
+        self.blocked_nodes_at(except, self.now_ms)
     }
 
-    /// The same for an earlier time of the run.
-    pub fn excused_at(&self, except: usize, at_ms: u64) -> Vec<bool> {
+    /// Returns [`Self::blocked_nodes`] for an earlier time of the run.
+    pub fn blocked_nodes_at(&self, except: usize, at_ms: u64) -> Vec<bool> {
         let others =
             self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.had_effect_at(at_ms));
         let others: Vec<&Effect> = others.map(|(_, fault)| &fault.plan.effect).collect();
@@ -179,13 +179,15 @@ impl Record<'_> {
         reach::go_on(&self.nodes.list, self.finality, effects).into_iter().map(|goes_on| !goes_on).collect()
     }
 
-    /// What may have disturbed the run in this time. A missed time limit has a stricter rule, in `expectations::delay`.
-    pub fn excuse(&self, window: Span) -> Option<Problem> {
-        self.excuse_lasting(window, BUSY_MS)
+    /// Returns what may have disturbed the run in this window. A missed time limit has a stricter rule, in
+    /// `expectations::delay`.
+    pub fn invalidating_cause(&self, window: Span) -> Option<Problem> {
+        self.invalidating_cause_lasting(window, BUSY_MS)
     }
 
-    /// The same for a miss that CPUs explain only if they were short for `busy_ms`, and for [`BUSY_MS`].
-    pub fn excuse_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
+    /// Returns [`Self::invalidating_cause`], but counts a shortage of CPU only if it has lasted at least
+    /// `busy_ms` and at least [`BUSY_MS`].
+    pub fn invalidating_cause_lasting(&self, window: Span, busy_ms: u64) -> Option<Problem> {
         self.interference(window).or_else(|| {
             let overload =
                 self.pressure.excuse_lasting(window.from_ms, window.to_ms, busy_ms.max(BUSY_MS))?;

@@ -190,7 +190,7 @@ impl Check {
         if matches!(self.kind, Kind::Script(_))
             && own_ms.is_some_and(|own_ms| record.now_ms > own_ms + STEP_GAP_MS)
         {
-            let excuse = record.excuse(Span::new(own_ms.unwrap_or_default(), record.now_ms));
+            let excuse = record.invalidating_cause(Span::new(own_ms.unwrap_or_default(), record.now_ms));
             let reason = excuse.map_or(Reason::RunNotWatched, |excuse| excuse.reason);
             self.finding = Some(Finding::lacks(reason, "it could not be started at its time"));
         }
@@ -239,7 +239,7 @@ impl Check {
                 Ruling::passed_with(record, &self.needs(), detail, measured_ms)
             }
             Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
-                Ruling::unless(record.interference(window), problem.reason, problem.text)
+                Ruling::failed_unless(record.interference(window), problem.reason, problem.text)
                     .missed_at(window.to_ms)
             }
             Finding::Missed { problem, window } => {
@@ -252,8 +252,8 @@ impl Check {
                 };
                 Ruling::late(record, Delay { hindrance, ..delay }, problem.reason, problem.text)
             }
-            Finding::Broken(problem) => Ruling::broken(problem.reason, problem.text),
-            Finding::Lacks(problem) => Ruling::lacks(problem),
+            Finding::Broken(problem) => Ruling::failed(problem.reason, problem.text),
+            Finding::Lacks(problem) => Ruling::invalid_because(problem),
         })
     }
 
