@@ -40,7 +40,7 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
         let slow_before_closing = window.slower_than(limit_ms) - window.stragglers_slower_than(limit_ms);
         is_missed_before_closing |= slow_before_closing as f64 > allowed;
     }
-    // The limits of the last transfers expire after the closing has begun, so an overload can still delay them then.
+    // The limits of the last transfers expire after the final audit has begun, so an overload can still delay them then.
     let extension_ms = if is_missed_before_closing { 0 } else { largest_ms };
     let span = Span::new(window.span.from_ms, (window.span.to_ms + extension_ms).min(record.now_ms));
     // However late the blocks are read, that explains no transfer that is refused or lost.

@@ -357,7 +357,7 @@ impl Judge {
         }
     }
 
-    /// Whether a closing run has shown enough to judge it.
+    /// Returns whether a run in its final audit has shown enough to judge this expectation.
     pub fn can_end(&self, record: &Record<'_>) -> bool {
         match &self.rule {
             _ if self.result.is_some() => true,

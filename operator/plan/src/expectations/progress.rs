@@ -77,7 +77,7 @@ impl Progress {
     pub fn can_end(&self, record: &Record<'_>) -> bool {
         let Pause { most, least_ms, .. } = Self::open_pause(record);
         let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
-        let goes_on = Some(most.from_ms) >= record.closing.began_ms && most.lasts_ms() <= self.within_ms;
+        let goes_on = Some(most.from_ms) >= record.final_audit.began_ms && most.lasts_ms() <= self.within_ms;
         let awaits_poll = record.awaits_polls(most.from_ms + self.within_ms);
         goes_on || (least_ms > self.within_ms + grace_ms && !awaits_poll)
     }

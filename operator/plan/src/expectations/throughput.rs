@@ -23,8 +23,9 @@ pub(super) fn text(at_least: u32) -> String {
 
 pub(super) fn can_end(record: &Record<'_>) -> bool {
     record.load.awaited_distance().is_none_or(|distance| {
-        let waited_ms = record.now_ms.saturating_sub(record.closing.began_ms.unwrap_or(record.now_ms));
-        record.closing.gives_up(record) && waited_ms > CLOSING_FINALITIES * distance * record.block_time_ms
+        let waited_ms = record.now_ms.saturating_sub(record.final_audit.began_ms.unwrap_or(record.now_ms));
+        record.final_audit.gives_up(record)
+            && waited_ms > CLOSING_FINALITIES * distance * record.block_time_ms
     })
 }
 
@@ -48,7 +49,7 @@ fn miss_by_dropped(record: &Record<'_>, window: &Window, at_least: f64) -> Optio
 /// At the expected rate, the missing transfers would take this long. The chain has reached `share` of that rate.
 fn delay(record: &Record<'_>, window: &Window, share: f64, goes_on: bool) -> Delay {
     let by_ms = ((1.0 - share) * window.span.lasts_ms() as f64) as u64;
-    // Whatever has held up the closing has also kept the last blocks from being counted.
+    // Whatever has held up the final audit has also kept the last blocks from being counted.
     let to_ms = if record.load.awaited_distance().is_some() { record.now_ms } else { window.span.to_ms };
     Delay::new(record, Span::new(window.span.from_ms, to_ms), by_ms).awaiting_chain(
         record,
@@ -107,7 +108,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
         );
         Ruling::invalid(Reason::LoadNotSent, why)
     } else {
-        let stands_still = record.nodes.advanced_at_ms < record.closing.began_ms;
+        let stands_still = record.nodes.advanced_at_ms < record.final_audit.began_ms;
         // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never come.
         let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));
         let lately_ms = record.now_ms.saturating_sub(CLOSING_MS.max(record.finality_ms()));

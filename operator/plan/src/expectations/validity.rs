@@ -8,7 +8,9 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = seen.conflict() {
         return Some(Ruling::failed(Reason::StatesDiffer, states_text(conflict, record.nodes)));
     }
-    if let Some(problem) = record.closing.rewritten.as_ref().filter(|it| it.reason == Reason::StatesDiffer) {
+    if let Some(problem) =
+        record.final_audit.rewritten.as_ref().filter(|it| it.reason == Reason::StatesDiffer)
+    {
         return Some(Ruling::failed(Reason::StatesDiffer, problem.text.clone()));
     }
     record.at_end.then(|| match seen.compared() {

@@ -41,7 +41,7 @@ impl State {
             hold.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
         }
         // A fault by hand continues whatever other links do.
-        if !self.is_plain() {
+        if !self.has_no_expectations() {
             self.others.see(log, self.started_ms, &observed.other_faults);
             self.others.see_restarts(log, &self.nodes, &observed.nodes);
             self.name_other_fault(log.now_ms, &mut invalid);
@@ -55,7 +55,7 @@ impl State {
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
-        if !self.is_plain() && self.phase != Phase::Pending {
+        if !self.has_no_expectations() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
         self.acceptance.see(observed.accepted.as_ref());
@@ -82,7 +82,7 @@ impl State {
             if !phase_before.is_after_baseline() && self.phase.is_after_baseline() {
                 self.see_load(log.now_ms, observed);
             }
-            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.is_plain() {
+            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.has_no_expectations() {
                 for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
                     log.note(TimelineKind::Note, earlier);
                 }
@@ -132,7 +132,7 @@ impl State {
         // The pod of a node that a fault has ended is still there, and proves its links.
         let has_no_pod = |node: &usize| is_away(node) && !self.nodes.list[*node].is_down_as_asked();
         let mut ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-        self.is_plain()
+        self.has_no_expectations()
             && fault.is_active()
             && fault.was_proven()
             && fault.plan.effect.process().is_none()

@@ -128,7 +128,8 @@ impl State {
     fn nodes_that_must_not_exit(&self) -> impl Iterator<Item = &NodeState> {
         // An upgrade into a program that dies has not worked, whatever is expected of the chain.
         let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
-        let counts = !self.allow_exits && self.phase != Phase::Pending && (!self.is_plain() || upgrades());
+        let counts =
+            !self.allow_exits && self.phase != Phase::Pending && (!self.has_no_expectations() || upgrades());
         self.nodes.list.iter().filter(move |node| counts && node.is_honest())
     }
 
@@ -225,7 +226,7 @@ impl State {
         let mut invalid = self.problems_of(Outcome::Invalid);
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
-        for node in self.nodes.list.iter().filter(|_| !self.is_plain()) {
+        for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {
                 None => {}
                 Some(0) => invalid.push(Problem::new(
@@ -242,7 +243,7 @@ impl State {
         let mut needs: Vec<Need> =
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
         // A fork fails every run with expectations, so each has to rule one out.
-        if !self.is_plain() {
+        if !self.has_no_expectations() {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
         let end = match record.evidence(&needs) {

@@ -27,9 +27,9 @@ pub(crate) enum Need {
     /// No time without an operator was longer than this: what is sampled cannot be read again.
     Driven { longest_gap_ms: u64 },
     /// Each honest node has reported the blocks from the time of the faults, and has confirmed its chain in
-    /// the closing audit.
+    /// the final audit.
     Blocks,
-    /// No honest node has answered the audit with a lower height than was final when the closing began.
+    /// No honest node has answered the audit with a lower height than was final when the final audit began.
     CaughtUp,
     /// If the testnet's load runs, a node has accepted one of its transactions during the run.
     Load,
@@ -70,20 +70,20 @@ impl Record<'_> {
     }
 
     fn lack_of_blocks(&self) -> Option<Problem> {
-        let needed = self.closing.needed_height;
+        let needed = self.final_audit.needed_height;
         // An exit fails the run unless it is allowed, and then the node makes no more blocks.
         let running = || self.honest().filter(|(_, node)| !node.is_known_down());
         if running().next().is_none() {
             return Some(Problem::new(Reason::NodeExited, "no honest node runs"));
         }
-        let silent = running().filter(|(index, _)| self.closing.audited_height(*index).is_none());
+        let silent = running().filter(|(index, _)| self.final_audit.audited_height(*index).is_none());
         let silent = listed(silent.map(|(_, node)| node.name.clone()));
         if !silent.is_empty() {
             let text = format!("{silent} did not answer the closing audit");
             return Some(self.unanswered(text, self.lately()));
         }
         let behind = running().filter_map(|(index, node)| {
-            let height = self.closing.audited_height(index)?.min(node.height);
+            let height = self.final_audit.audited_height(index)?.min(node.height);
             (height < needed).then(|| format!("{} at {height}", node.name))
         });
         let behind = listed(behind);

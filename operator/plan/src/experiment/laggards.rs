@@ -1,4 +1,4 @@
-//! At the end of a run, each honest node has to reach the height that was final when the closing began.
+//! At the end of a run, each honest node has to reach the height that was final when the final audit began.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ impl Laggards {
     /// The nodes that are behind after this step, which `watched_ms` have preceded.
     pub fn next(&self, record: &Record<'_>, observed: &Observed, watched_ms: u64) -> Self {
         // If every node is lower, there is no chain left to follow, which fails the run by itself.
-        if record.closing.lost_blocks(record).is_some() {
+        if record.final_audit.lost_blocks(record).is_some() {
             return Self::default();
         }
         let has_attackers = record.nodes.list.iter().any(|node| !node.is_honest());
@@ -57,8 +57,8 @@ impl Laggards {
         };
         let down_node = record.honest().find(|(_, node)| node.is_known_down()).map(|(index, _)| index);
         let behind = record.honest().filter_map(|(index, node)| {
-            let height = record.closing.audited_height(index)?;
-            if height >= record.closing.final_height || node.is_known_down() || is_eclipsed(&node.name) {
+            let height = record.final_audit.audited_height(index)?;
+            if height >= record.final_audit.final_height || node.is_known_down() || is_eclipsed(&node.name) {
                 return None;
             }
             let laggard = match self.0.get(&index) {
@@ -101,7 +101,7 @@ impl Laggards {
             "{} stopped following the chain: no new block for {}, although block {} is final",
             listed(names),
             seconds(still_ms),
-            record.closing.final_height
+            record.final_audit.final_height
         );
         Some(Stopped {
             nodes: stopped().map(|(node, _)| *node).collect(),
@@ -117,7 +117,7 @@ impl Laggards {
             format!(
                 "{} is at {height}, behind block {}",
                 record.nodes.name(*node),
-                record.closing.final_height
+                record.final_audit.final_height
             )
         };
         let mut text = self.standing_still(record, 0).map_or_else(behind, |stopped| stopped.text);

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::latency_histogram::LatencyHistogram;
 use super::limits::{STALE_LOAD_MS, UNWATCHED_MS};
 use super::made_blocks::{Heights, MadeBlocks};
 use super::nodes::Nodes;
@@ -9,7 +10,6 @@ use super::observed::{CommittedAt, LoadObserved};
 use super::reason::{Problem, Reason};
 use super::send_errors::SendErrorsSeen;
 use super::span::Span;
-use super::spread::Spread;
 
 /// The first and the last observation of the load, from the baseline's end until the run begins to close.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(crate) struct LoadSeen {
     /// The latencies between `first` and `last` that are longer than the time since `first`. Those transfers
     /// were sent before, and are left out.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    earlier: Spread,
+    earlier: LatencyHistogram,
     #[serde(default, skip_serializing_if = "super::is_default")]
     send_errors: SendErrorsSeen,
     #[serde(default, skip_serializing_if = "super::is_default")]
@@ -37,22 +37,22 @@ pub(crate) struct LoadSeen {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Lost {
     /// [`LoadObserved::lost`] at the last step.
-    seen: Spread,
-    /// How many of them were sent between the first observation and the closing.
+    seen: LatencyHistogram,
+    /// How many of them were sent between the first observation and the final audit.
     count: u64,
 }
 
 /// The transfers that could not be sent, by how long the chain's pause was in which they were due.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Unsent {
-    in_ended_pauses: Spread,
+    in_ended_pauses: LatencyHistogram,
     in_open_pause: u64,
     /// How long that one has lasted.
     open_ms: u64,
 }
 
 impl Unsent {
-    fn by_pause(&self) -> Spread {
+    fn by_pause(&self) -> LatencyHistogram {
         let mut all = self.in_ended_pauses.clone();
         if self.in_open_pause > 0 {
             all.record(self.open_ms * 1_000, self.in_open_pause);
@@ -66,10 +66,10 @@ impl Unsent {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Stragglers {
     /// The load's latencies at the last step.
-    seen: Spread,
-    finalized: Spread,
+    seen: LatencyHistogram,
+    finalized: LatencyHistogram,
     /// Their ages.
-    waiting: Spread,
+    waiting: LatencyHistogram,
     /// The least age that one of them can have.
     age_ms: u64,
     /// [`LoadObserved::unread_ms`] at the last step.
@@ -85,12 +85,12 @@ struct Stragglers {
     failed_calls: u64,
     /// Latencies that an answer has revealed only afterwards, so they do not tell whether their transfer is one of these.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    undated: Spread,
+    undated: LatencyHistogram,
     /// [`LoadObserved::slow_failures`] and [`LoadObserved::final_before_answer`] at the last step.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    seen_failures: Spread,
+    seen_failures: LatencyHistogram,
     #[serde(default, skip_serializing_if = "super::is_default")]
-    seen_answers: Spread,
+    seen_answers: LatencyHistogram,
 }
 
 /// A load over a time.
@@ -112,11 +112,11 @@ pub(crate) struct Window {
     refused: u64,
     /// Transfers that the other nodes refused.
     pub refused_under_faults: u64,
-    /// Calls that gave neither an id nor an error, at nodes that no fault affected, and those that failed in the closing.
+    /// Calls that gave neither an id nor an error, at nodes that no fault affected, and those that failed in the final audit.
     pub unusable: u64,
     /// Calls that had timed out or were still open when the window ended. Their transfers may be final.
     unanswered: u64,
-    /// [`LoadObserved::unread_ms`] when the window ended, and at the last step of the closing.
+    /// [`LoadObserved::unread_ms`] when the window ended, and at the last step of the final audit.
     unread_at_end_ms: u64,
     pub unread_ms: u64,
     /// Transfers that nodes without a fault refused with an error that blames the load, such as a wrong nonce.
@@ -125,18 +125,18 @@ pub(crate) struct Window {
     /// Transfers that were not sent because too many earlier ones were not final.
     held_back: u64,
     /// See [`Unsent`].
-    unsent: Spread,
+    unsent: LatencyHistogram,
     /// See [`LoadObserved::due_in_hangs`].
-    due_in_hangs: Spread,
+    due_in_hangs: LatencyHistogram,
     /// See [`Stragglers::undated`].
-    undated: Spread,
-    spread: Spread,
-    /// The part of `spread` that was not final when the closing began.
-    stragglers: Spread,
+    undated: LatencyHistogram,
+    spread: LatencyHistogram,
+    /// The part of `spread` that was not final when the final audit began.
+    stragglers: LatencyHistogram,
 }
 
 impl LoadSeen {
-    /// To be called at each step until the closing, before [`Self::see_silence`]. `affected` is by node.
+    /// To be called at each step until the final audit, before [`Self::see_silence`]. `affected` is by node.
     pub fn see_send_errors(&mut self, now_ms: u64, seen: &LoadObserved, nodes: &Nodes, affected: &[bool]) {
         self.send_errors.see_faults(now_ms, nodes, affected);
         if let Some((_, before)) = &self.last {
@@ -220,7 +220,7 @@ impl LoadSeen {
             None => self.is_broken = true,
         }
         stragglers.seen.clone_from(&seen.latencies);
-        let before_closing = |ages: &Spread| ages.at_least_ms(least_ms).at_most_ms(longest_ms);
+        let before_closing = |ages: &LatencyHistogram| ages.at_least_ms(least_ms).at_most_ms(longest_ms);
         stragglers.waiting = before_closing(&seen.waiting);
         if stragglers.open_calls > 0 {
             let revealed = seen.final_before_answer.since(&stragglers.seen_answers).unwrap_or_default();
@@ -238,7 +238,7 @@ impl LoadSeen {
         self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_LOAD_MS
     }
 
-    /// Whether a transfer from before the closing has become final since this time.
+    /// Whether a transfer from before the final audit has become final since this time.
     pub fn has_finalized_straggler_since(&self, since_ms: u64) -> bool {
         self.stragglers.as_ref().is_some_and(|left| left.finalized_at_ms > Some(since_ms))
     }
@@ -345,13 +345,13 @@ impl Window {
         self.spread.above_ms(limit_ms).total() + self.never_final()
     }
 
-    /// Those of [`Self::slower_than`] that were still pending when the closing began.
+    /// Those of [`Self::slower_than`] that were still pending when the final audit began.
     pub fn stragglers_slower_than(&self, limit_ms: u64) -> u64 {
         self.stragglers.above_ms(limit_ms).total()
     }
 
     /// The transfers that are missing from `committed` only because the chain was late: it has finalized them since the
-    /// closing began, or its backlog kept them from being sent.
+    /// final audit began, or its backlog kept them from being sent.
     pub fn delayed(&self) -> u64 {
         let late = if self.is_by_made_blocks {
             (self.spread.total() - self.waiting).saturating_sub(self.committed)
@@ -384,7 +384,7 @@ impl Window {
         self.due_in_hangs.at_least_ms(slow_ms).total()
     }
 
-    /// Transfers that took longer than this, and may have been sent before or after the closing began.
+    /// Transfers that took longer than this, and may have been sent before or after the final audit began.
     pub fn undated_slower_than(&self, limit_ms: u64) -> u64 {
         self.undated.above_ms(limit_ms).total()
     }
@@ -407,7 +407,7 @@ mod tests {
     #[test]
     fn only_transfers_after_the_first_observation_count() {
         let seen = |slow: u64, committed: u64| {
-            let mut latencies = Spread::default();
+            let mut latencies = LatencyHistogram::default();
             latencies.record(10_000, 1_000);
             latencies.record(800_000, slow);
             LoadObserved { committed, latencies, ..LoadObserved::default() }
@@ -426,7 +426,7 @@ mod tests {
     #[test]
     fn transfers_that_a_backlog_or_a_stall_kept_from_being_sent_may_all_be_slow() {
         let seen = |quick, not_sent, held_back| {
-            let mut latencies = Spread::default();
+            let mut latencies = LatencyHistogram::default();
             latencies.record(10_000, quick);
             LoadObserved { latencies, not_sent, held_back, ..LoadObserved::default() }
         };
@@ -445,7 +445,7 @@ mod tests {
     #[test]
     fn transfers_that_wait_at_the_end_count_and_later_ones_do_not() {
         let spread = |all: &[(u64, u64)]| {
-            let mut spread = Spread::default();
+            let mut spread = LatencyHistogram::default();
             for (ms, count) in all {
                 spread.record(ms * 1_000, *count);
             }

@@ -1,4 +1,4 @@
-//! The load's transfers in the blocks that the chain made between the baseline and the closing.
+//! The load's transfers in the blocks that the chain made between the baseline and the final audit.
 //!
 //! If finality trails the head, what becomes final in that time was sent much earlier. That count would include the baseline,
 //! or the time before the load began, and would leave out the end of the run.
@@ -25,7 +25,7 @@ pub(super) struct MadeBlocks {
     usual_distance: u64,
     /// The head when the baseline ended.
     first: Mark,
-    /// The head when the closing began.
+    /// The head when the final audit began.
     last: Option<Mark>,
     /// The load's count at the last step.
     committed: u64,
@@ -80,7 +80,7 @@ impl MadeBlocks {
 mod tests {
     use super::*;
 
-    /// Each step is a final height and a head. The first ends the baseline, and the closing begins with the third.
+    /// Each step is a final height and a head. The first ends the baseline, and the final audit begins with the third.
     /// Block 16 has a hundred transfers, and each other block has one.
     fn counted(steps: &[(u64, u64)]) -> u64 {
         let count =

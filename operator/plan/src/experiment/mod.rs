@@ -33,16 +33,17 @@ mod advance;
 mod affected;
 pub(crate) mod agreement;
 mod checked;
-mod closing;
 mod ending;
 pub(crate) mod evidence;
 mod exits;
-mod falls;
 pub(crate) mod faults;
+mod final_audit;
 mod finality;
 mod gaps;
+mod height_regressions;
 pub(crate) mod laggards;
 mod late_links;
+mod latency_histogram;
 pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
@@ -61,7 +62,6 @@ mod reason;
 pub(crate) mod record;
 mod send_errors;
 pub(crate) mod span;
-mod spread;
 mod triggers;
 mod turns;
 pub(crate) mod unseen;
@@ -73,13 +73,13 @@ pub use checked::{
 };
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
+pub use latency_histogram::LatencyHistogram;
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
     Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
     OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
-pub use spread::Spread;
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 
 use netsplit_spec::{Abort, Finality, Pick, ValidExpectation, ValidExperiment};
@@ -89,10 +89,10 @@ use crate::expectations::Judge;
 use crate::faults::{Effect, PlannedFault};
 use acceptance::Acceptance;
 use agreement::Agreement;
-use closing::Closing;
 use ending::Ending;
-use falls::Falls;
+use final_audit::FinalAudit;
 use gaps::Gaps;
+use height_regressions::HeightRegressions;
 use laggards::Laggards;
 use late_links::LateLinks;
 use load::LoadSeen;
@@ -163,11 +163,11 @@ pub struct State {
     #[serde(default, skip_serializing_if = "is_default")]
     is_resumed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
-    closing: Closing,
+    closing: FinalAudit,
     #[serde(default, skip_serializing_if = "is_default")]
     laggards: Laggards,
     #[serde(default, skip_serializing_if = "is_default")]
-    falls: Falls,
+    falls: HeightRegressions,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
@@ -241,9 +241,9 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         gaps: Gaps::default(),
         others: Others::default(),
         is_resumed: false,
-        closing: Closing::default(),
+        closing: FinalAudit::default(),
         laggards: Laggards::default(),
-        falls: Falls::default(),
+        falls: HeightRegressions::default(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),
@@ -344,7 +344,7 @@ impl State {
         let is_overdue =
             |zero_ms: u64| self.last_step_ms > zero_ms + self.baseline_ms + limits::BASELINE_AUDIT_MS;
         let is_stuck = self.phase == Phase::Baseline && self.zero_ms.is_some_and(is_overdue);
-        (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.is_plain()
+        (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.has_no_expectations()
     }
 
     /// Whether the run keeps watching after a miss on an overloaded host, and needs [`NodeObserved::cpu_wait`].
@@ -361,8 +361,8 @@ impl State {
         self.verdict.as_ref()
     }
 
-    /// Without expectations a run waits for no node and says nothing about the chain.
-    fn is_plain(&self) -> bool {
+    /// Returns whether the run has no expectations. Such a run waits for no node and says nothing about the chain.
+    fn has_no_expectations(&self) -> bool {
         self.expect.is_empty()
     }
 }

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::exits::ExitObserved;
 use super::is_default;
+use super::latency_histogram::LatencyHistogram;
 use super::reason::Problem;
-use super::spread::Spread;
 
 /// Everything observed since the last step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -324,7 +324,7 @@ pub struct LoadObserved {
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
     /// From submit to finality.
-    pub latencies: Spread,
+    pub latencies: LatencyHistogram,
     /// The transfers that its rate has required.
     #[serde(default, skip_serializing_if = "is_default")]
     pub offered: u64,
@@ -337,25 +337,25 @@ pub struct LoadObserved {
     pub held_back: u64,
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub waiting: Spread,
+    pub waiting: LatencyHistogram,
     /// The ages of the calls that ask a node to make a transfer, and have no answer yet. The transfer may be final already.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub open_calls: Spread,
+    pub open_calls: LatencyHistogram,
     /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unread_ms: u64,
     /// Such calls that have failed, but not at once, by how long they took.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub slow_failures: Spread,
+    pub slow_failures: LatencyHistogram,
     /// The part of `latencies` that was final before such a call was answered, and is known only since then.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub final_before_answer: Spread,
+    pub final_before_answer: LatencyHistogram,
     /// The transfers that fell due while their node hung, by how long it had hung. They were sent late or never.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub due_in_hangs: Spread,
+    pub due_in_hangs: LatencyHistogram,
     /// The transfers that a node accepted and the chain has lost, by their age when they were given up.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub lost: Spread,
+    pub lost: LatencyHistogram,
     /// By the name of the node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub send_errors: BTreeMap<String, SendErrors>,

@@ -41,7 +41,7 @@ impl State {
 
     fn pending(&mut self, log: &mut Log, observed: &Observed) {
         let now_ms = log.now_ms;
-        if self.is_plain() {
+        if self.has_no_expectations() {
             self.zero_ms = Some(now_ms);
             self.enter(log, Phase::Running, "no expectations; faults start at once");
         } else if let Some(node) = self.nodes.list.iter().find(|node| !node.is_watched()) {
@@ -188,7 +188,7 @@ impl State {
         if self.faults.iter().any(|fault| fault.awaits_proof) {
             return false;
         }
-        if self.is_plain() {
+        if self.has_no_expectations() {
             let may_answer = |fault: &FaultState| {
                 !fault.unanswered.is_empty()
                     && fault.healed_at_ms.is_some_and(|at_ms| now_ms < at_ms + PENDING_MS)
@@ -288,7 +288,7 @@ impl State {
             load: &self.load,
             acceptance: &self.acceptance,
             laggards: &self.laggards,
-            closing: &self.closing,
+            final_audit: &self.closing,
         }
     }
 }

@@ -6,8 +6,8 @@ use netsplit_spec::{Finality, NodeIndex};
 use super::{
     acceptance::Acceptance,
     agreement::Agreement,
-    closing::Closing,
     faults::FaultState,
+    final_audit::FinalAudit,
     gaps::Gaps,
     laggards::Laggards,
     limits::{AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS, UNWATCHED_MS},
@@ -48,7 +48,7 @@ pub(crate) struct Record<'a> {
     pub load: &'a LoadSeen,
     pub acceptance: &'a Acceptance,
     pub laggards: &'a Laggards,
-    pub closing: &'a Closing,
+    pub final_audit: &'a FinalAudit,
 }
 
 impl Record<'_> {

@@ -23,10 +23,10 @@ impl State {
         self.expect.iter().any(Judge::awaits_download)
     }
 
-    /// Those of the closing wait until the nodes have caught up, or will not.
+    /// The checks of the final audit wait until the nodes have caught up, or will not.
     pub(super) fn begin_checks(&mut self, now_ms: u64) {
         let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
-        let mut is_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::Closing));
+        let mut is_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));
         let record = self.record(now_ms, false);
         let mut is_next = self.closing.began_ms.is_some()
             && (record.evidence(&[Need::Blocks]).is_ok() || self.closing.gives_up(&record));
@@ -35,7 +35,7 @@ impl State {
             let Some(check) = judge.check_mut() else { return };
             let is_its_turn = match check.turn() {
                 Turn::Own => false,
-                Turn::Closing => std::mem::take(&mut is_next),
+                Turn::FinalAudit => std::mem::take(&mut is_next),
                 Turn::Last => is_last,
             };
             check.begin(record, is_its_turn);

@@ -7,7 +7,7 @@ use crate::world::{World, experiment};
 
 const RECOVER: &str = "recover: {within: 5s}";
 
-/// full-0 gets no block above `highest`, which gets the time. The chain has block 34 at 12 s, and the closing begins
+/// full-0 gets no block above `highest`, which gets the time. The chain has block 34 at 12 s, and the final audit begins
 /// at 20 s, at block 50.
 fn verdict(world: World, expect: &str, highest: fn(u64) -> u64) -> Verdict {
     let edit = move |now, observed: &mut Observed| {

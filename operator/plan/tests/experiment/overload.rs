@@ -201,7 +201,7 @@ fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
 
 #[test]
 fn an_overload_in_the_closing_excuses_the_transfers_that_it_delays() {
-    // Ten transfers are sent just before the closing, and take 5 s.
+    // Ten transfers are sent just before the final audit, and take 5 s.
     let world = overloaded(0, |now, observed| {
         let mut load = LoadObserved::default();
         if now > 9_000 {

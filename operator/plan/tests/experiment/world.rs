@@ -1,8 +1,8 @@
 //! A chain, its links and a caller of the state machine, all on a simulated clock.
 
 use netsplit_plan::experiment::{
-    Action, Audited, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LoadObserved,
-    NodeObserved, Observed, Phase, Problem, Reason, Spread, State, Verdict, resume, start, step,
+    Action, Audited, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LatencyHistogram,
+    LoadObserved, NodeObserved, Observed, Phase, Problem, Reason, State, Verdict, resume, start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, ProcessFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
@@ -69,7 +69,7 @@ pub struct World {
     pub branches: Branches,
     /// From then on they are counted anew.
     pub forgets_branches_at: Option<u64>,
-    /// What every node answers to the closing audit, in place of its own height and of no block.
+    /// What every node answers to the final audit, in place of its own height and of no block.
     pub audited_height: Option<u64>,
     pub audited_id: Option<&'static str>,
     /// That of node 2.
@@ -452,7 +452,7 @@ impl World {
         let abort = self.abort_at.filter(|at| now >= *at).map(|_| "interrupted by the user".to_owned());
         let load = self.load_latency_ms.map(|ms| {
             let committed = 10 * (self.now.height - 10);
-            let mut latencies = Spread::default();
+            let mut latencies = LatencyHistogram::default();
             latencies.record(ms * 1_000, committed);
             LoadObserved { committed, latencies, offered: now / 40, ..LoadObserved::default() }
         });

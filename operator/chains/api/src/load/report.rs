@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use netsplit_plan::experiment::{CommittedAt, SendErrors, Spread};
+use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, SendErrors};
 use serde::Serialize;
 
 use super::RefusalKind;
@@ -62,13 +62,13 @@ pub struct LoadReport {
     pub signing_seconds: f64,
     /// All latencies, so that those of an interval can be computed.
     #[serde(skip)]
-    pub latencies: Spread,
+    pub latencies: LatencyHistogram,
     /// The ages of the transfers that were sent and are not final.
     #[serde(skip)]
-    pub waiting: Spread,
+    pub waiting: LatencyHistogram,
     /// The ages of the calls that ask a node to make a transaction, and have no answer yet.
     #[serde(skip)]
-    pub open_calls: Spread,
+    pub open_calls: LatencyHistogram,
     /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
     #[serde(skip)]
     pub unread_ms: u64,
@@ -77,16 +77,16 @@ pub struct LoadReport {
     pub committed_by_height: Vec<CommittedAt>,
     /// Such calls that have failed, but not at once, by how long they took.
     #[serde(skip)]
-    pub slow_failures: Spread,
+    pub slow_failures: LatencyHistogram,
     /// The part of `latencies` that was final before such a call was answered.
     #[serde(skip)]
-    pub final_before_answer: Spread,
+    pub final_before_answer: LatencyHistogram,
     /// The transfers that fell due while their node hung, by how long it had hung.
     #[serde(skip)]
-    pub due_in_hangs: Spread,
+    pub due_in_hangs: LatencyHistogram,
     /// The lost transactions, by their age when they were given up.
     #[serde(skip)]
-    pub lost: Spread,
+    pub lost: LatencyHistogram,
     /// By the name of the node.
     #[serde(skip)]
     pub send_errors: BTreeMap<String, SendErrors>,
@@ -236,15 +236,15 @@ pub(super) struct Counters {
     pub failed: u64,
     pub failed_calls: u64,
     pub errors: Errors,
-    pub final_before_answer: Spread,
-    pub slow_failures: Spread,
+    pub final_before_answer: LatencyHistogram,
+    pub slow_failures: LatencyHistogram,
     refused: BTreeMap<RefusalKind, u64>,
     /// The refusals after which the transaction is no longer in flight.
     turned_away: u64,
     send_errors: BTreeMap<String, SendErrors>,
-    lost: Spread,
+    lost: LatencyHistogram,
     dropped: BTreeMap<Dropped, u64>,
-    due_in_hangs: Spread,
+    due_in_hangs: LatencyHistogram,
     /// Microseconds.
     latency: Histogram<u64>,
     kinds: BTreeMap<&'static str, Histogram<u64>>,
@@ -265,14 +265,14 @@ impl Counters {
             failed: 0,
             failed_calls: 0,
             errors: Errors::default(),
-            final_before_answer: Spread::default(),
-            slow_failures: Spread::default(),
+            final_before_answer: LatencyHistogram::default(),
+            slow_failures: LatencyHistogram::default(),
             refused: BTreeMap::new(),
             turned_away: 0,
             send_errors: BTreeMap::new(),
-            lost: Spread::default(),
+            lost: LatencyHistogram::default(),
             dropped: BTreeMap::new(),
-            due_in_hangs: Spread::default(),
+            due_in_hangs: LatencyHistogram::default(),
             latency: Histogram::new_with_bounds(1, limit, 3)
                 .expect("1 to an hour at three digits are valid bounds"),
             kinds: BTreeMap::new(),
@@ -337,7 +337,7 @@ impl Counters {
 
     /// `ran` is how long the load has run, `offered` the transfers that its rate required.
     pub fn report(&self, offered: u64, ran: Duration, signatures_checked: bool) -> LoadReport {
-        let mut latencies = Spread::default();
+        let mut latencies = LatencyHistogram::default();
         for value in self.latency.iter_recorded() {
             latencies.record(value.value_iterated_to(), value.count_at_value());
         }

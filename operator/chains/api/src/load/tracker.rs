@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use netsplit_plan::experiment::{CommittedAt, Spread};
+use netsplit_plan::experiment::{CommittedAt, LatencyHistogram};
 use tokio::time::Instant;
 
 use super::hang::FAILS_WITHIN;
@@ -152,14 +152,14 @@ impl Tracker {
             self.signer.as_ref().map(|signer| signer.seconds()).unwrap_or_default();
         let now = Instant::now();
         let state = self.lock();
-        let mut waiting = Spread::default();
+        let mut waiting = LatencyHistogram::default();
         // One whose nonce the chain has passed is final, though this load's stream has not shown it.
         let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
         let age_us = |sent: Instant| now.saturating_duration_since(sent).as_micros() as u64;
         for flight in state.flights.values().filter(waits) {
             waiting.record(age_us(flight.sent), 1);
         }
-        let mut open_calls = Spread::default();
+        let mut open_calls = LatencyHistogram::default();
         for sent in state.open_calls.values() {
             open_calls.record(age_us(*sent), 1);
         }

@@ -1,6 +1,6 @@
 //! A load that sends ten transfers a second to the model, and counts them as the engine's load does.
 
-use netsplit_plan::experiment::{Accepted, CommittedAt, LoadObserved, Spread};
+use netsplit_plan::experiment::{Accepted, CommittedAt, LatencyHistogram, LoadObserved};
 
 use crate::{
     chain::Chain,
@@ -72,7 +72,7 @@ impl Load {
             self.committed_by_height.push(CommittedAt { height, committed });
         }
         let observed = &mut self.observed;
-        observed.waiting = Spread::default();
+        observed.waiting = LatencyHistogram::default();
         self.pending.retain(|place| {
             let transfer = chain.history.transfers[*place];
             let age_ms = now_ms - transfer.sent_ms;

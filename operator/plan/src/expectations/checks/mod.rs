@@ -47,8 +47,8 @@ enum Kind {
 pub(crate) enum Turn {
     /// At a time of its own, for which the run waits.
     Own,
-    /// In the closing, after those that stand before it: a script may change what the next one finds.
-    Closing,
+    /// In the final audit, after those that stand before it: a script may change what the next one finds.
+    FinalAudit,
     /// After all others, since it is about the whole run.
     Last,
 }
@@ -129,7 +129,7 @@ impl Check {
             Kind::Script(script) if script.at_ms.is_some() => Turn::Own,
             Kind::Log(_) => Turn::Last,
             Kind::Metric(metric) if metric.when == When::Always => Turn::Last,
-            _ => Turn::Closing,
+            _ => Turn::FinalAudit,
         }
     }
 

@@ -8,7 +8,7 @@ use crate::experiment::{Checked, CpuWait, Reason, ScriptEnd, log::seconds, span:
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Script {
-    /// On the run's clock; without it, in the closing.
+    /// On the run's clock; without it, in the final audit.
     pub at_ms: Option<u64>,
     within_ms: u64,
     /// Present while it runs on after its deadline: how long it has waited for a processor since.

@@ -158,7 +158,7 @@ fn latency_does_not_pass_by_what_a_node_that_hung_kept_from_being_sent() {
 
 #[test]
 fn latency_waits_for_the_calls_that_are_open_when_the_closing_begins() {
-    // Fifty calls are open from 10 s until 17 s. The closing begins at about 12.2 s.
+    // Fifty calls are open from 10 s until 17 s. The final audit begins at about 12.2 s.
     let ending = |end: fn(&mut LoadObserved, u64)| {
         let world = loaded(move |now, _, load| match now {
             ..=10_000 => {}

@@ -1,4 +1,4 @@
-//! The end of a run: it waits for the blocks from the time of its faults, and asks every node anew.
+//! The final audit ends a run: it waits for the blocks from the time of its faults, and asks every node anew.
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
@@ -12,8 +12,9 @@ use super::{
     record::Record,
 };
 
+/// The final audit records which blocks the run still needs, and what the nodes have answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Closing {
+pub(crate) struct FinalAudit {
     /// The highest block, final or not, that was made before the last heal; at least one of this run.
     pub needed_height: u64,
     /// Unfinal blocks from before the last heal may be shown as late as this: they are polled, not streamed.
@@ -32,7 +33,7 @@ pub(crate) struct Closing {
     pub rewritten: Option<Problem>,
 }
 
-impl Closing {
+impl FinalAudit {
     pub fn need(&mut self, height: u64) {
         self.needed_height = self.needed_height.max(height);
     }
@@ -151,10 +152,10 @@ mod tests {
 
     #[test]
     fn mined_blocks_are_needed_until_branches_were_seen_after_the_last_heal() {
-        let mut closing = Closing::default();
+        let mut final_audit = FinalAudit::default();
         let mut see = |now_ms, had_faults, top| {
-            closing.see_heights(now_ms, had_faults, 10, top);
-            closing.needed_height
+            final_audit.see_heights(now_ms, had_faults, 10, top);
+            final_audit.needed_height
         };
         assert_eq!(see(1_000, true, 10), 10);
         assert_eq!(see(5_000, false, 10), 10, "a new operator has seen no branch yet");

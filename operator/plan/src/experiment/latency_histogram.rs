@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, ops::RangeBounds};
 
 use serde::{Deserialize, Serialize};
 
-/// The ratio of two neighbouring buckets of a [`Spread`], and so its largest relative error.
+/// The ratio of two neighbouring buckets of a [`LatencyHistogram`], and so its largest relative error.
 const WIDTH: f64 = 1.02;
 
 /// A histogram of latencies, of bounded size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spread {
+pub struct LatencyHistogram {
     counts: BTreeMap<u16, u64>,
 }
 
@@ -17,7 +17,7 @@ fn bucket(latency_us: u64) -> u16 {
     (latency_us.max(1) as f64).log(WIDTH).ceil() as u16
 }
 
-impl Spread {
+impl LatencyHistogram {
     pub fn record(&mut self, latency_us: u64, count: u64) {
         *self.counts.entry(bucket(latency_us)).or_default() += count;
     }
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn quantiles_are_exact_within_the_width_of_a_bucket() {
-        let mut spread = Spread::default();
+        let mut spread = LatencyHistogram::default();
         for ms in 1..=1_000 {
             spread.record(ms * 1_000, 1);
         }
@@ -96,6 +96,6 @@ mod tests {
             let found = spread.quantile_us(share, 0).unwrap() as f64 / 1_000.0;
             assert!(found >= ms && found <= ms * WIDTH * WIDTH, "{share}: {found}");
         }
-        assert_eq!(Spread::default().quantile_us(0.5, 0), None);
+        assert_eq!(LatencyHistogram::default().quantile_us(0.5, 0), None);
     }
 }

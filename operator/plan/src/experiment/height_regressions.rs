@@ -11,9 +11,10 @@ use super::{
     record::Record,
 };
 
+/// Tracks the honest nodes whose final height has decreased.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Falls {
-    /// Those that no restart explains so far, the oldest first; one a node at most.
+pub(crate) struct HeightRegressions {
+    /// The regressions that no restart explains so far, oldest first. Each node has at most one.
     unexplained: Vec<NodeFall>,
 }
 
@@ -23,7 +24,7 @@ struct NodeFall {
     fall: Fall,
 }
 
-impl Falls {
+impl HeightRegressions {
     /// With a `depth`, a branch may be replaced by a shorter one: only a fall by more than that loses final blocks.
     pub fn see(&mut self, started_ms: u64, depth: u32, nodes: &Nodes, observed: &Observed) {
         for seen in &observed.nodes {
