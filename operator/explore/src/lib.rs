@@ -6,11 +6,11 @@
 
 mod case;
 mod crash;
-mod doubts;
 mod finding;
 mod generate;
 mod kind;
 mod pace;
+mod retry_queue;
 mod search;
 mod smaller;
 mod storm_load;

@@ -11,8 +11,8 @@ use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, doubts::Doubts, finding::RUNS,
-    pace::Pace, storm_load::StormLoad,
+    Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, finding::RUNS, pace::Pace,
+    retry_queue::RetryQueue, storm_load::StormLoad,
 };
 
 /// Further failures are counted, and get no folder.
@@ -124,7 +124,7 @@ pub struct Search {
     drawn: u32,
     numbered: u32,
     storm_load: StormLoad,
-    doubts: Doubts,
+    doubts: RetryQueue,
     #[serde(skip)]
     live: Live,
 }
@@ -208,7 +208,7 @@ impl Search {
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
         self.live.pace.most = limits.jobs;
         let left = limits.time.saturating_sub(self.round.lasted);
-        let most = if self.doubts.need_the_host(left) { 1 } else { self.live.pace.testnets() };
+        let most = if self.doubts.needs_exclusive_run(left) { 1 } else { self.live.pace.testnets() };
         if self.live.running.len() >= most {
             return None;
         }
