@@ -94,7 +94,7 @@ pub struct Session {
     software: SyncMutex<History>,
     /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
     refreshing: Mutex<()>,
-    /// By node, for the chain's attendant.
+    /// The process of each node, for the chain's lifecycle hooks.
     processes: watch::Sender<Vec<Option<Process>>>,
     load_script: SyncMutex<Option<LoadScript>>,
     tasks: SyncMutex<JoinSet<()>>,
@@ -173,23 +173,24 @@ impl Session {
         Ok(())
     }
 
-    /// Begins the calls that the chain needs to run; `is_new` if it has no block yet. Once per session.
-    pub fn attend(&self, is_new: bool) {
-        if let Some(attendant) = self.extras.attendant.clone() {
+    /// Starts the chain's lifecycle hooks, and must be called once per session. `is_new` is true if the chain
+    /// has no block yet.
+    pub fn start_hooks(&self, is_new: bool) {
+        if let Some(hooks) = self.extras.hooks.clone() {
             let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
-            tasks.spawn(attendant.attend(self.processes.subscribe(), is_new));
+            tasks.spawn(hooks.run(self.processes.subscribe(), is_new));
         }
     }
 
     /// The calls to a declared chain that have failed lately; those with useless answers stay.
     pub(crate) fn complaints(&self, views: &[NodeView]) -> Vec<Complaint> {
-        let of_hooks = self.extras.attendant.iter().flat_map(|attendant| attendant.complaints());
+        let of_hooks = self.extras.hooks.iter().flat_map(|hooks| hooks.complaints());
         views.iter().filter_map(|view| view.unusable.clone()).chain(of_hooks).collect()
     }
 
     /// What keeps a node of a declared chain from its first final block, as far as a call shows it.
     pub fn obstacle(&self) -> Option<String> {
-        self.extras.attendant.as_ref()?;
+        self.extras.hooks.as_ref()?;
         let views = self.views();
         let waiting: Vec<&NodeView> = views.iter().filter(|view| view.final_height == 0).collect();
         waiting.first()?;
@@ -246,7 +247,7 @@ impl Session {
     async fn read_nodes(&self) -> Result<()> {
         let _one_at_a_time = self.refreshing.lock().await;
         let nodes = self.backend.nodes().await?;
-        if self.extras.attendant.is_some() {
+        if self.extras.hooks.is_some() {
             let process = |node: &netsplit_plan::PlannedNode| {
                 let status = nodes
                     .iter()

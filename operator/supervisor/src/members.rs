@@ -58,7 +58,7 @@ impl Members {
     /// `newest` is the height that the chain has reached before.
     pub async fn follow(&self, newest: u64) -> Result<()> {
         self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
-        self.session.attend(newest == 0);
+        self.session.start_hooks(newest == 0);
         self.session.run().await?;
         self.session.start_load().await
     }

@@ -15,7 +15,7 @@ use crate::{ClientError, LoadSource};
 #[derive(Clone, Default)]
 pub struct Extras {
     pub load: Option<LoadSource>,
-    pub attendant: Option<Arc<dyn Attendant>>,
+    pub hooks: Option<Arc<dyn LifecycleHooks>>,
     pub spies: Option<Arc<dyn Spies>>,
     pub sharing: Option<Arc<dyn Sharing>>,
     pub explorer: Option<Arc<dyn Explorer>>,
@@ -29,11 +29,12 @@ impl fmt::Debug for Extras {
 
 /// Makes the calls without which a chain does not run, such as those for blocks on demand.
 #[async_trait]
-pub trait Attendant: Send + Sync {
-    /// For as long as it is polled. `processes` is by node; `is_new` if the chain has no block yet.
-    async fn attend(self: Arc<Self>, processes: watch::Receiver<Vec<Option<Process>>>, is_new: bool);
+pub trait LifecycleHooks: Send + Sync {
+    /// Runs the hooks for as long as the future is polled. `processes` has an entry for each node, and
+    /// `is_new` is true if the chain has no block yet.
+    async fn run(self: Arc<Self>, processes: watch::Receiver<Vec<Option<Process>>>, is_new: bool);
 
-    /// Of the calls that have failed lately.
+    /// Returns the errors of the calls that have failed recently.
     fn complaints(&self) -> Vec<Complaint>;
 }
 

@@ -17,7 +17,9 @@ pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, HeightStream,
     Id, Io, MinedBlock, Network, NodeState, PeerState, StartAt,
 };
-pub use extras::{Attendant, Complaint, Explorer, Extras, NotShown, Process, SharedFile, Sharing, Spies};
+pub use extras::{
+    Complaint, Explorer, Extras, LifecycleHooks, NotShown, Process, SharedFile, Sharing, Spies,
+};
 pub use inspect::Inspector;
 pub use launch::{
     Additions, AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts,

@@ -61,7 +61,7 @@ impl Chain for Netsplit {
             load: Some(LoadSource::Signed { wallet: load_wallet(plan)?, nodes }),
             spies: Some(spies),
             sharing: Some(Arc::new(Swarm::of(plan, network))),
-            attendant: None,
+            hooks: None,
             explorer: Some(Arc::new(Explorer(Arc::clone(network)))),
         })
     }

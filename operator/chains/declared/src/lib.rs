@@ -3,7 +3,7 @@
 //! Templates become a node's files and commands, and expressions read its blocks. Both are MiniJinja. This crate
 //! runs no command: it hands them to a backend, and an expression reaches nothing but the node that it is about.
 
-mod attend;
+mod hooks;
 mod keys;
 mod language;
 mod launch;
@@ -23,7 +23,7 @@ use netsplit_spec::Declaration;
 
 pub use self::node::{Exchange, Rpc, Step, Trace};
 use self::{
-    attend::Hooks,
+    hooks::Hooks,
     language::Expressions,
     node::{Client, Node, Nodes},
     variables::Variables,
@@ -135,8 +135,8 @@ impl Chain for Declared {
 
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {
         let nodes = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
-        let attendant = Arc::new(Hooks::new(Arc::clone(&self.0), nodes));
-        Ok(Extras { load: self.load(network)?, attendant: Some(attendant), ..Extras::default() })
+        let hooks = Arc::new(Hooks::new(Arc::clone(&self.0), nodes));
+        Ok(Extras { load: self.load(network)?, hooks: Some(hooks), ..Extras::default() })
     }
 }
 

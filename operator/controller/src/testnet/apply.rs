@@ -138,7 +138,7 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
     )?;
     let seen = u64::try_from(valid.status.final_height).unwrap_or_default();
     session.follow(seen.saturating_sub(HEIGHTS_BACK).max(1))?;
-    session.attend(seen == 0);
+    session.start_hooks(seen == 0);
     let (namespace, name) = &valid.key;
     // Read from the API server: the controller's store may still be empty, and of two tasks that wait for it
     // to fill, kube wakes only one (kube-runtime 5.0, `DelayedInit`).

@@ -246,13 +246,13 @@ impl Trial<'_> {
 
     /// The testnet makes these calls unseen, so they are made once more from here; all but `prepare`.
     async fn try_hooks(&mut self, network: &Network, state: &State) -> Result<()> {
-        let Some(attendant) = self.chain.extras(&self.plan, network)?.attendant else { return Ok(()) };
+        let Some(hooks) = self.chain.extras(&self.plan, network)?.hooks else { return Ok(()) };
         let process =
             |node: &Node| Some(Process { address: node.address.parse().ok()?, restarts: node.restarts });
         let (_kept, processes) = watch::channel(state.nodes.iter().map(process).collect());
         // It returns at once if there are no such calls, and otherwise never.
-        timeout(self.plan.block_time + HOOKS, Arc::clone(&attendant).attend(processes, false)).await.ok();
-        self.found.problems.extend(attendant.complaints().into_iter().map(|complaint| complaint.text));
+        timeout(self.plan.block_time + HOOKS, Arc::clone(&hooks).run(processes, false)).await.ok();
+        self.found.problems.extend(hooks.complaints().into_iter().map(|complaint| complaint.text));
         Ok(())
     }
 

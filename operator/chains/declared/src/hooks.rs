@@ -1,4 +1,4 @@
-//! The calls that a chain needs to run: after a node's start, to connect nodes, and for blocks on demand.
+//! Hooks make the calls that a chain needs to run: after a node's start, to connect nodes, and for blocks on demand.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use minijinja::Value;
-use netsplit_chain_api::{Attendant, ClientError, Complaint, NodeHost, Process};
+use netsplit_chain_api::{ClientError, Complaint, LifecycleHooks, NodeHost, Process};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval, sleep},
@@ -46,8 +46,8 @@ struct State {
     started: BTreeMap<usize, Process>,
     /// The variables with the nodes' addresses, and those addresses.
     located: Option<(Vec<IpAddr>, Variables)>,
-    /// By field, of its last call if that has failed.
-    complaints: BTreeMap<&'static str, Complaint>,
+    /// The error of each hook whose last call has failed, by the name of its field in the Chain.
+    last_error_by_hook: BTreeMap<&'static str, Complaint>,
 }
 
 impl Hooks {
@@ -87,7 +87,7 @@ impl Hooks {
         let ended = self.nodes[node].run(expression, with).await;
         let mut state = self.state();
         match &ended {
-            Ok(_) => drop(state.complaints.remove(expression.field)),
+            Ok(_) => drop(state.last_error_by_hook.remove(expression.field)),
             Err(error) => {
                 tracing::debug!(%error, "a call of the chain has failed");
                 let complaint = Complaint::of(error);
@@ -96,14 +96,14 @@ impl Hooks {
                 if matches!(error, ClientError::Unusable { .. }) {
                     *locked(&self.chain.unusable) = Some(complaint.clone());
                 }
-                state.complaints.insert(expression.field, complaint);
+                state.last_error_by_hook.insert(expression.field, complaint);
             }
         }
         ended.is_ok()
     }
 
     /// Starts each process of one node, and keeps it connected to those that it dials.
-    async fn look_after(&self, processes: &Processes, node: usize) {
+    async fn supervise_node(&self, processes: &Processes, node: usize) {
         let expressions = &self.chain.expressions;
         let dials = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
         // By peer, the two processes that were connected.
@@ -225,18 +225,18 @@ fn drawn(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
 }
 
 #[async_trait]
-impl Attendant for Hooks {
-    async fn attend(self: Arc<Self>, processes: Processes, is_new: bool) {
+impl LifecycleHooks for Hooks {
+    async fn run(self: Arc<Self>, processes: Processes, is_new: bool) {
         let all = &self.chain.expressions;
         if [&all.after_start, &all.prepare, &all.connect, &all.produce].iter().all(|hook| hook.is_none()) {
             return;
         }
-        let nodes = join_all((0..self.nodes.len()).map(|node| self.look_after(&processes, node)));
+        let nodes = join_all((0..self.nodes.len()).map(|node| self.supervise_node(&processes, node)));
         tokio::join!(nodes, self.prepare_and_produce(&processes, is_new));
     }
 
     fn complaints(&self) -> Vec<Complaint> {
         let unusable = locked(&self.chain.unusable).clone();
-        unusable.into_iter().chain(self.state().complaints.values().cloned()).collect()
+        unusable.into_iter().chain(self.state().last_error_by_hook.values().cloned()).collect()
     }
 }
