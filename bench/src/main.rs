@@ -30,7 +30,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 use clap::Parser;
 use netsplit_backend_local::{
-    AGENT_COMMAND, SANDBOX_COMMAND, SWEEPER_COMMAND, run_agent, run_sandbox, run_sweeper,
+    AGENT_COMMAND, ORPHAN_KILLER_COMMAND, SANDBOX_COMMAND, run_agent, run_orphan_killer, run_sandbox,
 };
 
 /// Measure this machine: start-up, transfers, latency, memory, cuts, heals, peers, links, Kubernetes.
@@ -65,7 +65,7 @@ fn main() -> ExitCode {
     let result = match std::env::args().nth(1).as_deref() {
         Some(SANDBOX_COMMAND) => run_sandbox().map_err(anyhow::Error::from),
         Some(AGENT_COMMAND) => run_agent().map_err(anyhow::Error::from),
-        Some(SWEEPER_COMMAND) => run_sweeper().map_err(anyhow::Error::from),
+        Some(ORPHAN_KILLER_COMMAND) => run_orphan_killer().map_err(anyhow::Error::from),
         Some(chains::NODE_COMMAND) => chains::run_node(&std::env::args().nth(2).unwrap_or_default()),
         _ => bench(&Cli::parse()),
     };

@@ -23,7 +23,7 @@ pub enum Kind {
     /// Resumes paused nodes if the sandbox hangs; runs once a node was paused.
     Watchdog,
     /// Ends what is left in the nodes' networks when the sandbox is gone.
-    Sweeper,
+    OrphanKiller,
     Node,
     /// The command line, or a command that `exec` runs.
     Other,
@@ -38,7 +38,7 @@ impl Kind {
             Some("__inner") => Self::Sandbox,
             Some("agent") => Self::Agent,
             Some("__watchdog") => Self::Watchdog,
-            Some("__sweeper") => Self::Sweeper,
+            Some("__sweeper") => Self::OrphanKiller,
             _ => Self::Other,
         })
     }

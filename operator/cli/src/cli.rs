@@ -236,8 +236,8 @@ pub enum Command {
     #[command(name = netsplit_backend_local::WATCHDOG_COMMAND, hide = true)]
     Watchdog,
     /// Ends what the nodes have left when the sandbox is gone (started by `__inner`)
-    #[command(name = netsplit_backend_local::SWEEPER_COMMAND, hide = true)]
-    Sweeper,
+    #[command(name = netsplit_backend_local::ORPHAN_KILLER_COMMAND, hide = true)]
+    OrphanKiller,
     /// Runs a user's script, and ends all its processes (started by `__outer`)
     #[command(name = netsplit_backend_local::SCRIPT_COMMAND, hide = true)]
     Script {

@@ -75,8 +75,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Sandbox => netsplit_backend_local::run_sandbox().context("the sandbox failed")?,
         Command::Agent => netsplit_backend_local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend_local::run_watchdog().context("the watchdog failed")?,
-        Command::Sweeper => netsplit_backend_local::run_sweeper().context("the sweeper failed")?,
-        Command::Script { words } => netsplit_backend_local::run_warden(&words)?,
+        Command::OrphanKiller => netsplit_backend_local::run_orphan_killer().context("the sweeper failed")?,
+        Command::Script { words } => netsplit_backend_local::run_subreaper(&words)?,
         Command::Launch { words } => return Ok(netsplit_backend_local::run_launcher(&words)?.into()),
         Command::Isolated { words } => return Err(netsplit_backend_local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
@@ -183,7 +183,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Compare(_)
         | Command::Schema
         | Command::Chain(_)
-        | Command::Sweeper
+        | Command::OrphanKiller
         | Command::Script { .. }
         | Command::Launch { .. }
         | Command::Isolated { .. }

@@ -8,8 +8,8 @@
 //! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
 //! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
 //!   nodes when the sandbox hangs.
-//! - The *sweeper* ([`run_sweeper`]) outlives the sandbox by a moment, and kills what is left in the nodes'
-//!   namespaces.
+//! - The *orphan killer* ([`run_orphan_killer`]) outlives the sandbox by a moment, and kills what is left
+//!   in the nodes' namespaces.
 //!
 //! Namespaces have no name and no mount, so they end with the sandbox. Each process ends with its parent, by
 //! the parent-death signal, and with its control socket. Killing any of them, in any order,
@@ -35,6 +35,7 @@ mod memory;
 mod named_files;
 mod namespaces;
 mod network;
+mod orphan_killer;
 mod parts;
 mod preflight;
 mod process;
@@ -45,11 +46,10 @@ mod script;
 mod settings;
 mod software;
 mod spawn;
-mod sweeper;
+mod subreaper;
 mod topology;
 mod trials;
 mod uplink;
-mod warden;
 mod watchdog;
 mod wire;
 
@@ -64,11 +64,11 @@ pub use doctor::{Check, CheckStatus, doctor};
 pub use files::is_program;
 pub use limits::raise_open_files;
 pub use network::MAX_NODES;
+pub use orphan_killer::run_orphan_killer;
 pub use preflight::{Demand, preflight};
 pub use sandbox::run_sandbox;
 pub use software::digest;
-pub use sweeper::run_sweeper;
-pub use warden::run_warden;
+pub use subreaper::run_subreaper;
 pub use watchdog::run_watchdog;
 
 /// Subcommand that must call [`run_sandbox`].
@@ -77,9 +77,9 @@ pub const SANDBOX_COMMAND: &str = "__inner";
 pub const AGENT_COMMAND: &str = "agent";
 /// Subcommand that must call [`run_watchdog`].
 pub const WATCHDOG_COMMAND: &str = "__watchdog";
-/// Subcommand that must call [`run_sweeper`].
-pub const SWEEPER_COMMAND: &str = "__sweeper";
-/// Subcommand that must call [`run_warden`] with the words after `--`.
+/// Subcommand that must call [`run_orphan_killer`].
+pub const ORPHAN_KILLER_COMMAND: &str = "__sweeper";
+/// Subcommand that must call [`run_subreaper`] with the words after `--`.
 pub const SCRIPT_COMMAND: &str = "__script";
 /// Subcommand that must call [`run_launcher`] with the words after `--`, if there are any.
 pub const LAUNCH_COMMAND: &str = "__launch";

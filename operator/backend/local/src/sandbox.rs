@@ -32,8 +32,8 @@ use super::{
     holds::Holds,
     logs, namespaces,
     network::Network,
+    orphan_killer::OrphanKiller,
     process::{self, Nodes},
-    sweeper::Sweeper,
     topology, trials,
     wire::{Failure, FromSandbox, Hello, NodeSpec, Opening, Request, Response, ToSandbox},
 };
@@ -79,7 +79,7 @@ struct Sandbox {
     hub: OnceCell<topology::Hub>,
     holds: Holds,
     /// From the first node on.
-    sweeper: Mutex<Option<Sweeper>>,
+    orphan_killer: Mutex<Option<OrphanKiller>>,
     agents: Agents,
     channel: Channel,
     /// Running calls, which can be cancelled.
@@ -93,7 +93,7 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
         nodes: Mutex::default(),
         hub: OnceCell::new(),
         holds: Holds::default(),
-        sweeper: Mutex::default(),
+        orphan_killer: Mutex::default(),
         agents: Agents::start(family, ports),
         channel,
         running: StdMutex::default(),
@@ -208,8 +208,8 @@ impl Sandbox {
             }
             Request::Stop { grace, limit } => {
                 let ended = self.nodes.lock().await.end_all(grace, limit).await;
-                if let Some(sweeper) = self.sweeper.lock().await.take()
-                    && let Err(error) = sweeper.finish().await
+                if let Some(orphan_killer) = self.orphan_killer.lock().await.take()
+                    && let Err(error) = orphan_killer.finish().await
                 {
                     warn!(%error, "the sweeper has not ended");
                 }
@@ -222,9 +222,9 @@ impl Sandbox {
     }
 
     async fn sweep_later(&self, namespace: &OwnedFd) -> std::io::Result<()> {
-        let mut sweeper = self.sweeper.lock().await;
-        let running = sweeper.take().map_or_else(Sweeper::start, Ok)?;
-        sweeper.insert(running).add(namespace.as_fd())
+        let mut orphan_killer = self.orphan_killer.lock().await;
+        let running = orphan_killer.take().map_or_else(OrphanKiller::start, Ok)?;
+        orphan_killer.insert(running).add(namespace.as_fd())
     }
 
     async fn start(

@@ -23,11 +23,11 @@ use tokio::{
 };
 use tokio_stream::wrappers::TcpListenerStream;
 
-use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, warden::Told};
+use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, subreaper::ReaperEvent};
 
 /// Connections to one port at the same time; further ones wait.
 const MAX_CONNECTIONS: usize = 256;
-/// For the warden to end all processes, and for their last output.
+/// For the subreaper to end all processes, and for their last output.
 const END_LIMIT: Duration = Duration::from_secs(5);
 /// After a failed accept, such as without file descriptors, so that it does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -53,7 +53,7 @@ pub(super) async fn run(
         reached.push(Reached { api, metrics });
     }
     tokio::select! {
-        ended = attend(script, &reached, sink) => ended,
+        ended = run_script(script, &reached, sink) => ended,
         _ = join_all(forwards) => Err(BackendError::Failed("the script has no way to the nodes".to_owned())),
     }
 }
@@ -81,8 +81,8 @@ async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port
     TcpListenerStream::new(listener).for_each_concurrent(MAX_CONNECTIONS, serve).await;
 }
 
-/// Starts the [warden](super::warden), which ends the script when its standard input is closed.
-async fn attend(
+/// Starts the [subreaper](super::subreaper), which ends the script when its standard input is closed.
+async fn run_script(
     script: &ScriptRequest,
     reached: &[Reached],
     sink: &dyn ScriptSink,
@@ -99,17 +99,17 @@ async fn attend(
     let folder =
         script.folder.as_deref().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(".".as_ref());
     command.current_dir(folder);
-    let mut warden = Command::from(command)
+    let mut subreaper = Command::from(command)
         .spawn()
         .map_err(io_error(format!("start a script in {}", folder.display())))?;
-    let lifeline = warden.stdin.take();
-    let mut told = BufReader::new(warden.stdout.take().expect("it is a pipe")).lines();
+    let stdin_guard = subreaper.stdin.take();
+    let mut events = BufReader::new(subreaper.stdout.take().expect("it is a pipe")).lines();
     let mut next = async || {
-        let line = told.next_line().await.map_err(io_error("read from the script's warden"))?;
+        let line = events.next_line().await.map_err(io_error("read from the script's warden"))?;
         match line.and_then(|line| serde_json::from_str(&line).ok()) {
-            Some(Told::Started) => Ok(None),
-            Some(Told::Ended(code)) => Ok(Some(code)),
-            Some(Told::NotStarted(why)) => Err(BackendError::Failed(why)),
+            Some(ReaperEvent::Started) => Ok(None),
+            Some(ReaperEvent::Ended(code)) => Ok(Some(code)),
+            Some(ReaperEvent::NotStarted(why)) => Err(BackendError::Failed(why)),
             None => Err(BackendError::Failed("the script's warden was ended".to_owned())),
         }
     };
@@ -123,10 +123,10 @@ async fn attend(
         biased;
         ended = next() => Some(ended),
         never = async { copying.as_mut().await; std::future::pending().await } => never,
-        expired = expire(script.deadline, warden.id(), sink) => expired.map(|()| None)?,
+        expired = expire(script.deadline, subreaper.id(), sink) => expired.map(|()| None)?,
     };
-    drop(lifeline);
-    let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(warden.wait(), copying) })
+    drop(stdin_guard);
+    let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(subreaper.wait(), copying) })
         .await
         .map_err(|_| BackendError::Failed("a process of the script could not be ended".to_owned()))?;
     gone.map_err(io_error("wait for the script's warden"))?;
@@ -141,16 +141,16 @@ async fn attend(
 /// Returns when the script has to be killed. One that may overrun its deadline is measured instead, without end.
 async fn expire(
     deadline: Option<Duration>,
-    warden: Option<u32>,
+    subreaper: Option<u32>,
     sink: &dyn ScriptSink,
 ) -> Result<(), BackendError> {
     sleep(deadline.unwrap_or(Duration::MAX)).await;
-    let Some(warden) = warden.filter(|_| sink.may_overrun()) else { return Ok(()) };
+    let Some(subreaper) = subreaper.filter(|_| sink.may_overrun()) else { return Ok(()) };
     sink.overruns(CpuWait::default());
     let mut meter = Meter::default();
     loop {
         let sample = move || {
-            let family = ProcessTable::read().families([Pid::from_raw(warden.cast_signed())]);
+            let family = ProcessTable::read().families([Pid::from_raw(subreaper.cast_signed())]);
             (meter.sample(family, Instant::now()), meter)
         };
         let sampled = tokio::task::spawn_blocking(sample).await;

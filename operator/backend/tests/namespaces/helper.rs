@@ -21,7 +21,7 @@ pub(crate) fn run(arguments: &[String]) -> Option<ExitCode> {
         local::SANDBOX_COMMAND => local::run_sandbox().unwrap(),
         local::AGENT_COMMAND => local::run_agent().unwrap(),
         local::WATCHDOG_COMMAND => local::run_watchdog().unwrap(),
-        local::SWEEPER_COMMAND => local::run_sweeper().unwrap(),
+        local::ORPHAN_KILLER_COMMAND => local::run_orphan_killer().unwrap(),
         "node" => node(),
         "chatter" => chatter(),
         "exit" => return Some(ExitCode::from(word(2).parse::<u8>().unwrap())),

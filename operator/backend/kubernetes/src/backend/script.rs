@@ -58,7 +58,7 @@ pub(super) async fn run(
     made.map_err(|error| {
         BackendError::Refused(format!("cannot make the script's pod: {}", error_chain(&error)))
     })?;
-    let ended = attend(api, &name, script.deadline, sink).await;
+    let ended = wait_for_script(api, &name, script.deadline, sink).await;
     drop(guard);
     if !matches!(timeout(END_LIMIT, keeper).await, Ok(Ok(()))) {
         tracing::warn!(pod = name, "the deletion of a script's pod is not confirmed");
@@ -103,7 +103,7 @@ pub(super) async fn sweep(api: Api<Pod>, testnet_uid: String) {
     }
 }
 
-async fn attend(
+async fn wait_for_script(
     api: &Api<Pod>,
     name: &str,
     deadline: Option<Duration>,

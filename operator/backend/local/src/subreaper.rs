@@ -1,6 +1,6 @@
-//! The parent of a user's script. It adopts each process that the script leaves, also one in a session of its own,
-//! and kills them all when the script has ended or its own standard input is closed. So they end with the
-//! supervisor, too, however that ends.
+//! The subreaper is the parent of a user's script. It adopts each process that the script leaves, even one in a
+//! session of its own, and kills them all when the script has exited or its own standard input is closed. They
+//! therefore also end with the supervisor, however that ends.
 
 use std::{
     fs,
@@ -22,17 +22,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{LocalError, spawn};
 
-/// A line of its standard output. Its standard error is the script's output.
+/// The subreaper writes each event as a line to its standard output. Its standard error is the script's output.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Told {
+pub(super) enum ReaperEvent {
     Started,
     NotStarted(String),
-    /// 128 more than a signal.
+    /// The script has exited with this code, which is 128 plus the number of the signal if one killed it.
     Ended(i32),
 }
 
-/// Runs the script of these words, and ends all its processes.
-pub fn run_warden(words: &[String]) -> Result<(), LocalError> {
+/// Runs the script with this command line, and then kills all its processes.
+pub fn run_subreaper(words: &[String]) -> Result<(), LocalError> {
     let (program, arguments) =
         words.split_first().ok_or_else(|| LocalError::Launch("no command".to_owned()))?;
     set_child_subreaper(true)
@@ -43,21 +43,21 @@ pub fn run_warden(words: &[String]) -> Result<(), LocalError> {
     spawn::tie(&mut command);
     let script = match command.spawn() {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
-        Err(error) => return tell(&Told::NotStarted(format!("cannot start `{program}`: {error}"))),
+        Err(error) => return report(&ReaperEvent::NotStarted(format!("cannot start `{program}`: {error}"))),
     };
-    let ended = tell(&Told::Started).and_then(|()| attend(script));
-    let told = ended.and_then(|code| tell(&Told::Ended(code)));
+    let ended = report(&ReaperEvent::Started).and_then(|()| wait_for_script(script));
+    let reported = ended.and_then(|code| report(&ReaperEvent::Ended(code)));
     sweep(script).map_err(LocalError::system("end a script's processes"))?;
-    told
+    reported
 }
 
-fn tell(told: &Told) -> Result<(), LocalError> {
-    let line = serde_json::to_string(told).expect("text and numbers are JSON");
+fn report(event: &ReaperEvent) -> Result<(), LocalError> {
+    let line = serde_json::to_string(event).expect("text and numbers are JSON");
     writeln!(io::stdout(), "{line}").map_err(LocalError::system("tell how a script does"))
 }
 
-/// Returns the script's code. Orphans that end meanwhile are reaped.
-fn attend(script: Pid) -> Result<i32, LocalError> {
+/// Waits for the script and returns its exit code. Orphans that end meanwhile are reaped.
+fn wait_for_script(script: Pid) -> Result<i32, LocalError> {
     let watch = move || {
         // Nothing is sent: an error, too, means that the supervisor is gone.
         io::copy(&mut io::stdin(), &mut io::sink()).ok();

@@ -1,8 +1,8 @@
-//! Ends whatever is left in the nodes' networks when the sandbox is gone.
+//! The orphan killer ends whatever is left in the nodes' networks when the sandbox is gone.
 //!
-//! The parent-death signal reaches no grandchild, such as a node below a start script. So the sweeper does not
-//! die with the sandbox: it waits for the end of its socket, and then kills every process in a namespace that it
-//! was given. It holds those namespaces, so that no other one can have their numbers.
+//! The parent-death signal reaches no grandchild, such as a node below a start script. So the orphan killer
+//! does not die with the sandbox: it waits for the end of its socket, and then kills every process in a namespace
+//! that it was given. It holds those namespaces, so that no other one can have their numbers.
 
 use std::{
     fs, io,
@@ -21,25 +21,25 @@ use nix::{
 };
 use tokio::process::{Child, Command};
 
-use super::{LocalError, SWEEPER_COMMAND, control_socket};
+use super::{LocalError, ORPHAN_KILLER_COMMAND, control_socket};
 
 /// A process may start another one while it is killed, so the sweep is repeated for this long at most.
 const SWEEP_LIMIT: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(5);
 
-/// The sandbox's handle of the sweeper.
+/// The sandbox's handle of the orphan killer.
 #[derive(Debug)]
-pub(super) struct Sweeper {
+pub(super) struct OrphanKiller {
     socket: OwnedFd,
     child: Child,
 }
 
-impl Sweeper {
+impl OrphanKiller {
     pub(super) fn start() -> io::Result<Self> {
         let (ours, theirs) = frame::pair()?;
         let mut command = std::process::Command::new("/proc/self/exe");
         // In a group of its own, so that Ctrl-C does not end it before its work.
-        command.arg0("netsplit").arg(SWEEPER_COMMAND).stdin(Stdio::from(theirs)).process_group(0);
+        command.arg0("netsplit").arg(ORPHAN_KILLER_COMMAND).stdin(Stdio::from(theirs)).process_group(0);
         Ok(Self { socket: ours, child: Command::from(command).spawn()? })
     }
 
@@ -57,8 +57,8 @@ impl Sweeper {
     }
 }
 
-/// Runs the sweeper on standard input until the sandbox is gone, and sweeps.
-pub fn run_sweeper() -> Result<(), LocalError> {
+/// Runs the orphan killer on standard input until the sandbox is gone, and then kills the orphans.
+pub fn run_orphan_killer() -> Result<(), LocalError> {
     let control = control_socket()?;
     let mut held = Vec::new();
     // An error, too, means that the sandbox is gone.
