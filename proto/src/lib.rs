@@ -1,6 +1,10 @@
 //! Generated types of the protocols: [`peer`] between nodes, [`node`], [`ledger`] and [`files`] the API for a node's users, [`admin`]
 //! its test controls, [`control`] between the command line and a testnet's supervisor, [`agent`] between the
 //! operator and the link agents in its pods. The `.proto` files in `proto/` are the reference.
+//!
+//! To change what nodes say to each other, edit `proto/proto/netsplit/peer`, and then `node/net` and
+//! `node/bft/src/message.rs`. The settings that a fault applies to a node are in
+//! `proto/proto/netsplit/admin`.
 
 /// Generated code follows prost's conventions, not this workspace's lints.
 #[allow(missing_debug_implementations, unused_qualifications, clippy::all, clippy::pedantic)]

@@ -1,5 +1,8 @@
 //! What a node serves to its users: the gRPC API with health and reflection, metrics and probes over HTTP, and the
 //! limits of all of them.
+//!
+//! The API is defined in `proto/proto/netsplit/node`. Some metrics are in `scrape.rs`, and the others are in
+//! `node/runtime/src/metrics.rs`. Run `make gen` after you change one.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 mod about;

@@ -1,6 +1,9 @@
 //! A node that attacks its own testnet (docs/built-in-chain/attacks.md). It is a correct node whose frames
 //! are intercepted, so only the strategies of miners are elsewhere. It aims only at nodes that have proven to
 //! run its chain.
+//!
+//! The operator counts an attacker's actions in `operator/engine/src/attacks.rs`, and scores spies in
+//! `operator/chains/builtin/src/spies.rs`.
 
 mod flood;
 mod forge;

@@ -9,6 +9,9 @@
 //!
 //! **Proposer rule.** See [`netsplit_core::ValidatorSet::proposer_index`]: a low-discrepancy sequence over `height + round`,
 //! weighted by power, a pure function of the validator set.
+//!
+//! This crate decides when a node votes. Its messages are defined in `message.rs`, and `engine/bodies.rs`,
+//! `mutes.rs` and `search.rs` decide how blocks and votes spread.
 
 mod application;
 mod bodies;

@@ -3,6 +3,8 @@
 //! One thread builds, checks and commits; any number of threads read at the same time through the same
 //! `Chain`. Reads go to the store; the head is kept in memory too. Build and check execute on an overlay over
 //! the state at the head and change nothing.
+//!
+//! Snapshots of the state are in `snapshot.rs`. The code that fetches them from peers is in `node/sync`.
 
 mod build;
 mod check;

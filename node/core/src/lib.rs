@@ -4,6 +4,9 @@
 //!
 //! Encodings are borsh, fixed in their field order and decoded strictly: a trailing byte is an error. What is
 //! hashed or signed is the bytes as they were sent, never a re-encoding.
+//!
+//! The rules in `ledger/` define what a transaction does, and `ledger/stake.rs` decides which validators are
+//! elected.
 
 pub mod ledger;
 pub mod mempool;

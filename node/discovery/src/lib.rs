@@ -8,6 +8,8 @@
 //!
 //! A node dials only an address that has just answered a ping with its key. So dead and invented addresses
 //! cost a datagram each, and never an outbound slot.
+//!
+//! The sockets and the file that discovery uses are in `node/peers`.
 
 mod book;
 mod datagrams;

@@ -1,5 +1,7 @@
 //! What the parts of a running node share: what it starts from, its clock, its metrics, its final blocks, and the
 //! way to its consensus.
+//!
+//! The node's metrics are defined in `metrics.rs`. Run `make gen` after you change them.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 pub mod clock;

@@ -5,6 +5,9 @@
 //!
 //! From the second rules on, contracts take at most 64 MiB: 12 for the cache, and 24 each for one block and one
 //! trial, which is 8 instances with 2 MiB of memory and 256 KiB of stack, and 6 MiB of code. The rest is for compiling.
+//!
+//! What a contract may do, and at which price, is defined in `shape.rs`, `code.rs` and `host.rs`, and in
+//! `contracts/src/abi.rs`.
 
 mod cache;
 mod calls;

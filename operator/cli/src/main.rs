@@ -1,4 +1,21 @@
 //! `netsplit`: launch a test network, break it on purpose, get a verdict.
+//!
+//! # Where to change what
+//!
+//! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
+//!   the testnet runs are in `targets/local/` and `targets/cluster/`.
+//! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
+//!   refers to.
+//! * `preflight.rs` checks this machine before a testnet starts.
+//! * `commands/run.rs` has `Run::on_new`, which makes one run on a new testnet for a command that makes many.
+//! * `commands/suite/` decides what a suite checks first, and how it continues.
+//! * `commands/search/` runs and saves a search.
+//! * `commands/dry_run/` prints a dry run, and `commands/top/` draws `netsplit top`.
+//! * `overrides.rs` decides when a `--set` counts as unused.
+//! * `report_folder.rs` decides when a command withdraws the earlier report.
+//! * `problem.rs` chooses the exit code.
+//! * `output.rs` processes text on its way to the terminal.
+//! * `targets/cluster/doctor/machines.rs` tests UDP between two machines for `netsplit doctor`.
 
 // Their macros panic, and pass control characters on.
 #![deny(clippy::print_stdout, clippy::print_stderr)]

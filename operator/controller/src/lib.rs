@@ -5,6 +5,9 @@
 //! same sessions as one machine does. The existing Experiments alone define the faults. The agents get all of
 //! them together, under a lease, so that neither a deleted object nor a dead operator leaves one behind,
 //! without any finalizer.
+//!
+//! The modules `testnet/` and `experiment/` define what the operator does with an object, and what it reports
+//! in the status. The operator's own metrics are in `metrics.rs`. Run `make gen` after you change them.
 
 pub mod by_hand;
 mod certificate;

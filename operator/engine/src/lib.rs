@@ -6,6 +6,23 @@
 //!
 //! The supervisor on one machine and the operator on a cluster own sessions. Each stores the state of an
 //! experiment through its own [`experiment::Journal`].
+//!
+//! # Where to change what
+//!
+//! * `experiment.rs` drives an experiment. It observes through `collectors.rs` and acts through `actions.rs`.
+//! * `outcome.rs` has the result of a run, as JSON and as text.
+//! * `audit.rs` reads and compares blocks again for the final audit.
+//! * `checks/` does the work of `log`, `metric`, `query`, `script` and `durability`.
+//! * `faults/settings.rs` and `faults/confirmation.rs` define what a fault sets in a node, such as its clock
+//!   or its disk, and what proves it.
+//! * `faults/nodes.rs` proves that a node was killed or paused, and `faults/processes.rs` does so for a
+//!   single process.
+//! * `faults/upgrades.rs` proves an upgrade.
+//! * `faults/ends.rs` and `faults/adopt.rs` decide when a fault ends without an operator.
+//! * `links/judge.rs` decides whether the measured links are as configured.
+//! * `graph.rs` compares the topology with the graph that the nodes have formed.
+//! * `memory.rs` tracks the memory of the nodes.
+//! * `attacks.rs` counts the actions of attackers.
 
 mod actions;
 mod attacks;

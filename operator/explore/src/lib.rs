@@ -3,6 +3,17 @@
 //! A [`Generator`] draws experiments from a seed. A [`Search`] hands them out, and repeats and shrinks those
 //! that fail. A [`sweep`] bisects one field. This crate is pure: the caller runs each experiment and tells
 //! how long it took.
+//!
+//! # Where to change what
+//!
+//! * `generate/` draws the faults.
+//! * `smaller.rs` and `finding.rs` shrink a failure.
+//! * `trial.rs` and `search.rs` decide whether two failures are the same.
+//! * `retry_queue.rs` decides which Invalid runs get a second try.
+//! * `storm_load.rs` chooses the load of storms.
+//! * `pace.rs` decides how many testnets run at a time.
+//!
+//! If you change how a search behaves, update `docs/guides/explore.md`.
 
 mod case;
 mod crash;

@@ -8,6 +8,12 @@
 //! All traffic between two nodes is cut, but for a few [ports](PeerPorts::spared). Of ICMPv6 only the messages of
 //! `ping` are cut, since the others find neighbours. API, metrics and control probes pass. A testnet has
 //! addresses of one [`Family`]; peer traffic of the other one is dropped, so that none bypasses a cut.
+//!
+//! # Where to change what
+//!
+//! * `nft/traffic.rs` defines which ports a cut spares.
+//! * `shape/` defines what a shaped link does to a packet, and how that is measured.
+//! * `pod/` has the parts that are specific to a pod.
 
 #[cfg(not(target_os = "linux"))]
 compile_error!("netsplit-links drives nf_tables and network namespaces, which only Linux has");

@@ -2,6 +2,9 @@
 //!
 //! * [`snapshot`]: the data that the live page and `netsplit top` draw.
 //! * [`metrics`]: links, faults, experiment and load for Prometheus.
+//!
+//! To change what the live page and `netsplit top` know, edit `snapshot.rs`. Run `make gen` after you change
+//! a metric in `metrics/`.
 
 mod branches;
 mod events;

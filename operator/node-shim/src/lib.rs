@@ -8,6 +8,12 @@
 //! ```
 //!
 //! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
+//!
+//! # Where to change what
+//!
+//! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
+//! * `exits.rs` decides which exit is a crash.
+//! * `cpu_wait.rs` measures how long a node has waited for a processor.
 
 pub mod control;
 pub mod cpu_wait;

@@ -1,5 +1,25 @@
 //! Pure planning: the nodes of a testnet and their neighbours, what faults do to links and nodes, and the
 //! experiment's state machine with its verdict. Same input, same output: no clock, no randomness, no network.
+//!
+//! # Where to change what
+//!
+//! * `faults/` has one file for each kind of fault, which defines its effect and its description.
+//! * `expectations/` has one file for each expectation. The custom checks are in `expectations/checks/`.
+//! * `expectations/delay.rs` and `expectations/watch.rs` decide when a busy host excuses a missed limit.
+//! * `expectations/pauses.rs` decides how other faults pause a node's time limit.
+//! * `expectations/earlier_turns.rs` decides which turns of a repeated fault are judged.
+//! * `experiment/limits.rs` has the limits that make a run Invalid.
+//! * `experiment/pace.rs` estimates the chain's usual pause between blocks.
+//! * `experiment/triggers.rs` decides when a fault begins.
+//! * `experiment/record.rs` and `experiment/reach.rs` know which nodes are suspended, cut off or observed.
+//! * `experiment/evidence.rs` and `experiment/final_audit.rs` define what it takes to pass.
+//! * `experiment/laggards.rs` decides when a node has stopped following the chain.
+//! * `experiment/proven_misses.rs` decides when a miss stays Failed after a later problem.
+//! * `experiment/send_errors.rs` decides which refused transactions count against the chain.
+//! * `experiment/acceptance.rs` decides whether the load has reached the chain.
+//! * `experiment/verdict.rs` maps a verdict to its exit code.
+//! * `expected.rs` computes what a link should measure.
+//! * `preview/` computes what a dry run shows.
 
 mod expectations;
 pub mod expected;

@@ -1,6 +1,15 @@
 //! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
 //! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs, and [`compare`] sets two reports
 //! side by side. A [`search`] and a [`sweep`] have a page each, above the reports of their runs.
+//!
+//! # Where to change what
+//!
+//! * `folder/` decides which files of a report folder netsplit removes or replaces.
+//! * `suite/` has the report of a suite, and `tally.rs` has its verdict.
+//! * `search/` has the report of a search.
+//! * `figures.rs` defines which figures are compared.
+//! * `compare/statistic.rs` and `compare/gate.rs` define what a regression is.
+//! * `compare/failures.rs` decides whether two runs failed for the same reason.
 
 mod about;
 mod chart;

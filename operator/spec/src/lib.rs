@@ -3,6 +3,20 @@
 //! [`parse`] reads the YAML or JSON documents of a file and reports every problem at once, each with its
 //! line, its path, what is wrong and what to write instead. [`validate`] checks an experiment against its
 //! testnet: after that, planning cannot fail. This crate is pure: no clock, no files, no network.
+//!
+//! # Where to change what
+//!
+//! * `declaration.rs` defines the fields of a Chain, and `software.rs` defines what a group of nodes runs.
+//! * `form/mod.rs` describes how the reader and the schema of a field are derived from its type.
+//! * `check/node_table.rs` and `check/selector.rs` decide which nodes a selector names.
+//! * `check/repeats.rs` decides when a repeated fault begins.
+//! * `topology/` builds the topologies.
+//! * `wan.rs` lists the wide-area packs, whose data is in `operator/spec/wan`.
+//! * `overrides/` defines what `--set` accepts and does.
+//! * `allowance.rs` limits how much work a file may cause.
+//! * `crd/` has the schema of the custom resources. Run `make gen` after a change, and check with
+//!   `ONLY='test(/^oldest::/)'` that Kubernetes 1.29 can afford each rule.
+//! * `crd/json_schema.rs` has the differences between that schema and the JSON Schema for editors.
 
 mod allowance;
 mod attack;

@@ -9,6 +9,9 @@
 //! | `GET /api/testnets/ID/stream` | server-sent events: a snapshot, then its parts as they change |
 //! | `GET /api/testnets/ID/chain/KEY` | what `netsplit wallet show KEY --json` prints |
 //! | `POST /api/testnets/ID/actions` | a fault, a restart or a heal; needs the token |
+//!
+//! The code that draws the page is in `operator/web/page`, and its data is defined in
+//! `operator/live-view/src/snapshot.rs`.
 
 mod action;
 mod guard;

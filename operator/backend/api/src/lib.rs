@@ -12,6 +12,8 @@
 //! * [`NodeSetting`] applies a fault's settings to a node over its admin socket.
 //! * [`rpc`] exchanges messages with a link agent or a sandbox.
 //! * [`translate`] converts between node names and the addresses that link agents use.
+//!
+//! The order in which the parts of a desired state are applied is defined in `desired.rs`.
 
 mod backend;
 mod checks;

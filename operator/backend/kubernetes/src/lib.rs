@@ -8,6 +8,16 @@
 //! * [`agent`] is the link agent in the pods.
 //! * [`echo`] is what the pods of `netsplit doctor` run.
 //! * [`parts`] carries files that are too large for one object.
+//!
+//! # Where to change what
+//!
+//! * `render/` defines how nodes are placed and started.
+//! * `apply/holder.rs` decides which objects belong to a testnet, and which are left alone.
+//! * `tables/` builds what an agent is told, in the protocol of `proto/proto/netsplit/agent`.
+//! * `tables/testnet/ends.rs` decides when a fault ends without an operator.
+//! * `backend/upgrades.rs` upgrades nodes.
+//! * `backend/logs.rs` follows the nodes' logs, and `backend/script.rs` runs a user's script.
+//! * `backend/machines.rs` decides when a machine counts as lost.
 
 pub mod agent;
 mod apply;

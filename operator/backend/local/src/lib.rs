@@ -17,6 +17,14 @@
 //!
 //! The program must call these functions for its hidden subcommands, such as [`SANDBOX_COMMAND`], before
 //! it starts any thread. Each has its control socket as standard input.
+//!
+//! # Where to change what
+//!
+//! * `holds.rs` kills and pauses nodes, and keeps them down.
+//! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
+//! * `follow.rs` follows the nodes' logs.
+//! * `script.rs` and `subreaper.rs` run a user's script.
+//! * `memory.rs` measures a node's memory.
 
 mod agents;
 mod backend;

@@ -3,6 +3,8 @@
 //!
 //! Every [`Chain`] says how its nodes are [launched](Launch), and has a [client](ChainClient) that reads their
 //! blocks. The rest is optional, and [`Capabilities`] says as plain data what a spec may ask for.
+//!
+//! The errors with which a node refuses a transaction are classified in `load/errors.rs`.
 
 pub mod client;
 pub mod extras;

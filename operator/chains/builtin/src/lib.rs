@@ -1,4 +1,11 @@
 //! The built-in chain, whose node is `netsplit-node`, as the operator and its users see it.
+//!
+//! # Where to change what
+//!
+//! * `launch.rs` produces a node's files, keys and command line. Their formats are defined in `node/config`.
+//! * `spies.rs` scores the spies.
+//! * `wallet/swap/rules.rs` decides who gets the money in a swap.
+//! * `wallet/send/` decides when a wallet sends a transaction again.
 
 mod accounts;
 mod answers;

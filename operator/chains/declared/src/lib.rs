@@ -2,6 +2,17 @@
 //!
 //! Templates become a node's files and commands, and expressions read its blocks. Both are MiniJinja. This crate
 //! runs no command: it hands them to a backend, and an expression reaches nothing but the node that it is about.
+//!
+//! # Where to change what
+//!
+//! * `variables.rs` and `language/` define what templates and expressions can use.
+//! * `language/rewrite.rs`, `language/fields.rs`, `language/signatures.rs` and `language/numbers.rs` handle
+//!   missing fields, known names and exact numbers in expressions.
+//! * `node/client.rs` polls the nodes.
+//! * `node/history.rs` reads blocks again for the final audit.
+//!
+//! The fields of a Chain are defined in `operator/spec/src/declaration.rs`. If you change them, update
+//! `docs/reference/chain.md`.
 
 mod hooks;
 mod keys;
