@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use fixedbitset::FixedBitSet;
+
 use super::Layer;
-use super::bits::Bits;
 use crate::check::NodeTable;
 use crate::testnet::Role;
 use crate::units::Share;
@@ -49,9 +50,10 @@ pub(super) enum Detail {
     Whole,
 }
 
-/// Undirected, without loops.
+/// An undirected graph without loops. The neighbours of each node are a bit set, because a mesh of 1,000 nodes
+/// has about a million entries.
 #[derive(Debug)]
-pub(super) struct Graph(Vec<Bits>);
+pub(super) struct Graph(Vec<FixedBitSet>);
 
 impl Graph {
     /// With the place and the problem of each layer that is wrong.
@@ -129,7 +131,14 @@ impl Graph {
     }
 
     fn empty(size: usize) -> Self {
-        Self(vec![Bits::empty(size); size])
+        Self(vec![FixedBitSet::with_capacity(size); size])
+    }
+
+    /// Returns a set that contains `nodes` and has room for every node of the graph.
+    fn set_of(&self, nodes: &[NodeIndex]) -> FixedBitSet {
+        let mut set = FixedBitSet::with_capacity(self.0.len());
+        set.extend(nodes.iter().copied());
+        set
     }
 
     /// Each node of a ring with those at these distances.
@@ -189,7 +198,7 @@ impl Graph {
         }
         table.allowance.spend(nodes.len() * uplinks)?;
         self.join_each(hubs, hubs);
-        let are_hubs = Bits::of(self.0.len(), hubs);
+        let are_hubs = self.set_of(hubs);
         for (place, leaf) in nodes.iter().filter(|node| !are_hubs.contains(**node)).enumerate() {
             (place..place + uplinks).for_each(|turn| self.join(*leaf, hubs[turn % hubs.len()]));
         }
@@ -214,9 +223,9 @@ impl Graph {
 
     /// One direction only.
     fn join_each(&mut self, ones: &[NodeIndex], others: &[NodeIndex]) {
-        let others = Bits::of(self.0.len(), others);
+        let others = self.set_of(others);
         for one in ones {
-            self.0[*one].insert_all(&others);
+            self.0[*one].union_with(&others);
             self.0[*one].remove(*one);
         }
     }
@@ -238,10 +247,8 @@ impl Graph {
     }
 
     fn edges(&self) -> impl Iterator<Item = (NodeIndex, NodeIndex)> {
-        let onward = |(a, others): (usize, &Bits)| {
-            others.nodes().into_iter().filter(move |b| *b > a).map(move |b| (a, b))
-        };
-        self.0.iter().enumerate().flat_map(onward)
+        let pairs = self.0.iter().enumerate().flat_map(|(a, others)| others.ones().map(move |b| (a, b)));
+        pairs.filter(|(a, b)| a < b)
     }
 
     /// The edges beside the ring.
@@ -250,10 +257,13 @@ impl Graph {
     }
 
     fn unreached(&self, first: NodeIndex, relays: impl Fn(NodeIndex) -> bool) -> Vec<NodeIndex> {
-        let mut reached = Bits::of(self.0.len(), &[first]);
+        let mut reached = self.set_of(&[first]);
         let mut next = vec![first];
         while let Some(node) = next.pop() {
-            for other in self.0[node].without(&reached) {
+            // `difference_with` works on whole words, whereas `difference` would test every neighbour.
+            let mut found = self.0[node].clone();
+            found.difference_with(&reached);
+            for other in found.ones() {
                 reached.insert(other);
                 next.extend(relays(other).then_some(other));
             }
@@ -262,7 +272,7 @@ impl Graph {
     }
 
     pub fn into_lists(self) -> Vec<Vec<NodeIndex>> {
-        self.0.iter().map(Bits::nodes).collect()
+        self.0.iter().map(|neighbours| neighbours.ones().collect()).collect()
     }
 }
 

@@ -1,6 +1,5 @@
 //! Which nodes are neighbours.
 
-mod bits;
 mod graph;
 
 use serde::{Deserialize, Serialize};
