@@ -55,7 +55,7 @@ pub mod wan;
 
 pub use attack::{Attack, Conduct};
 pub use capabilities::{Capabilities, Feature};
-pub use check::{MAX_VALIDATORS, Place, SHELL_OPERATORS, Standing, fits, select};
+pub use check::{CommandError, MAX_VALIDATORS, Place, Standing, fits, select, split_command};
 pub use consensus::{Consensus, Timeouts};
 pub use declaration::Declaration;
 pub use discovery::{Discovery, DiscoveryMethod};

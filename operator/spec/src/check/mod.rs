@@ -21,7 +21,7 @@ pub(crate) mod testnet;
 pub(crate) use node_table::NodeTable;
 pub(crate) use selector::NodeSelector;
 pub use selector::select;
-pub use shell::SHELL_OPERATORS;
+pub use shell::{CommandError, split_command};
 pub use software::{Place, fits};
 pub use standing::Standing;
 pub use testnet::MAX_VALIDATORS;

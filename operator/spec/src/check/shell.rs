@@ -1,19 +1,42 @@
 //! Commands that would not do what they seem to: no shell runs them, or one does that drops their arguments.
 
 /// Words that only a shell would understand.
-pub const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
+const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
 const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
 
 /// What to say of `args` for a command that [drops them](drops_arguments).
 pub(super) const DROPPED: &str =
     "would not reach the node, since the chain's `command` is a shell: write it as `sh -c '... \"$@\"' sh`";
 
-/// The first part of a command that only a shell would understand, in words.
-pub(super) fn syntax_in(command: &str) -> Option<String> {
-    let words = shlex::split(command)?;
-    if let Some(word) = words.iter().find(|word| SHELL_OPERATORS.contains(&word.as_str())) {
-        return Some(format!("`{word}`"));
+/// The reason why a command cannot be run without a shell.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CommandError {
+    #[error("has a quote that is not closed")]
+    UnclosedQuote,
+    /// The command contains this shell operator, such as `|`, as a word of its own.
+    #[error("no shell runs it, so `{0}` would be an argument: write `sh -c '...'`")]
+    ShellOperator(String),
+}
+
+/// Splits a command into its program and arguments, following the quoting rules of a shell. The command is run
+/// without a shell, so a word that is a shell operator is refused.
+pub fn split_command(command: &str) -> Result<Vec<String>, CommandError> {
+    let words = shlex::split(command).ok_or(CommandError::UnclosedQuote)?;
+    match words.iter().find(|word| SHELL_OPERATORS.contains(&word.as_str())) {
+        Some(operator) => Err(CommandError::ShellOperator(operator.clone())),
+        None => Ok(words),
     }
+}
+
+/// Describes the first part of a command that only a shell would understand. This is stricter than
+/// [`split_command`]: it also finds variables, a second line, and operators within a word.
+pub(super) fn syntax_in(command: &str) -> Option<String> {
+    let words = match split_command(command) {
+        Ok(words) => words,
+        Err(CommandError::ShellOperator(operator)) => return Some(format!("`{operator}`")),
+        // The caller reports an unclosed quote.
+        Err(CommandError::UnclosedQuote) => return None,
+    };
     // As in `sh -c "echo $HOME"`.
     let has_interpreter = words.iter().any(|word| takes_script(word) || word == "-e");
     let command = command.trim();
@@ -74,6 +97,13 @@ fn takes_script(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_is_split_unless_it_has_an_operator_or_an_unclosed_quote() {
+        assert_eq!(split_command("sh -c 'a | b'").unwrap(), ["sh", "-c", "a | b"]);
+        assert_eq!(split_command("a | b"), Err(CommandError::ShellOperator("|".to_owned())));
+        assert_eq!(split_command("a 'b"), Err(CommandError::UnclosedQuote));
+    }
 
     #[test]
     fn a_second_command_or_a_variable_needs_a_shell() {

@@ -10,7 +10,7 @@ use std::{
 
 use minijinja::{Environment, ErrorKind, Value};
 use netsplit_chain_api::ArtifactsError;
-use netsplit_spec::{Declaration, SHELL_OPERATORS};
+use netsplit_spec::{Declaration, split_command};
 
 use super::{EXPRESSIONS, TEMPLATES, environment, explain, rewrite};
 
@@ -98,14 +98,7 @@ impl<'a> Templates<'a> {
     /// A program and its arguments.
     pub fn command(&self, field: &str, template: &str, scope: &Value) -> Result<Vec<String>, ArtifactsError> {
         let line = self.render(&COMMANDS, field, template, scope)?;
-        let words =
-            shlex::split(&line).ok_or_else(|| self.mistake(field, "has a quote that is not closed"))?;
-        if let Some(word) = words.iter().find(|word| SHELL_OPERATORS.contains(&word.as_str())) {
-            return Err(self.mistake(
-                field,
-                format!("no shell runs it, so `{word}` would be an argument: write `sh -c '...'`"),
-            ));
-        }
+        let words = split_command(&line).map_err(|error| self.mistake(field, error.to_string()))?;
         let words: Vec<String> = words.iter().map(|word| restore(word)).collect();
         if words.first().is_none_or(String::is_empty) {
             return Err(self.mistake(field, "names no program"));
