@@ -69,7 +69,7 @@ pub use problem::{Origin, Problem, Problems};
 pub use series::{Series, SeriesValue};
 pub use sharing::{Download, FileLimits};
 pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
-pub use suggest::nearest;
+pub use suggest::{nearest, typo_hint};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
 pub use units::{
