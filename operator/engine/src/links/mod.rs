@@ -199,9 +199,7 @@ fn by_name(seen: &LinksEvidence) -> BTreeMap<(&str, &str), &LinkEvidence> {
 }
 
 fn covers(cuts: &[LinkFault], (from, to): Pair) -> bool {
-    cuts.iter()
-        .flat_map(|cut| &cut.link_sets)
-        .any(|link_set| link_set.from.contains(&from) && link_set.to.contains(&to))
+    cuts.iter().flat_map(|cut| &cut.link_sets).any(|link_set| link_set.covers(&from, &to))
 }
 
 fn pairs(fault: &LinkFault) -> impl Iterator<Item = Pair> {

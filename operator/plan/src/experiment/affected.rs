@@ -1,6 +1,8 @@
 //! Whether a fault does anything. The backend proves the state of a node, but not which fault has caused it: a
 //! node that is dead already looks killed, paused or wiped. And a link that is cut cannot be slow.
 
+use std::collections::BTreeSet;
+
 use netsplit_spec::{NodeFault, NodeIndex};
 
 use super::{
@@ -43,10 +45,15 @@ impl State {
         let cuts =
             self.faults.iter().filter(|other| other.is_out()).filter_map(|other| other.plan.effect.cut());
         let cuts: Vec<&LinkSet> = cuts.flat_map(|cut| &cut.link_sets).collect();
-        let has = |nodes: &[NodeIndex], node| nodes.binary_search(node).is_ok();
-        let is_cut = |from, to| from == to || cuts.iter().any(|cut| has(&cut.from, from) && has(&cut.to, to));
         let link_sets = self.faults[fault].plan.effect.kind().link_sets();
-        link_sets.iter().all(|set| set.from.iter().all(|from| set.to.iter().all(|to| is_cut(from, to))))
+        link_sets.iter().all(|set| {
+            set.from.iter().all(|from| {
+                // Calling `LinkSet::covers` for each link would take cubic time in the number of nodes.
+                let cut_off: BTreeSet<NodeIndex> =
+                    cuts.iter().flat_map(|cut| cut.targets_of(from)).copied().collect();
+                set.to.iter().all(|to| to == from || cut_off.contains(to))
+            })
+        })
     }
 
     fn affects(&self, fault: usize, node: NodeIndex) -> bool {

@@ -18,6 +18,19 @@ pub struct LinkSet<N = NodeIndex> {
     pub to: Vec<N>,
 }
 
+impl<N: PartialEq> LinkSet<N> {
+    /// Returns whether the set contains the directed link between two different nodes. The lists of nodes need
+    /// not be sorted.
+    pub fn covers(&self, from: &N, to: &N) -> bool {
+        self.targets_of(from).contains(to)
+    }
+
+    /// Returns the nodes to which the set's links lead from `node`. The result may include `node` itself.
+    pub(crate) fn targets_of(&self, node: &N) -> &[N] {
+        if self.from.contains(node) { self.to.as_slice() } else { &[] }
+    }
+}
+
 impl<N: Clone + Ord> LinkSet<N> {
     /// One rectangle a side, to all other sides together: n rectangles instead of n * (n - 1).
     pub(super) fn between_sides(sides: &[Vec<N>]) -> Vec<Self> {
