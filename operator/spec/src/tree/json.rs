@@ -1,5 +1,9 @@
 //! Reads JSON. A YAML parser accepts nearly all of it, but misplaces its mistakes: it reports a missing comma
 //! on the next line.
+//!
+//! `serde_json` cannot replace this reader either, because it stops at the first syntax error. This reader
+//! continues after an error that has one likely correction, so that the rest of the file is checked in the same
+//! pass. It also points at the place to correct, such as the `{` that is never closed, and says what to write.
 
 use super::builder::Builder;
 use super::{Reading, TextProblem, Value};
