@@ -28,7 +28,7 @@ use nix::{
 };
 
 use crate::{
-    Hold,
+    ProcessFault,
     control::KILL_REQUEST,
     exits::{Cause, Exit, Journal},
     is_crash,
@@ -156,7 +156,7 @@ impl Launcher<'_> {
             member.obey(holds.as_deref().unwrap_or_default());
         }
         // A process that has exited because it needs a killed one would exit again.
-        if self.members.iter().all(|member| member.held != Some(Hold::Killed) || member.starts == 0) {
+        if self.members.iter().all(|member| member.held != Some(ProcessFault::Killed) || member.starts == 0) {
             for member in &mut self.members {
                 if !member.start()? {
                     break;
@@ -388,7 +388,7 @@ impl Launcher<'_> {
 
     fn cause(&self, member: usize, status: ExitStatus) -> Cause {
         let is_sigkill = status.signal() == Some(SIGKILL);
-        let lacks_a_process = self.members.iter().any(|member| member.held == Some(Hold::Killed));
+        let lacks_a_process = self.members.iter().any(|member| member.held == Some(ProcessFault::Killed));
         match self.phase {
             _ if is_sigkill && self.members[member].is_killed => Cause::Killed,
             Phase::Killing if is_sigkill => Cause::Killed,

@@ -11,6 +11,7 @@
 //!
 //! # Where to change what
 //!
+//! * `fault.rs` defines the faults of a process for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `exits.rs` decides which exit is a crash.
 //! * `cpu_wait.rs` measures how long a node has waited for a processor.
@@ -19,6 +20,7 @@ pub mod control;
 pub mod cpu_wait;
 pub mod direct_output;
 pub mod exits;
+mod fault;
 pub mod kernel;
 pub mod launch;
 mod launcher;
@@ -36,6 +38,8 @@ mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
+pub use self::fault::ProcessFault;
+
 /// Longest line, in either direction.
 pub const MAX_LINE: usize = 256;
 /// Longest lease: a longer hold has to be renewed.
@@ -51,45 +55,10 @@ pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
     matches!(signal, Some(SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP))
 }
 
-/// The state that a node's process is held in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hold {
-    /// Stopped by SIGSTOP.
-    Paused,
-    /// Ended by itself, because of what is set in the node. A launched node is ended, and forgets its data.
-    Failed,
-    /// Ended by SIGTERM, or by SIGKILL at the deadline.
-    Ended,
-    /// Ended by SIGKILL.
-    Killed,
-}
-
-impl Hold {
-    const ALL: [Self; 4] = [Self::Paused, Self::Failed, Self::Ended, Self::Killed];
-
-    /// Whether this hold leaves no process.
-    pub fn is_down(self) -> bool {
-        self != Self::Paused
-    }
-
-    fn word(self) -> &'static str {
-        match self {
-            Self::Paused => "pause",
-            Self::Failed => "fail",
-            Self::Ended => "restart",
-            Self::Killed => "kill",
-        }
-    }
-
-    fn of(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|hold| hold.word() == word)
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Request {
     Hold {
-        hold: Hold,
+        hold: ProcessFault,
         /// From now on.
         lease: Duration,
     },
@@ -114,7 +83,7 @@ pub struct Status {
     pub pid: Option<u32>,
     /// Whether the kernel reports the process as stopped, by a hold or otherwise.
     pub paused: bool,
-    pub held: Option<Hold>,
+    pub held: Option<ProcessFault>,
     /// The rest of the lease.
     pub left: Duration,
     /// How often the program was restarted after a fault had ended it.
@@ -154,7 +123,7 @@ impl FromStr for Request {
             ["free"] => Ok(Self::Free),
             ["status"] => Ok(Self::Status),
             ["hold", hold, lease] => {
-                let hold = Hold::of(hold).ok_or_else(|| {
+                let hold = ProcessFault::from_word(hold).ok_or_else(|| {
                     WordError(format!("unknown hold {hold:?}: use kill, pause, restart or fail"))
                 })?;
                 let millis = lease.parse().ok().map(Duration::from_millis);
@@ -197,7 +166,7 @@ impl fmt::Display for Status {
         let Self { state, pid, paused, held, left, restarts, upgrade } = self;
         let pid = pid.map_or_else(|| "none".to_owned(), |pid| pid.to_string());
         let paused = if *paused { "yes" } else { "no" };
-        let held = held.map_or("none", Hold::word);
+        let held = held.map_or("none", ProcessFault::word);
         let left = left.as_millis();
         write!(
             f,
@@ -225,7 +194,7 @@ impl FromStr for Status {
                 },
                 held: match read("held")? {
                     "none" => None,
-                    word => Some(Hold::of(word)?),
+                    word => Some(ProcessFault::from_word(word)?),
                 },
                 left: Duration::from_millis(read("left")?.parse().ok()?),
                 restarts: read("restarts")?.parse().ok()?,
@@ -244,12 +213,12 @@ mod tests {
     #[test]
     fn requests_and_statuses_are_parsed_as_written() {
         let lease = Duration::from_secs(30);
-        let holds = Hold::ALL.map(|hold| Request::Hold { hold, lease });
+        let holds = ProcessFault::ALL.map(|hold| Request::Hold { hold, lease });
         for request in holds.into_iter().chain([Request::Free, Request::Status]) {
             assert_eq!(request.to_string().parse(), Ok(request));
         }
         let states = [State::Starting, State::Running, State::Exited(3), State::Killed(9)];
-        let held = [None, Some(Hold::Paused), Some(Hold::Ended), Some(Hold::Killed)];
+        let held = [None, Some(ProcessFault::Paused), Some(ProcessFault::Ended), Some(ProcessFault::Killed)];
         for (place, (state, held)) in states.into_iter().zip(held).enumerate() {
             let paused = place == 1;
             let pid = (place > 0).then_some(7);

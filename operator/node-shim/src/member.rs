@@ -21,7 +21,7 @@ use nix::{
 };
 
 use crate::{
-    Hold, kernel,
+    ProcessFault, kernel,
     launch::not_started,
     output::Tail,
     processes::{Held, Process},
@@ -56,7 +56,7 @@ pub(crate) struct Member {
     /// When it was started, until it listens on its port.
     starting_since: Option<Instant>,
     pub starts: u32,
-    pub held: Option<Hold>,
+    pub held: Option<ProcessFault>,
     has_lapsed: bool,
     /// A fault of this single process has killed the one that was started last.
     pub is_killed: bool,
@@ -148,9 +148,9 @@ impl Member {
         let Some(pid) = self.pid else { return };
         let signal = match hold {
             // Also after a pause of the whole node, whose end resumes all.
-            Some(Hold::Paused) if !kernel::is_stopped(pid) => Signal::SIGSTOP,
-            Some(Hold::Killed) if !self.is_killed => Signal::SIGKILL,
-            None if before == Some(Hold::Paused) => Signal::SIGCONT,
+            Some(ProcessFault::Paused) if !kernel::is_stopped(pid) => Signal::SIGSTOP,
+            Some(ProcessFault::Killed) if !self.is_killed => Signal::SIGKILL,
+            None if before == Some(ProcessFault::Paused) => Signal::SIGCONT,
             _ => return,
         };
         self.is_killed |= signal == Signal::SIGKILL;
@@ -159,7 +159,7 @@ impl Member {
 
     /// Starts it if need be; returns whether the next one may start.
     pub fn start(&mut self) -> Result<bool, String> {
-        if self.held == Some(Hold::Killed) {
+        if self.held == Some(ProcessFault::Killed) {
             return Ok(false);
         }
         if self.pid.is_none() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_node_shim::{BY_SIGNAL, Hold, Request, State, Status, control, kernel::is_stopped};
+use netsplit_node_shim::{BY_SIGNAL, ProcessFault, Request, State, Status, control, kernel::is_stopped};
 use nix::{
     errno::Errno,
     sys::{
@@ -24,7 +24,7 @@ const FIRST_REQUEST: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 struct Held {
-    hold: Hold,
+    hold: ProcessFault,
     ends: Instant,
 }
 
@@ -98,7 +98,7 @@ impl Node {
         Ok(self.status(now))
     }
 
-    fn hold(&self) -> Option<Hold> {
+    fn hold(&self) -> Option<ProcessFault> {
         self.held.as_ref().map(|held| held.hold)
     }
 
@@ -107,25 +107,25 @@ impl Node {
         if self.child.is_none() {
             return;
         }
-        let forgets = self.program.is_launched() && self.hold() == Some(Hold::Failed);
+        let forgets = self.program.is_launched() && self.hold() == Some(ProcessFault::Failed);
         self.forgets |= forgets;
         match self.hold() {
-            Some(Hold::Killed) => {
+            Some(ProcessFault::Killed) => {
                 (self.needs_start, self.is_ending, self.kill_at) =
                     (true, true, Some(now + control::KILL_TIME));
                 self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
             }
             _ if self.is_ending => {}
-            Some(Hold::Ended) => self.end(now),
+            Some(ProcessFault::Ended) => self.end(now),
             _ if forgets => self.end(now),
             // It has not failed yet, or is about to.
             None if self.needs_start => self.end(now),
-            Some(Hold::Failed) => {
+            Some(ProcessFault::Failed) => {
                 self.needs_start = true;
                 // A paused process does nothing that could fail.
                 self.signal(Signal::SIGCONT);
             }
-            Some(Hold::Paused) => self.signal(Signal::SIGSTOP),
+            Some(ProcessFault::Paused) => self.signal(Signal::SIGSTOP),
             None => self.signal(Signal::SIGCONT),
         }
     }
@@ -140,7 +140,7 @@ impl Node {
 
     fn start_if_needed(&mut self) -> Result<(), Failure> {
         let may = self.child.is_none() && self.first_request_by.is_none() && self.terminated_by.is_none();
-        if !may || !self.needs_start || self.hold().is_some_and(Hold::is_down) {
+        if !may || !self.needs_start || self.hold().is_some_and(ProcessFault::is_down) {
             return Ok(());
         }
         if std::mem::take(&mut self.forgets) {
@@ -161,7 +161,7 @@ impl Node {
         self.needs_start = false;
         self.restarts += u32::from(self.pid.is_some());
         (self.child, self.pid, self.state) = (Some(pid), Some(pid), State::Running);
-        if self.hold() == Some(Hold::Paused) {
+        if self.hold() == Some(ProcessFault::Paused) {
             self.signal(Signal::SIGSTOP);
         }
         Ok(())

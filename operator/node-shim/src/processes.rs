@@ -11,7 +11,7 @@ use std::{
 
 use nix::fcntl::OFlag;
 
-use crate::Hold;
+use crate::ProcessFault;
 
 /// Names the folder for a launcher.
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
@@ -25,7 +25,7 @@ const MAX_BYTES: u64 = 64 << 10;
 pub struct Held {
     pub process: String,
     /// `Paused` or `Killed`.
-    pub hold: Hold,
+    pub hold: ProcessFault,
     pub until: SystemTime,
 }
 
@@ -36,7 +36,7 @@ pub struct Process {
     pub runs: bool,
     /// As the kernel reports it.
     pub is_stopped: bool,
-    pub held: Option<Hold>,
+    pub held: Option<ProcessFault>,
     /// Its lease has expired while the hold was still asked for.
     pub has_lapsed: bool,
     pub restarts: u32,
@@ -56,7 +56,7 @@ pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
     let held = |line: &str| {
         let [process, hold, until_ms] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
         let until = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(until_ms.parse().ok()?))?;
-        Some(Held { process: process.to_owned(), hold: Hold::of(hold)?, until })
+        Some(Held { process: process.to_owned(), hold: ProcessFault::from_word(hold)?, until })
     };
     Ok(read(folder, HOLDS)?.lines().filter_map(held).collect())
 }
@@ -64,7 +64,7 @@ pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
 /// The first line is the launcher's process id, since the file outlasts it.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
     let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts, pid }: &Process| {
-        let held = held.map_or("none", Hold::word);
+        let held = held.map_or("none", ProcessFault::word);
         let pid = pid.unwrap_or_default();
         format!("{name} {runs} {is_stopped} {held} {has_lapsed} {restarts} {pid}\n")
     };
@@ -96,7 +96,7 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
             name: name.to_owned(),
             runs: runs.parse().ok()?,
             is_stopped: is_stopped.parse().ok()?,
-            held: Hold::of(held),
+            held: ProcessFault::from_word(held),
             has_lapsed: has_lapsed.parse().ok()?,
             restarts: restarts.parse().ok()?,
             // A launcher of an earlier release reports none.

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_node_shim::{Hold, Request, State, Status};
+use netsplit_node_shim::{ProcessFault, Request, State, Status};
 use nix::{
     sys::{
         signal::{Signal, kill, killpg},
@@ -78,7 +78,7 @@ impl Kept {
         line(&mut stream).parse().unwrap()
     }
 
-    fn hold(&self, hold: Hold, lease: Duration) -> Status {
+    fn hold(&self, hold: ProcessFault, lease: Duration) -> Status {
         self.send(Request::Hold { hold, lease })
     }
 
@@ -133,12 +133,12 @@ fn exists(pid: Option<u32>) -> bool {
 fn a_killed_node_stays_down_until_its_lease_ends() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    let before = kept.hold(Hold::Killed, Duration::from_millis(1_500));
+    let before = kept.hold(ProcessFault::Killed, Duration::from_millis(1_500));
     let killed = kept.until("it is killed", |status| status.state == State::Killed(9));
-    assert_eq!((killed.held, killed.restarts), (Some(Hold::Killed), 0));
+    assert_eq!((killed.held, killed.restarts), (Some(ProcessFault::Killed), 0));
     assert!(!exists(before.pid));
     let renewed = Instant::now();
-    assert_eq!(kept.hold(Hold::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
+    assert_eq!(kept.hold(ProcessFault::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
     let freed = kept.until("it runs again", |status| status.state == State::Running);
     assert!(renewed.elapsed() >= Duration::from_millis(1_500), "{:?}", renewed.elapsed());
     assert_eq!((freed.held, freed.restarts), (None, 1));
@@ -152,9 +152,12 @@ fn a_killed_node_stays_down_until_its_lease_ends() {
 #[test]
 fn a_paused_node_is_stopped_and_goes_on_when_its_lease_ends() {
     let kept = Kept::started(&orderly());
-    let before = kept.hold(Hold::Paused, Duration::from_millis(500));
+    let before = kept.hold(ProcessFault::Paused, Duration::from_millis(500));
     let paused = kept.until("it is stopped", |status| status.paused);
-    assert_eq!((paused.state, paused.held, paused.pid), (State::Running, Some(Hold::Paused), before.pid));
+    assert_eq!(
+        (paused.state, paused.held, paused.pid),
+        (State::Running, Some(ProcessFault::Paused), before.pid)
+    );
     let freed = kept.until("it goes on", |status| !status.paused);
     assert_eq!((freed.held, freed.restarts, freed.pid), (None, 0, before.pid));
 }
@@ -163,11 +166,11 @@ fn a_paused_node_is_stopped_and_goes_on_when_its_lease_ends() {
 #[test]
 fn a_renewal_does_not_pause_a_node_that_was_resumed_from_outside() {
     let kept = Kept::started(&orderly());
-    kept.hold(Hold::Paused, LONG);
+    kept.hold(ProcessFault::Paused, LONG);
     let pid = kept.until("it is stopped", |status| status.paused).pid.unwrap();
     killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).unwrap();
     kept.until("it goes on", |status| !status.paused);
-    assert!(!kept.hold(Hold::Paused, LONG).paused);
+    assert!(!kept.hold(ProcessFault::Paused, LONG).paused);
     thread::sleep(Duration::from_millis(50));
     assert!(!kept.send(Request::Status).paused);
 }
@@ -176,9 +179,9 @@ fn a_renewal_does_not_pause_a_node_that_was_resumed_from_outside() {
 fn a_restart_ends_the_node_in_order_and_holds_it_down() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    kept.hold(Hold::Ended, LONG);
+    kept.hold(ProcessFault::Ended, LONG);
     let ended = kept.until("it ends", |status| status.state == State::Exited(0));
-    assert_eq!(ended.held, Some(Hold::Ended));
+    assert_eq!(ended.held, Some(ProcessFault::Ended));
     kept.until_logged("start\nterm\n");
     assert_eq!(kept.send(Request::Free).state, State::Running);
     kept.until_logged("start\nterm\nstart\n");
@@ -189,14 +192,14 @@ fn a_restart_ends_the_node_in_order_and_holds_it_down() {
 fn a_node_that_fails_by_itself_is_held_down_and_one_that_has_not_yet_failed_is_restarted() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    let pid = kept.hold(Hold::Failed, LONG).pid.unwrap();
+    let pid = kept.hold(ProcessFault::Failed, LONG).pid.unwrap();
     assert_eq!(kept.send(Request::Status).state, State::Running, "it is sent no signal");
     kill(Pid::from_raw(pid.cast_signed()), Signal::SIGTERM).unwrap();
     let ended = kept.until("it ends", |status| status.state == State::Exited(0));
-    assert_eq!(ended.held, Some(Hold::Failed));
+    assert_eq!(ended.held, Some(ProcessFault::Failed));
     assert_eq!(kept.send(Request::Free).state, State::Running);
     kept.until_logged("start\nterm\nstart\n");
-    kept.hold(Hold::Failed, LONG);
+    kept.hold(ProcessFault::Failed, LONG);
     kept.send(Request::Free);
     kept.until_logged("start\nterm\nstart\nterm\nstart\n");
 }
@@ -206,7 +209,7 @@ fn a_node_that_ignores_sigterm_is_killed_before_it_is_restarted() {
     let kept = Kept::started(&waiting(""));
     kept.until_logged("start\n");
     let began = Instant::now();
-    kept.hold(Hold::Ended, LONG);
+    kept.hold(ProcessFault::Ended, LONG);
     let freed = kept.send(Request::Free);
     assert_eq!((freed.state, freed.held), (State::Running, None), "it has not ended yet");
     kept.until_logged("start\nstart\n");
@@ -218,13 +221,13 @@ fn a_node_that_ignores_sigterm_is_killed_before_it_is_restarted() {
 fn a_node_starts_after_the_first_request_and_not_while_it_is_held_down() {
     let kept = Kept::new(&orderly());
     assert_eq!(kept.send(Request::Status).state, State::Starting);
-    let held = kept.hold(Hold::Killed, LONG);
+    let held = kept.hold(ProcessFault::Killed, LONG);
     assert_eq!((held.state, held.pid), (State::Starting, None));
     // Longer than it waits for a first request.
     thread::sleep(Duration::from_millis(3_200));
     assert_eq!((kept.send(Request::Status).state, kept.log()), (State::Starting, String::new()));
     // Another fault pauses it: it has a process, which is stopped.
-    kept.hold(Hold::Paused, LONG);
+    kept.hold(ProcessFault::Paused, LONG);
     let paused = kept.until("it is stopped", |status| status.paused);
     assert_eq!((paused.state, paused.restarts), (State::Running, 0));
     assert!(!kept.send(Request::Free).paused);
@@ -246,7 +249,7 @@ fn the_shim_passes_sigterm_on_and_exits_with_the_nodes_code() {
     let kept = Kept::started(&waiting("echo term >> log; exit 7"));
     kept.until_logged("start\n");
     // A stopped process handles no SIGTERM before it is resumed.
-    kept.hold(Hold::Paused, LONG);
+    kept.hold(ProcessFault::Paused, LONG);
     kept.until("it is stopped", |status| status.paused);
     kept.signal(Signal::SIGTERM);
     assert_eq!(kept.ended().0.code(), Some(7));
@@ -256,7 +259,7 @@ fn the_shim_passes_sigterm_on_and_exits_with_the_nodes_code() {
     assert_eq!((killed.code(), killed.signal()), (Some(137), None));
 
     let kept = Kept::started(&orderly());
-    kept.hold(Hold::Killed, LONG);
+    kept.hold(ProcessFault::Killed, LONG);
     kept.until("it is killed", |status| status.state == State::Killed(9));
     kept.signal(Signal::SIGTERM);
     assert_eq!(kept.ended().0.code(), Some(137));
@@ -289,7 +292,7 @@ fn malformed_requests_and_idle_clients_do_not_disturb_others() {
     assert!(line(&mut garbage).starts_with("error use `hold"));
     assert!(line(&mut garbage).starts_with("error use `hold"));
     // The third line has not ended yet, and other requests are answered meanwhile.
-    kept.hold(Hold::Paused, LONG);
+    kept.hold(ProcessFault::Paused, LONG);
     kept.until("it is stopped", |status| status.paused);
     garbage.get_mut().write_all(b"\n").unwrap();
     assert!(line(&mut garbage).starts_with("state=running"));

@@ -11,7 +11,7 @@ pub use netsplit_links::{
     CutState, ProbeTotals, Proof,
     shape::{Counters, FASTEST_MEASURED, LinkState, Share},
 };
-use netsplit_node_shim::cpu_wait::CpuWait;
+use netsplit_node_shim::{ProcessFault, cpu_wait::CpuWait};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -89,54 +89,10 @@ pub struct NodeStatus {
     /// Whether the kernel reports its process as stopped, by a fault or by another program.
     pub paused: bool,
     /// The state in which [`Backend::apply`] holds it.
-    #[serde(default)]
-    pub held: Option<Hold>,
+    #[serde(default, with = "crate::serde_fault::option")]
+    pub held: Option<ProcessFault>,
     #[serde(default)]
     pub runs: Runs,
-}
-
-/// The state in which a fault holds a node's process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Hold {
-    /// Stopped (SIGSTOP).
-    Paused,
-    /// Ended by itself, because of the node's settings. A launched node has none: it is ended, and
-    /// forgets its data.
-    Failed,
-    /// Ended by SIGTERM, or by SIGKILL at the deadline.
-    Ended,
-    /// Ended by SIGKILL.
-    Killed,
-}
-
-impl Hold {
-    /// Whether the node has no process.
-    pub fn is_down(self) -> bool {
-        self != Self::Paused
-    }
-}
-
-impl From<Hold> for netsplit_node_shim::Hold {
-    fn from(hold: Hold) -> Self {
-        match hold {
-            Hold::Paused => Self::Paused,
-            Hold::Failed => Self::Failed,
-            Hold::Ended => Self::Ended,
-            Hold::Killed => Self::Killed,
-        }
-    }
-}
-
-impl From<netsplit_node_shim::Hold> for Hold {
-    fn from(hold: netsplit_node_shim::Hold) -> Self {
-        match hold {
-            netsplit_node_shim::Hold::Paused => Self::Paused,
-            netsplit_node_shim::Hold::Failed => Self::Failed,
-            netsplit_node_shim::Hold::Ended => Self::Ended,
-            netsplit_node_shim::Hold::Killed => Self::Killed,
-        }
-    }
 }
 
 /// A request to hold one node.
@@ -144,13 +100,14 @@ impl From<netsplit_node_shim::Hold> for Hold {
 #[serde(rename_all = "camelCase")]
 pub struct NodeHold {
     pub node: String,
-    pub hold: Hold,
+    #[serde(with = "crate::serde_fault::ProcessFaultDef")]
+    pub hold: ProcessFault,
 }
 
 impl NodeHold {
     /// The strongest hold of each node, when several faults hold it.
-    pub fn strongest(holds: Vec<Self>) -> BTreeMap<String, Hold> {
-        let mut strongest: BTreeMap<String, Hold> = BTreeMap::new();
+    pub fn strongest(holds: Vec<Self>) -> BTreeMap<String, ProcessFault> {
+        let mut strongest: BTreeMap<String, ProcessFault> = BTreeMap::new();
         for Self { node, hold } in holds {
             let known = strongest.entry(node).or_insert(hold);
             *known = hold.max(*known);

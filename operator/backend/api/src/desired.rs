@@ -162,7 +162,7 @@ mod tests {
     use std::sync::Mutex as SyncMutex;
 
     use super::*;
-    use crate::backend::{Hold, Setting};
+    use crate::{ProcessFault, backend::Setting};
 
     /// Records which parts are set, and fails when a part is set whose name is in `fails`.
     #[derive(Default)]
@@ -205,7 +205,7 @@ mod tests {
     }
 
     fn full(nodes: &[&str]) -> Desired {
-        let hold = |node: &&str| NodeHold { node: (*node).to_owned(), hold: Hold::Failed };
+        let hold = |node: &&str| NodeHold { node: (*node).to_owned(), hold: ProcessFault::Failed };
         let setting = |node: &&str| ((*node).to_owned(), Setting { disk_full: true, ..Setting::default() });
         Desired {
             holds: nodes.iter().map(hold).collect(),

@@ -20,6 +20,7 @@ mod checks;
 mod desired;
 mod refusal;
 pub mod rpc;
+mod serde_fault;
 mod settings;
 mod software;
 pub mod translate;
@@ -27,13 +28,14 @@ mod words;
 
 pub use backend::{
     Backend, BackendError, Connection, Counters, CutEvidence, CutRequest, CutState, ExecExit, ExecStdio,
-    FASTEST_MEASURED, Hold, LAUNCH_FILE, LinkEvidence, LinkRequest, LinkSet, LinkState, LinksEvidence,
+    FASTEST_MEASURED, LAUNCH_FILE, LinkEvidence, LinkRequest, LinkSet, LinkState, LinksEvidence,
     LinksRequest, NodeArtifacts, NodeFile, NodeHold, NodePlace, NodeReport, NodeSignal, NodeState,
     NodeStatus, NodeStream, ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
 pub use checks::{LOG_BEGINNING_BYTES, LogAsks, LogSink, Reached, ScriptExit, ScriptRequest, ScriptSink};
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
 pub use netsplit_node_shim::{
+    ProcessFault,
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     launch::Sidecar,
@@ -43,3 +45,6 @@ pub use refusal::Refusal;
 pub use settings::NodeSetting;
 pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits};
 pub use words::{error_chain, first_few};
+
+/// Another name for [`ProcessFault`], for code that also uses the `ProcessFault` of `netsplit-plan`.
+pub type Hold = ProcessFault;

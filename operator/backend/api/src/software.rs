@@ -3,12 +3,11 @@
 use std::{collections::BTreeMap, path::Path};
 
 use netsplit_node_shim::{
+    ProcessFault,
     exits::{self, Exit},
     processes, upgrade,
 };
 use serde::{Deserialize, Serialize};
-
-use crate::backend::Hold;
 
 /// What nodes run from their next start on. What it leaves out is as they were first given it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,7 +106,8 @@ pub struct ProcessStatus {
     pub runs: bool,
     /// Whether the kernel reports it as stopped.
     pub paused: bool,
-    pub held: Option<Hold>,
+    #[serde(default, with = "crate::serde_fault::option")]
+    pub held: Option<ProcessFault>,
     /// Its hold has ended with its lease.
     pub has_lapsed: bool,
     pub restarts: u32,
@@ -120,7 +120,7 @@ impl ProcessStatus {
             name: process.name,
             runs: process.runs,
             paused: process.is_stopped,
-            held: process.held.map(Hold::from),
+            held: process.held,
             has_lapsed: process.has_lapsed,
             restarts: process.restarts,
         };
@@ -129,17 +129,17 @@ impl ProcessStatus {
     }
 }
 
-/// A request to hold one process of a node with sidecars: [`Hold::Paused`] or [`Hold::Killed`].
+/// A request to hold one process of a node with sidecars: [`ProcessFault::Paused`] or [`ProcessFault::Killed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProcessHold {
     pub node: String,
     pub process: String,
-    pub hold: Hold,
+    pub hold: ProcessFault,
 }
 
 impl ProcessHold {
     /// By process, the strongest hold on this node.
-    pub fn of_node(holds: &[Self], node: &str) -> BTreeMap<String, Hold> {
+    pub fn of_node(holds: &[Self], node: &str) -> BTreeMap<String, ProcessFault> {
         let mut own: Vec<&Self> = holds.iter().filter(|held| held.node == node).collect();
         own.sort_by_key(|held| held.hold);
         own.into_iter().map(|held| (held.process.clone(), held.hold)).collect()

@@ -20,8 +20,8 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_backend::{
-    BackendError, CutEvidence, CutRequest, Hold, LinksEvidence, LinksRequest, NodeHold, Parts, Settings,
-    SettingsSeen,
+    BackendError, CutEvidence, CutRequest, LinksEvidence, LinksRequest, NodeHold, Parts, ProcessFault,
+    Settings, SettingsSeen,
 };
 use netsplit_proto::agent::tables_server::TablesServer;
 use tokio::time::timeout;
@@ -170,7 +170,7 @@ impl TestnetLinks {
                 "this operator has not yet adopted the faults in force".to_owned(),
             ));
         };
-        let killed = NodeHold { node: node.to_owned(), hold: Hold::Killed };
+        let killed = NodeHold { node: node.to_owned(), hold: ProcessFault::Killed };
         let all = holds.iter().cloned().chain([killed]).collect();
         let lasts = if holds.is_empty() { CRASH_LEASE } else { lease };
         let (_, awaited) = self.with(|testnet| testnet.set_nodes((all, lasts), Instant::now()))??;

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_backend::{ExecExit, Hold, NodeSignal, NodeState, NodeStatus, Runs, Upgrade};
+use netsplit_backend::{ExecExit, NodeSignal, NodeState, NodeStatus, ProcessFault, Runs, Upgrade};
 use netsplit_node_shim::{
     control,
     direct_output::DirectOutput,
@@ -59,7 +59,7 @@ struct Current {
     /// Of its last one.
     runs: Runs,
     /// The state in which a fault holds it.
-    held: Option<Hold>,
+    held: Option<ProcessFault>,
     /// A hold has ended its process, which starts again after the heal.
     is_owed: bool,
     /// That start is without its data.
@@ -113,11 +113,11 @@ impl Node {
     /// The process id of a node that is paused or about to be.
     pub(super) fn paused_pid(&self) -> Option<u32> {
         let current = self.current();
-        current.running().filter(|_| current.held == Some(Hold::Paused))
+        current.running().filter(|_| current.held == Some(ProcessFault::Paused))
     }
 
     /// Sets the hold that [`settle`] applies; returns whether it is new.
-    pub(super) fn hold(&self, hold: Option<Hold>) -> bool {
+    pub(super) fn hold(&self, hold: Option<ProcessFault>) -> bool {
         std::mem::replace(&mut self.current().held, hold) != hold
     }
 
@@ -443,22 +443,22 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 /// applies the newest hold.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
-    let is_to_be_killed = node.current().held == Some(Hold::Killed);
+    let is_to_be_killed = node.current().held == Some(ProcessFault::Killed);
     if is_to_be_killed && node.is_shutting_down() {
         node.request_kill().map_err(Failure::Failed)?;
     }
     let _changing = node.changing.lock().await;
     let hold = node.current().held;
-    if hold.is_some_and(Hold::is_down) {
+    if hold.is_some_and(ProcessFault::is_down) {
         if node.is_running() {
             let mut current = node.current();
             current.is_owed = true;
-            current.forgets |= node.spec.is_launched && hold == Some(Hold::Failed);
+            current.forgets |= node.spec.is_launched && hold == Some(ProcessFault::Failed);
         }
         let ended = match hold {
-            Some(Hold::Killed) => node.crash().await,
+            Some(ProcessFault::Killed) => node.crash().await,
             // It ends by itself, because of its settings. For that it must not be stopped.
-            Some(Hold::Failed) if !node.spec.is_launched => node.kill(Signal::SIGCONT).map(drop),
+            Some(ProcessFault::Failed) if !node.spec.is_launched => node.kill(Signal::SIGCONT).map(drop),
             _ => node.end(grace).await,
         };
         return ended.map_err(Failure::Failed);
@@ -474,6 +474,6 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         }
         node.spawn().map_err(Failure::Failed)?;
     }
-    let signal = if hold == Some(Hold::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
+    let signal = if hold == Some(ProcessFault::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
     node.kill(signal).map(drop).map_err(Failure::Failed)
 }

@@ -196,8 +196,7 @@ fn write_holds(node: &str, placed: &Placed, holds: &Holds) -> Result<(), Backend
     }
     let until = SystemTime::now() + holds.lease;
     let own = ProcessHold::of_node(&holds.all, node).into_iter();
-    let own: Vec<_> =
-        own.map(|(process, hold)| processes::Held { process, hold: hold.into(), until }).collect();
+    let own: Vec<_> = own.map(|(process, hold)| processes::Held { process, hold, until }).collect();
     processes::write_holds(&placed.directory.join(RECORDS), &own)
         .map_err(io_error(format!("hold a process of {node}")))
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{Backend, BackendError, Hold, NodeHold, NodeSignal, NodeState, Parts as _};
+use netsplit_backend::{Backend, BackendError, NodeHold, NodeSignal, NodeState, Parts as _, ProcessFault};
 use nix::sys::signal::Signal;
 
 use crate::lab::{Lab, is_alive, send, until};
@@ -47,7 +47,7 @@ pub(crate) async fn processes_are_watched_restarted_and_stopped() {
     .await;
 }
 
-fn holds<const N: usize>(of: [(&str, Hold); N]) -> Vec<NodeHold> {
+fn holds<const N: usize>(of: [(&str, ProcessFault); N]) -> Vec<NodeHold> {
     of.map(|(node, hold)| NodeHold { node: node.to_owned(), hold }).to_vec()
 }
 
@@ -57,7 +57,9 @@ pub(crate) async fn held_nodes_are_ended_paused_and_released() {
     let nodes = async || lab.backend.nodes().await.unwrap();
     let before = nodes().await;
     let set = async |of| lab.backend.set_nodes(of, lease).await;
-    set(holds([("n0", Hold::Killed), ("n1", Hold::Paused), ("n2", Hold::Ended)])).await.unwrap();
+    set(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Paused), ("n2", ProcessFault::Ended)]))
+        .await
+        .unwrap();
     until("one is stopped", async || nodes().await[1].paused).await;
     until("one has ended in order", async || !matches!(nodes().await[2].state, NodeState::Running)).await;
     let held = nodes().await;
@@ -66,16 +68,18 @@ pub(crate) async fn held_nodes_are_ended_paused_and_released() {
     assert_eq!(held[2].state, NodeState::Exited { code: None, signal: Some(15) });
     assert_eq!(
         held.iter().map(|node| node.held).collect::<Vec<_>>(),
-        [Some(Hold::Killed), Some(Hold::Paused), Some(Hold::Ended)]
+        [Some(ProcessFault::Killed), Some(ProcessFault::Paused), Some(ProcessFault::Ended)]
     );
 
     assert!(lab.backend.restart("n0").await.is_err(), "a restart by hand ended a fault");
     assert!(lab.backend.signal("n1", NodeSignal::Resume).await.is_err());
-    let refused = set(holds([("n9", Hold::Killed)])).await;
+    let refused = set(holds([("n9", ProcessFault::Killed)])).await;
     assert!(matches!(refused, Err(BackendError::UnknownNode(_))), "{refused:?}");
 
     // Of two faults on one node the stronger counts; when one ends, the other stays in force.
-    set(holds([("n1", Hold::Paused), ("n1", Hold::Killed), ("n0", Hold::Paused)])).await.unwrap();
+    set(holds([("n1", ProcessFault::Paused), ("n1", ProcessFault::Killed), ("n0", ProcessFault::Paused)]))
+        .await
+        .unwrap();
     until("the third runs again", async || nodes().await[2].state == NodeState::Running).await;
     let held = nodes().await;
     assert_eq!(held[1].state, NodeState::Exited { code: None, signal: Some(9) });
@@ -92,7 +96,7 @@ pub(crate) async fn held_nodes_are_ended_paused_and_released() {
     // A fault cannot kill a node that has crashed.
     lab.backend.signal("n0", NodeSignal::Kill).await.unwrap();
     until("the crash is noticed", async || nodes().await[0].state != NodeState::Running).await;
-    assert!(set(holds([("n0", Hold::Killed), ("n1", Hold::Killed)])).await.is_err());
+    assert!(set(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Killed)])).await.is_err());
     assert_eq!(nodes().await[1].state, NodeState::Running, "part of a refused change was applied");
 }
 
@@ -104,7 +108,10 @@ pub(crate) async fn held_nodes_run_again_when_their_lease_expires() {
     // The first call computes the digest of the program, which can take longer than the lease on a busy machine.
     nodes().await;
     let started = Instant::now();
-    lab.backend.set_nodes(holds([("n0", Hold::Killed), ("n1", Hold::Paused)]), lease).await.unwrap();
+    lab.backend
+        .set_nodes(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Paused)]), lease)
+        .await
+        .unwrap();
     while started.elapsed() < 2 * lease {
         lab.backend.renew().await.unwrap();
         let held = nodes().await;
@@ -144,7 +151,7 @@ pub(crate) async fn paused_nodes_are_resumed_even_if_the_sandbox_hangs() {
     let lab = Lab::new(2).await;
     let pid = lab.backend.nodes().await.unwrap()[1].pid.unwrap();
     for round in 0..2 {
-        lab.backend.set_nodes(holds([("n1", Hold::Paused)]), lease).await.unwrap();
+        lab.backend.set_nodes(holds([("n1", ProcessFault::Paused)]), lease).await.unwrap();
         until("it is stopped", async || is_stopped(pid)).await;
         send(lab.backend.sandbox_pid(), Signal::SIGSTOP);
         until("the watchdog resumes it", async || !is_stopped(pid)).await;

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use netsplit_backend::Hold;
+use netsplit_backend::ProcessFault;
 use netsplit_links::pod::Version;
 use netsplit_node_shim::{MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
 use tokio::{
@@ -53,7 +53,7 @@ enum Command {
     Unknown,
     Free,
     Hold {
-        hold: Hold,
+        hold: ProcessFault,
         until: Instant,
     },
 }
@@ -65,7 +65,7 @@ impl Command {
             Self::Hold { hold, until } => match until.saturating_duration_since(Instant::now()) {
                 // The hold has expired, and must not begin again.
                 left if left < Duration::from_millis(1) => Request::Status,
-                lease => Request::Hold { hold: hold.into(), lease },
+                lease => Request::Hold { hold, lease },
             },
             Self::Unknown => Request::Status,
         }
@@ -107,15 +107,15 @@ impl NodeShim {
         &mut self,
         version: Version,
         upgrade: &str,
-        holds: Vec<(String, (Hold, Duration))>,
+        holds: Vec<(String, (ProcessFault, Duration))>,
     ) -> io::Result<()> {
         if self.applied.is_some_and(|applied| version <= applied) {
             return Ok(());
         }
         let now = SystemTime::now();
-        let held = |(process, (hold, lease)): (String, (Hold, Duration))| processes::Held {
+        let held = |(process, (hold, lease)): (String, (ProcessFault, Duration))| processes::Held {
             process,
-            hold: hold.into(),
+            hold,
             until: now + lease,
         };
         let holds: Vec<_> = holds.into_iter().map(held).collect();
@@ -150,7 +150,7 @@ impl NodeShim {
     }
 
     /// Applies the hold that a table has for the node, unless a newer table was applied.
-    pub(super) fn apply(&mut self, version: Version, hold: Option<(Hold, Duration)>) {
+    pub(super) fn apply(&mut self, version: Version, hold: Option<(ProcessFault, Duration)>) {
         if self.applied.is_some_and(|applied| version <= applied) {
             return;
         }

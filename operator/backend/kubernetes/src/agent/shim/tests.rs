@@ -8,7 +8,7 @@ fn version(sequence: u64) -> Version {
     Version { term: 1, sequence }
 }
 
-fn status(held: Option<netsplit_node_shim::Hold>) -> Status {
+fn status(held: Option<ProcessFault>) -> Status {
     Status {
         state: State::Running,
         pid: Some(7),
@@ -29,7 +29,7 @@ impl Listener {
     }
 }
 
-async fn answer(stream: &mut BufReader<UnixStream>, held: Option<netsplit_node_shim::Hold>) -> Request {
+async fn answer(stream: &mut BufReader<UnixStream>, held: Option<ProcessFault>) -> Request {
     let mut line = String::new();
     stream.read_line(&mut line).await.unwrap();
     stream.write_all(format!("{}\n", status(held)).as_bytes()).await.unwrap();
@@ -48,15 +48,11 @@ async fn the_shim_gets_the_hold_of_the_newest_table_and_no_command_before_the_fi
     shim.changed().await;
     assert_eq!(shim.status(), Some(status(None)));
 
-    shim.apply(version(5), Some((Hold::Killed, LEASE)));
-    let Request::Hold { hold, lease } = answer(&mut stream, Some(netsplit_node_shim::Hold::Killed)).await
-    else {
+    shim.apply(version(5), Some((ProcessFault::Killed, LEASE)));
+    let Request::Hold { hold, lease } = answer(&mut stream, Some(ProcessFault::Killed)).await else {
         panic!("a hold")
     };
-    assert!(
-        hold == netsplit_node_shim::Hold::Killed && lease <= LEASE && lease > LEASE / 2,
-        "{hold:?} {lease:?}"
-    );
+    assert!(hold == ProcessFault::Killed && lease <= LEASE && lease > LEASE / 2, "{hold:?} {lease:?}");
     shim.changed().await;
     assert_eq!(shim.status().unwrap().held, Some(hold));
     // From an earlier leader.
@@ -79,7 +75,7 @@ async fn an_expired_hold_does_not_begin_again() {
     let socket = folder.path().join("socket");
     let listener = Listener(UnixListener::bind(&socket).unwrap());
     let mut shim = NodeShim::follow(socket);
-    shim.apply(version(1), Some((Hold::Paused, Duration::from_millis(250))));
+    shim.apply(version(1), Some((ProcessFault::Paused, Duration::from_millis(250))));
     let mut stream = listener.connected().await;
     let mut holds = 0;
     loop {

@@ -5,7 +5,7 @@ use std::{
     time::Instant,
 };
 
-use netsplit_backend::{Hold, LinkSet, Settings};
+use netsplit_backend::{LinkSet, ProcessFault, Settings};
 use netsplit_links::pod::Version;
 
 use super::{Agent, Node, TestnetState};
@@ -18,7 +18,7 @@ pub(in super::super) struct Awaited {
     /// Nodes whose agents must be able to shape links.
     pub(super) shape: BTreeSet<String>,
     /// The hold that each node shim must report.
-    pub(super) holds: BTreeMap<String, Hold>,
+    pub(super) holds: BTreeMap<String, ProcessFault>,
     /// The setting that each node must report.
     pub(super) settings: Settings,
 }

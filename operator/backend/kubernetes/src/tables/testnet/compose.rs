@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use netsplit_backend::{CutRequest, Hold, Setting};
+use netsplit_backend::{CutRequest, ProcessFault, Setting};
 use netsplit_links::{
     Cut, LinkSet,
     pod::{Inbound, Table, Version},
@@ -32,10 +32,10 @@ pub(super) struct SentTable {
     expected: Vec<(u64, bool)>,
     /// The epoch of the faulted links, if there are any, and all links.
     shaping: (Option<u64>, Arc<Part>),
-    hold: Option<Hold>,
+    hold: Option<ProcessFault>,
     setting: Option<Setting>,
     upgrade: String,
-    processes: BTreeMap<String, Hold>,
+    processes: BTreeMap<String, ProcessFault>,
     awaits_image: bool,
 }
 
@@ -115,8 +115,10 @@ impl TestnetState {
                 addresses: vec![address.to_string()],
             });
             let end = self.ends.nodes.get(&name);
-            let until_image =
-                || convert::node::hold(sent_table.hold.unwrap_or(Hold::Ended).max(Hold::Ended), MAX_LEASE);
+            let until_image = || {
+                let fault = sent_table.hold.unwrap_or(ProcessFault::Ended).max(ProcessFault::Ended);
+                convert::node::hold(fault, MAX_LEASE)
+            };
             let message = wire::LinkTable {
                 hold: sent_table.awaits_image.then(until_image).or_else(|| holds.message(&name, end, now)),
                 upgrade: sent_table.upgrade.clone(),

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{BackendError, Hold, NodeHold, NodeState, NodeStatus, ProcessStatus, Runs};
+use netsplit_backend::{BackendError, NodeHold, NodeState, NodeStatus, ProcessFault, ProcessStatus, Runs};
 use netsplit_node_shim::{State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
 
@@ -20,7 +20,7 @@ pub(in super::super) type Wanted = (Vec<NodeHold>, Duration);
 
 #[derive(Debug)]
 pub(super) struct Holds {
-    wanted: BTreeMap<String, Hold>,
+    wanted: BTreeMap<String, ProcessFault>,
     lasts: Duration,
     deadline: Instant,
 }
@@ -31,7 +31,7 @@ impl Holds {
     }
 
     /// The desired hold of a node.
-    pub(super) fn of(&self, node: &str) -> Option<Hold> {
+    pub(super) fn of(&self, node: &str) -> Option<ProcessFault> {
         self.wanted.get(node).copied()
     }
 
@@ -58,17 +58,17 @@ impl ShimReport {
         status.ok().map(|status| Self { until: now + status.left, status })
     }
 
-    fn holds(&self, now: Instant) -> Option<Hold> {
-        self.status.held.filter(|_| now < self.until).map(Hold::from)
+    fn holds(&self, now: Instant) -> Option<ProcessFault> {
+        self.status.held.filter(|_| now < self.until)
     }
 
     /// Whether the node is in the desired state. An orderly end may take longer, so its hold alone counts.
-    fn has_state(&self, hold: Hold, now: Instant) -> bool {
+    fn has_state(&self, hold: ProcessFault, now: Instant) -> bool {
         self.holds(now) == Some(hold)
             && match hold {
-                Hold::Failed | Hold::Ended => true,
-                Hold::Killed => self.status.state != State::Running,
-                Hold::Paused => self.status.paused,
+                ProcessFault::Failed | ProcessFault::Ended => true,
+                ProcessFault::Killed => self.status.state != State::Running,
+                ProcessFault::Paused => self.status.paused,
             }
     }
 }
@@ -95,7 +95,7 @@ impl Restarts {
 pub struct ObservedNode {
     /// `None` if no shim has reported.
     status: Option<Status>,
-    held: Option<Hold>,
+    held: Option<ProcessFault>,
     restarts: u32,
     processes: Vec<ProcessStatus>,
     exits: Vec<Exit>,
@@ -151,7 +151,7 @@ impl TestnetState {
         let was_known = self.is_known();
         let before = self.holds.replace(Holds::new(wanted, now));
         let desired = self.holds.iter().flat_map(|holds| &holds.wanted);
-        let is_news = |(node, hold): &(&String, &Hold)| {
+        let is_news = |(node, hold): &(&String, &ProcessFault)| {
             before.as_ref().is_none_or(|before| before.of(node) != Some(**hold))
         };
         let holds = desired.filter(is_news).map(|(node, hold)| (node.clone(), *hold)).collect();
@@ -168,7 +168,7 @@ impl TestnetState {
     /// The desired holds; `None` while they are not known.
     pub(in super::super) fn desired_nodes(&self) -> Option<Wanted> {
         let holds = self.holds.as_ref()?;
-        let hold = |(node, hold): (&String, &Hold)| NodeHold { node: node.clone(), hold: *hold };
+        let hold = |(node, hold): (&String, &ProcessFault)| NodeHold { node: node.clone(), hold: *hold };
         Some((holds.wanted.iter().map(hold).collect(), holds.lasts))
     }
 
@@ -247,7 +247,7 @@ impl TestnetState {
             let is_upgrading = self.software.upgrades.get(name).is_some_and(|upgrade| {
                 upgrade.awaits_image || status.is_none_or(|status| status.upgrade != upgrade.to.id)
             });
-            let held = held.or(is_upgrading.then_some(Hold::Ended));
+            let held = held.or(is_upgrading.then_some(ProcessFault::Ended));
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
@@ -259,7 +259,7 @@ impl TestnetState {
 
     /// Nodes whose shims do not report the awaited hold, each with the reason if it is known.
     pub(super) fn unconfirmed_holds(&self, awaited: &Awaited, now: Instant) -> Vec<(String, Option<String>)> {
-        let missing = |(name, hold): (&String, &Hold)| {
+        let missing = |(name, hold): (&String, &ProcessFault)| {
             let agent = self.nodes.get(name)?.agent.as_ref();
             let report = agent.and_then(|agent| agent.shim.as_ref());
             let is_held = report.is_some_and(|report| report.has_state(*hold, now));

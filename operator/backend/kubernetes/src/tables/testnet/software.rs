@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{Hold, ProcessHold, Upgrade};
+use netsplit_backend::{ProcessFault, ProcessHold, Upgrade};
 use netsplit_proto::agent as wire;
 
 use super::{TestnetState, ends::lease_left};
@@ -36,7 +36,7 @@ impl Software {
         self.upgrades.get(node).map(|upgrade| upgrade.to.of_command().encode()).unwrap_or_default()
     }
 
-    pub(super) fn holds_of(&self, node: &str) -> BTreeMap<String, Hold> {
+    pub(super) fn holds_of(&self, node: &str) -> BTreeMap<String, ProcessFault> {
         ProcessHold::of_node(&self.holds, node)
     }
 

@@ -2,28 +2,28 @@
 
 use std::time::Duration;
 
-use netsplit_backend::Hold;
+use netsplit_backend::ProcessFault;
 use netsplit_node_shim::{State, Status, cpu_wait::CpuWait};
 use netsplit_proto::agent::{self as wire, node_hold::What, node_report};
 
 use super::WireError;
 
-pub(crate) fn hold(hold: Hold, lease: Duration) -> wire::NodeHold {
+pub(crate) fn hold(hold: ProcessFault, lease: Duration) -> wire::NodeHold {
     let what = match hold {
-        Hold::Paused => What::Paused,
-        Hold::Failed => What::Failed,
-        Hold::Ended => What::Ended,
-        Hold::Killed => What::Killed,
+        ProcessFault::Paused => What::Paused,
+        ProcessFault::Failed => What::Failed,
+        ProcessFault::Ended => What::Ended,
+        ProcessFault::Killed => What::Killed,
     };
     wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64 }
 }
 
-pub(crate) fn read_hold(message: &wire::NodeHold) -> Result<(Hold, Duration), WireError> {
+pub(crate) fn read_hold(message: &wire::NodeHold) -> Result<(ProcessFault, Duration), WireError> {
     let hold = match message.what() {
-        What::Paused => Hold::Paused,
-        What::Failed => Hold::Failed,
-        What::Ended => Hold::Ended,
-        What::Killed => Hold::Killed,
+        What::Paused => ProcessFault::Paused,
+        What::Failed => ProcessFault::Failed,
+        What::Ended => ProcessFault::Ended,
+        What::Killed => ProcessFault::Killed,
         What::Unknown => return Err(WireError(format!("an unknown hold {}", message.what))),
     };
     Ok((hold, Duration::from_millis(message.lease_ms)))
@@ -37,7 +37,7 @@ pub(crate) fn status(status: &Status) -> wire::NodeReport {
         State::Exited(code) => Some(node_report::State::Exited(code)),
         State::Killed(signal) => Some(node_report::State::Killed(signal)),
     };
-    let held = held.map(|held| hold(held.into(), left));
+    let held = held.map(|held| hold(held, left));
     wire::NodeReport { state, pid, paused, held, restarts, upgrade }
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireErro
         },
         pid: message.pid,
         paused: message.paused,
-        held: held.map(|(hold, _)| hold.into()),
+        held: held.map(|(hold, _)| hold),
         left: held.map(|(_, left)| left).unwrap_or_default(),
         restarts: message.restarts,
         upgrade: message.upgrade,
@@ -75,18 +75,12 @@ mod tests {
     fn holds_and_statuses_survive_encoding() {
         let lease = Duration::from_secs(30);
         let states = [State::Running, State::Exited(1), State::Exited(7), State::Killed(9)];
-        for (one, state) in [Hold::Paused, Hold::Failed, Hold::Ended, Hold::Killed].into_iter().zip(states) {
+        let faults = [ProcessFault::Paused, ProcessFault::Failed, ProcessFault::Ended, ProcessFault::Killed];
+        for (one, state) in faults.into_iter().zip(states) {
             assert_eq!(read_hold(&hold(one, lease)), Ok((one, lease)));
-            let paused = one == Hold::Paused;
-            let reported = Status {
-                state,
-                pid: Some(7),
-                paused,
-                held: Some(one.into()),
-                left: lease,
-                restarts: 2,
-                upgrade: 7,
-            };
+            let paused = one == ProcessFault::Paused;
+            let reported =
+                Status { state, pid: Some(7), paused, held: Some(one), left: lease, restarts: 2, upgrade: 7 };
             assert_eq!(read_status(&status(&reported)), Ok(reported));
         }
         let first = Status {

@@ -1,4 +1,4 @@
-use netsplit_backend::{Hold, LinksRequest, NodeHold, NodeReport, SettingSeen};
+use netsplit_backend::{LinksRequest, NodeHold, NodeReport, ProcessFault, SettingSeen};
 
 use super::{
     super::{
@@ -84,7 +84,9 @@ fn a_held_node_gets_its_setting_and_is_not_waited_for() {
         ..netsplit_proto::agent::AgentReport::default()
     };
     state.report("a", 1, report, now);
-    state.set_nodes((vec![NodeHold { node: "a".to_owned(), hold: Hold::Killed }], LEASE), now).unwrap();
+    state
+        .set_nodes((vec![NodeHold { node: "a".to_owned(), hold: ProcessFault::Killed }], LEASE), now)
+        .unwrap();
     let (_, awaited) = state.set_settings(wanted(&[("a", 2_000)]), now).unwrap();
     assert_eq!(sent_setting(&tables[0]), Some((clock(2_000), LEASE)));
     assert!(waits(&state, &awaited, now).is_empty());

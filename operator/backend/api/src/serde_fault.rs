@@ -1,0 +1,80 @@
+//! Serializes [`ProcessFault`]. The type cannot derive this itself, because the node shim must not depend on serde.
+
+use netsplit_node_shim::ProcessFault;
+use serde::{Deserialize, Serialize};
+
+/// Serializes a field of type [`ProcessFault`]. The build fails if a variant is missing here.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ProcessFault", rename_all = "camelCase")]
+pub(crate) enum ProcessFaultDef {
+    Paused,
+    Failed,
+    Ended,
+    Killed,
+}
+
+/// Serializes a field of type `Option<ProcessFault>`.
+pub(crate) mod option {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{ProcessFault, ProcessFaultDef};
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(transparent)]
+    struct Wrapper(#[serde(with = "ProcessFaultDef")] ProcessFault);
+
+    #[allow(
+        clippy::ref_option,
+        clippy::trivially_copy_pass_by_ref,
+        reason = "serde passes the field by reference"
+    )]
+    pub(crate) fn serialize<S: Serializer>(
+        fault: &Option<ProcessFault>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        fault.map(Wrapper).serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<ProcessFault>, D::Error> {
+        Ok(Option::<Wrapper>::deserialize(deserializer)?.map(|Wrapper(fault)| fault))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_links::frame::{decode, encode};
+    use serde::de::value::{Error, StrDeserializer};
+
+    use super::{ProcessFault, ProcessFaultDef};
+    use crate::{NodeHold, ProcessStatus};
+
+    const NAMED: [(&str, ProcessFault); 4] = [
+        ("paused", ProcessFault::Paused),
+        ("failed", ProcessFault::Failed),
+        ("ended", ProcessFault::Ended),
+        ("killed", ProcessFault::Killed),
+    ];
+
+    #[test]
+    fn faults_have_lower_case_names() {
+        for (name, fault) in NAMED {
+            assert_eq!(ProcessFaultDef::deserialize(StrDeserializer::<Error>::new(name)).unwrap(), fault);
+        }
+    }
+
+    #[test]
+    fn faults_survive_encoding() {
+        for (_, hold) in NAMED {
+            let request = NodeHold { node: "a".to_owned(), hold };
+            assert_eq!(decode::<NodeHold>(&encode(&request).unwrap()).unwrap(), request);
+        }
+        for held in [None, Some(ProcessFault::Paused), Some(ProcessFault::Killed)] {
+            let name = "app".to_owned();
+            let status =
+                ProcessStatus { name, runs: true, paused: false, held, has_lapsed: false, restarts: 2 };
+            assert_eq!(decode::<ProcessStatus>(&encode(&status).unwrap()).unwrap(), status);
+        }
+    }
+}
