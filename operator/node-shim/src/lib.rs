@@ -11,7 +11,7 @@
 //!
 //! # Where to change what
 //!
-//! * `fault.rs` defines the faults of a process for both backends.
+//! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `exits.rs` decides which exit is a crash.
 //! * `cpu_wait.rs` measures how long a node has waited for a processor.
@@ -24,6 +24,7 @@ mod fault;
 pub mod kernel;
 pub mod launch;
 mod launcher;
+mod lease;
 mod log_file;
 mod member;
 pub mod output;
@@ -38,7 +39,7 @@ mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
-pub use self::fault::ProcessFault;
+pub use self::{fault::ProcessFault, lease::Lease};
 
 /// Longest line, in either direction.
 pub const MAX_LINE: usize = 256;

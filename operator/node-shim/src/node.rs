@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_node_shim::{BY_SIGNAL, ProcessFault, Request, State, Status, control, kernel::is_stopped};
+use netsplit_node_shim::{
+    BY_SIGNAL, Lease, ProcessFault, Request, State, Status, control, kernel::is_stopped,
+};
 use nix::{
     errno::Errno,
     sys::{
@@ -25,7 +27,7 @@ const FIRST_REQUEST: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 struct Held {
     hold: ProcessFault,
-    ends: Instant,
+    lease: Lease,
 }
 
 #[derive(Debug)]
@@ -81,7 +83,7 @@ impl Node {
         let wanted = match request {
             Request::Status => return Ok(self.status(now)),
             Request::Free => None,
-            Request::Hold { hold, lease } => Some(Held { hold, ends: now + lease }),
+            Request::Hold { hold, lease } => Some(Held { hold, lease: Lease::new(lease, now) }),
         };
         self.first_request_by = None;
         // A shim that is ending takes no more holds.
@@ -190,7 +192,7 @@ impl Node {
 
     /// When [`Self::tend`] has to be called, if nothing happens before.
     pub(super) fn wakes(&self) -> Option<Instant> {
-        let expires = self.held.as_ref().map(|held| held.ends);
+        let expires = self.held.as_ref().map(|held| held.lease.expires_at());
         [expires, self.first_request_by, self.kill_at].into_iter().flatten().min()
     }
 
@@ -200,7 +202,7 @@ impl Node {
             say("no request from the pod's agent: starting the node without it");
             self.first_request_by = None;
         }
-        if let Some(ended) = self.held.take_if(|held| held.ends <= now) {
+        if let Some(ended) = self.held.take_if(|held| held.lease.is_expired(now)) {
             say(format_args!("the lease of a fault ({:?}) was not renewed: the node runs again", ended.hold));
             self.apply_hold(now);
         }
@@ -248,7 +250,7 @@ impl Node {
     }
 
     fn status(&self, now: Instant) -> Status {
-        let left = self.held.as_ref().map(|held| held.ends.saturating_duration_since(now));
+        let left = self.held.as_ref().map(|held| held.lease.remaining(now));
         Status {
             state: self.state,
             pid: self.pid.map(|pid| pid.as_raw().cast_unsigned()),

@@ -7,6 +7,7 @@ use std::{
 };
 
 use netsplit_backend::NodeHold;
+use netsplit_node_shim::Lease;
 use tokio::{sync::Notify, time::timeout};
 use tracing::{error, warn};
 
@@ -22,24 +23,24 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The nodes that are held, and their lease.
 #[derive(Debug, Default)]
 pub(super) struct Holds {
-    lease: Mutex<Option<Lease>>,
+    active: Mutex<Option<ActiveFaults>>,
     changed: Notify,
     /// Started when a node is first paused.
     watchdog: Mutex<Option<Watchdog>>,
 }
 
-#[derive(Debug, Clone)]
-struct Lease {
+/// The nodes that are under a fault. They share one lease.
+#[derive(Debug)]
+struct ActiveFaults {
     nodes: Vec<Arc<Node>>,
-    lasts: Duration,
-    ends: Instant,
+    lease: Lease,
     grace: Duration,
 }
 
 impl Holds {
-    fn lease(&self) -> MutexGuard<'_, Option<Lease>> {
+    fn active(&self) -> MutexGuard<'_, Option<ActiveFaults>> {
         // Nothing panics while it holds the lock.
-        self.lease.lock().unwrap_or_else(PoisonError::into_inner)
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stores the desired holds; all other nodes run. Returns the changed nodes, for [`Self::settle`].
@@ -60,8 +61,8 @@ impl Holds {
         let is_changed = |node: &&Arc<Node>| node.hold(wanted.get(node.name()).copied());
         let changed = nodes.iter().filter(is_changed).cloned().collect();
         let held: Vec<_> = nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
-        let ends = Instant::now() + lasts;
-        *self.lease() = (!held.is_empty()).then_some(Lease { nodes: held, lasts, ends, grace });
+        let lease = Lease::new(lasts, Instant::now());
+        *self.active() = (!held.is_empty()).then_some(ActiveFaults { nodes: held, lease, grace });
         self.changed.notify_one();
         Ok(changed)
     }
@@ -76,10 +77,10 @@ impl Holds {
 
     /// Sends the paused processes and their lease to the watchdog.
     fn watch(&self) -> Result<(), Failure> {
-        let watched = match &*self.lease() {
-            Some(lease) => Watched {
-                paused: lease.nodes.iter().filter_map(|node| node.paused_pid()).collect(),
-                lease: lease.ends.saturating_duration_since(Instant::now()),
+        let watched = match &*self.active() {
+            Some(active) => Watched {
+                paused: active.nodes.iter().filter_map(|node| node.paused_pid()).collect(),
+                lease: active.lease.remaining(Instant::now()),
             },
             None => Watched { paused: Vec::new(), lease: Duration::ZERO },
         };
@@ -100,8 +101,8 @@ impl Holds {
     /// Renews the lease, if there is one that has not expired.
     pub(super) fn renew(&self) -> Result<(), Failure> {
         let now = Instant::now();
-        if let Some(lease) = self.lease().as_mut().filter(|lease| lease.ends > now) {
-            lease.ends = now + lease.lasts;
+        if let Some(active) = self.active().as_mut() {
+            active.lease.renew(now);
         }
         self.watch()
     }
@@ -109,7 +110,7 @@ impl Holds {
     /// Releases all nodes when their lease expires. Runs forever.
     pub(super) async fn keep(&self) {
         loop {
-            let ends = self.lease().as_ref().map(|lease| lease.ends);
+            let ends = self.active().as_ref().map(|active| active.lease.expires_at());
             let Some(ends) = ends else {
                 self.changed.notified().await;
                 continue;
@@ -119,7 +120,7 @@ impl Holds {
                 () = self.changed.notified() => continue,
             }
             // It may have been renewed meanwhile.
-            let ended = self.lease().take_if(|lease| lease.ends <= Instant::now());
+            let ended = self.active().take_if(|active| active.lease.is_expired(Instant::now()));
             let Some(ended) = ended else { continue };
             let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
             warn!(nodes = names.join(", "), "lease expired: nodes that a fault held run again");

@@ -17,6 +17,7 @@ use std::{
 };
 
 use netsplit_links::frame;
+use netsplit_node_shim::Lease;
 use nix::{
     errno::Errno,
     fcntl::{FcntlArg, OFlag, fcntl},
@@ -68,11 +69,11 @@ pub fn run_watchdog() -> Result<(), LocalError> {
     let control = control_socket()?;
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
         .map_err(|errno| LocalError::system("request the parent-death signal")(errno.into()))?;
-    let mut watched: Option<(Watched, Instant)> = None;
+    let mut watched: Option<(Watched, Lease)> = None;
     loop {
-        let left = watched.as_ref().map(|(_, ends)| ends.saturating_duration_since(Instant::now()));
+        let left = watched.as_ref().map(|(_, lease)| lease.remaining(Instant::now()));
         if !is_readable(&control, left).map_err(LocalError::system("wait for the sandbox"))? {
-            if let Some((watched, _)) = watched.take_if(|(_, ends)| *ends <= Instant::now()) {
+            if let Some((watched, _)) = watched.take_if(|(_, lease)| lease.is_expired(Instant::now())) {
                 resume(&watched.paused);
             }
             continue;
@@ -80,8 +81,8 @@ pub fn run_watchdog() -> Result<(), LocalError> {
         let frame = frame::receive(&control).map_err(LocalError::system("read the control socket"))?;
         let Some(frame) = frame else { return Ok(()) };
         let next: Watched = frame::decode(&frame.bytes).map_err(LocalError::Message)?;
-        let ends = Instant::now() + next.lease;
-        watched = (!next.paused.is_empty()).then_some((next, ends));
+        let lease = Lease::new(next.lease, Instant::now());
+        watched = (!next.paused.is_empty()).then_some((next, lease));
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use netsplit_backend::ProcessFault;
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
+use netsplit_node_shim::{Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -54,7 +54,7 @@ enum Command {
     Free,
     Hold {
         hold: ProcessFault,
-        until: Instant,
+        lease: Lease,
     },
 }
 
@@ -62,10 +62,10 @@ impl Command {
     fn request(self) -> Request {
         match self {
             Self::Free => Request::Free,
-            Self::Hold { hold, until } => match until.saturating_duration_since(Instant::now()) {
+            Self::Hold { hold, lease } => match lease.remaining(Instant::now()) {
                 // The hold has expired, and must not begin again.
                 left if left < Duration::from_millis(1) => Request::Status,
-                lease => Request::Hold { hold, lease },
+                left => Request::Hold { hold, lease: left },
             },
             Self::Unknown => Request::Status,
         }
@@ -157,7 +157,7 @@ impl NodeShim {
         self.applied = Some(version);
         self.command.send_replace(match hold {
             None => Command::Free,
-            Some((hold, lease)) => Command::Hold { hold, until: Instant::now() + lease },
+            Some((hold, lease)) => Command::Hold { hold, lease: Lease::new(lease, Instant::now()) },
         });
     }
 

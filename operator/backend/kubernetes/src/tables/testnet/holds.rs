@@ -9,7 +9,7 @@ use std::{
 };
 
 use netsplit_backend::{BackendError, NodeHold, NodeState, NodeStatus, ProcessFault, ProcessStatus, Runs};
-use netsplit_node_shim::{State, Status, exits::Exit};
+use netsplit_node_shim::{Lease, State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
 
 use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
@@ -21,13 +21,12 @@ pub(in super::super) type Wanted = (Vec<NodeHold>, Duration);
 #[derive(Debug)]
 pub(super) struct Holds {
     wanted: BTreeMap<String, ProcessFault>,
-    lasts: Duration,
-    deadline: Instant,
+    lease: Lease,
 }
 
 impl Holds {
     fn new((holds, lasts): Wanted, now: Instant) -> Self {
-        Self { wanted: NodeHold::strongest(holds), lasts, deadline: now + lasts }
+        Self { wanted: NodeHold::strongest(holds), lease: Lease::new(lasts, now) }
     }
 
     /// The desired hold of a node.
@@ -37,7 +36,7 @@ impl Holds {
 
     /// The same as a message.
     pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<wire::NodeHold> {
-        let left = lease_left(self.deadline, end, now);
+        let left = lease_left(self.lease.expires_at(), end, now);
         Some(convert::hold(self.of(node).filter(|_| !left.is_zero())?, left))
     }
 }
@@ -46,8 +45,8 @@ impl Holds {
 #[derive(Debug, Clone)]
 pub(super) struct ShimReport {
     status: Status,
-    /// When the reported hold ends.
-    until: Instant,
+    /// The rest of the lease, counted from the arrival of the report.
+    lease: Lease,
 }
 
 impl ShimReport {
@@ -55,11 +54,11 @@ impl ShimReport {
     pub(super) fn read(message: Option<&wire::NodeReport>, now: Instant) -> Option<Self> {
         let status = convert::read_status(message?)
             .inspect_err(|error| tracing::warn!(%error, "cannot read a shim's status"));
-        status.ok().map(|status| Self { until: now + status.left, status })
+        status.ok().map(|status| Self { lease: Lease::new(status.left, now), status })
     }
 
     fn holds(&self, now: Instant) -> Option<ProcessFault> {
-        self.status.held.filter(|_| now < self.until)
+        self.status.held.filter(|_| !self.lease.is_expired(now))
     }
 
     /// Whether the node is in the desired state. An orderly end may take longer, so its hold alone counts.
@@ -160,7 +159,7 @@ impl TestnetState {
         let tables = if !was_known && self.is_known() { self.newest(|_| true) } else { BTreeMap::new() };
         let before = before.map(|before| {
             let hold = |(node, hold)| NodeHold { node, hold };
-            (before.wanted.into_iter().map(hold).collect(), before.lasts)
+            (before.wanted.into_iter().map(hold).collect(), before.lease.duration())
         });
         Ok((before, Awaited { tables, holds, ..Awaited::default() }))
     }
@@ -169,7 +168,7 @@ impl TestnetState {
     pub(in super::super) fn desired_nodes(&self) -> Option<Wanted> {
         let holds = self.holds.as_ref()?;
         let hold = |(node, hold): (&String, &ProcessFault)| NodeHold { node: node.clone(), hold: *hold };
-        Some((holds.wanted.iter().map(hold).collect(), holds.lasts))
+        Some((holds.wanted.iter().map(hold).collect(), holds.lease.duration()))
     }
 
     fn check_nodes(&self, (holds, lease): &Wanted, now: Instant) -> Result<(), BackendError> {
@@ -218,14 +217,15 @@ impl TestnetState {
             return Some(ended);
         }
         if let Some(holds) = &mut self.holds {
-            holds.deadline = now + holds.lasts;
+            holds.lease.renew(now);
         }
         None
     }
 
     /// Removes the desired holds if their lease has expired; then returns their names.
     fn expire_holds(&mut self, now: Instant) -> Option<String> {
-        let holds = self.holds.as_mut().filter(|holds| now >= holds.deadline && !holds.wanted.is_empty())?;
+        let holds =
+            self.holds.as_mut().filter(|holds| holds.lease.is_expired(now) && !holds.wanted.is_empty())?;
         let names: Vec<String> = std::mem::take(&mut holds.wanted).into_keys().collect();
         Some(format!("the hold of {}", names.join(", ")))
     }
