@@ -1,5 +1,7 @@
 //! The faults of a process, which are the same on every backend.
 
+use std::collections::BTreeMap;
+
 /// The state in which a fault keeps a process.
 ///
 /// The variants are ordered by strength. If several faults affect one process, the strongest one applies.
@@ -16,12 +18,50 @@ pub enum ProcessFault {
     Killed,
 }
 
+/// What the parent of a running node does to apply a [`ProcessFault`] to the whole node.
+///
+/// After every action but `Pause`, the parent starts the node again once no fault keeps it down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultAction {
+    /// Send SIGSTOP.
+    Pause,
+    /// Send SIGCONT, and let the node exit by itself. A paused node would do nothing that could fail.
+    AwaitExit,
+    /// Shut the node down gracefully.
+    ShutDown,
+    /// Shut the node down gracefully, and delete its data before its next start.
+    ShutDownAndWipe,
+    /// Kill the node at once.
+    Kill,
+}
+
 impl ProcessFault {
     pub(crate) const ALL: [Self; 4] = [Self::Paused, Self::Failed, Self::Ended, Self::Killed];
 
     /// Returns whether this fault leaves no process.
     pub fn is_down(self) -> bool {
         self != Self::Paused
+    }
+
+    /// Returns how this fault is applied to a running node. A node `is_launched` if its launcher owns its folder.
+    pub fn action(self, is_launched: bool) -> FaultAction {
+        match self {
+            Self::Paused => FaultAction::Pause,
+            Self::Failed if is_launched => FaultAction::ShutDownAndWipe,
+            Self::Failed => FaultAction::AwaitExit,
+            Self::Ended => FaultAction::ShutDown,
+            Self::Killed => FaultAction::Kill,
+        }
+    }
+
+    /// Returns the strongest fault for each name of a node or process.
+    pub fn strongest(faults: impl IntoIterator<Item = (String, Self)>) -> BTreeMap<String, Self> {
+        let mut strongest: BTreeMap<String, Self> = BTreeMap::new();
+        for (name, fault) in faults {
+            let known = strongest.entry(name).or_insert(fault);
+            *known = fault.max(*known);
+        }
+        strongest
     }
 
     /// Returns the fault's name in the shim's protocol and in the launcher's files.

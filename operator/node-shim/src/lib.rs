@@ -39,7 +39,10 @@ mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
-pub use self::{fault::ProcessFault, lease::Lease};
+pub use self::{
+    fault::{FaultAction, ProcessFault},
+    lease::Lease,
+};
 
 /// Longest line, in either direction.
 pub const MAX_LINE: usize = 256;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use netsplit_node_shim::{
-    BY_SIGNAL, Lease, ProcessFault, Request, State, Status, control, kernel::is_stopped,
+    BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, control, kernel::is_stopped,
 };
 use nix::{
     errno::Errno,
@@ -109,25 +109,23 @@ impl Node {
         if self.child.is_none() {
             return;
         }
-        let forgets = self.program.is_launched() && self.hold() == Some(ProcessFault::Failed);
-        self.forgets |= forgets;
-        match self.hold() {
-            Some(ProcessFault::Killed) => {
+        let action = self.hold().map(|fault| fault.action(self.program.is_launched()));
+        self.forgets |= action == Some(FaultAction::ShutDownAndWipe);
+        match action {
+            Some(FaultAction::Kill) => {
                 (self.needs_start, self.is_ending, self.kill_at) =
                     (true, true, Some(now + control::KILL_TIME));
                 self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
             }
             _ if self.is_ending => {}
-            Some(ProcessFault::Ended) => self.end(now),
-            _ if forgets => self.end(now),
+            Some(FaultAction::ShutDown | FaultAction::ShutDownAndWipe) => self.end(now),
             // It has not failed yet, or is about to.
             None if self.needs_start => self.end(now),
-            Some(ProcessFault::Failed) => {
+            Some(FaultAction::AwaitExit) => {
                 self.needs_start = true;
-                // A paused process does nothing that could fail.
                 self.signal(Signal::SIGCONT);
             }
-            Some(ProcessFault::Paused) => self.signal(Signal::SIGSTOP),
+            Some(FaultAction::Pause) => self.signal(Signal::SIGSTOP),
             None => self.signal(Signal::SIGCONT),
         }
     }

@@ -107,12 +107,7 @@ pub struct NodeHold {
 impl NodeHold {
     /// The strongest hold of each node, when several faults hold it.
     pub fn strongest(holds: Vec<Self>) -> BTreeMap<String, ProcessFault> {
-        let mut strongest: BTreeMap<String, ProcessFault> = BTreeMap::new();
-        for Self { node, hold } in holds {
-            let known = strongest.entry(node).or_insert(hold);
-            *known = hold.max(*known);
-        }
-        strongest
+        ProcessFault::strongest(holds.into_iter().map(|Self { node, hold }| (node, hold)))
     }
 }
 

@@ -140,8 +140,7 @@ pub struct ProcessHold {
 impl ProcessHold {
     /// By process, the strongest hold on this node.
     pub fn of_node(holds: &[Self], node: &str) -> BTreeMap<String, ProcessFault> {
-        let mut own: Vec<&Self> = holds.iter().filter(|held| held.node == node).collect();
-        own.sort_by_key(|held| held.hold);
-        own.into_iter().map(|held| (held.process.clone(), held.hold)).collect()
+        let own = holds.iter().filter(|held| held.node == node);
+        ProcessFault::strongest(own.map(|held| (held.process.clone(), held.hold)))
     }
 }

@@ -13,7 +13,7 @@ use std::{
 
 use netsplit_backend::{ExecExit, NodeSignal, NodeState, NodeStatus, ProcessFault, Runs, Upgrade};
 use netsplit_node_shim::{
-    control,
+    FaultAction, control,
     direct_output::DirectOutput,
     exits::{self, Cause, Journal},
     kernel::is_stopped,
@@ -449,16 +449,16 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
     }
     let _changing = node.changing.lock().await;
     let hold = node.current().held;
-    if hold.is_some_and(ProcessFault::is_down) {
+    if let Some(fault) = hold.filter(|fault| fault.is_down()) {
+        let action = fault.action(node.spec.is_launched);
         if node.is_running() {
             let mut current = node.current();
             current.is_owed = true;
-            current.forgets |= node.spec.is_launched && hold == Some(ProcessFault::Failed);
+            current.forgets |= action == FaultAction::ShutDownAndWipe;
         }
-        let ended = match hold {
-            Some(ProcessFault::Killed) => node.crash().await,
-            // It ends by itself, because of its settings. For that it must not be stopped.
-            Some(ProcessFault::Failed) if !node.spec.is_launched => node.kill(Signal::SIGCONT).map(drop),
+        let ended = match action {
+            FaultAction::Kill => node.crash().await,
+            FaultAction::AwaitExit => node.kill(Signal::SIGCONT).map(drop),
             _ => node.end(grace).await,
         };
         return ended.map_err(Failure::Failed);
