@@ -1,8 +1,16 @@
-//! What the kernel tells of processes and sockets in `/proc`.
+//! Reads the state of processes and sockets from `/proc`, and waits for file descriptors.
 
-use std::fs;
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
-use nix::{sys::signal::Signal, unistd::Pid};
+use nix::{
+    errno::Errno,
+    poll::{PollFd, PollTimeout, poll},
+    sys::signal::Signal,
+    unistd::Pid,
+};
 
 use crate::output::printable;
 
@@ -18,6 +26,26 @@ fn stat(pid: Pid) -> Option<String> {
 /// Whether the kernel has stopped a process.
 pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|fields| fields.starts_with('T'))
+}
+
+/// Returns the parent of a process, or `None` if its `stat` file cannot be read.
+pub fn parent_of(pid: Pid) -> Option<Pid> {
+    stat(pid)?.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
+}
+
+/// Waits until a descriptor is ready, a signal interrupts the wait, or the deadline has passed. Returns whether a
+/// descriptor is ready.
+pub fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Instant>) -> nix::Result<bool> {
+    // The timeout is rounded up to milliseconds, so that the caller does not wake before the deadline.
+    let timeout = deadline.map_or(PollTimeout::NONE, |deadline| {
+        let left = deadline.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
+        PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)
+    });
+    match poll(fds, timeout) {
+        Ok(ready) => Ok(ready > 0),
+        Err(Errno::EINTR) => Ok(false),
+        Err(errno) => Err(errno),
+    }
 }
 
 /// Whether a process has a handler for this signal.
@@ -58,8 +86,7 @@ impl ProcessTable {
         }
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
-        let with_parent = |pid| Some((pid, Pid::from_raw(stat(pid)?.split(' ').nth(1)?.parse().ok()?)));
-        Self(pids.filter_map(with_parent).collect())
+        Self(pids.filter_map(|pid| Some((pid, parent_of(pid)?))).collect())
     }
 
     /// Returns these processes and then their descendants, each once.

@@ -237,13 +237,16 @@ impl File {
     }
 }
 
+/// Returns whether a path is a file that at least one user may execute.
+pub fn is_program(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o111 != 0)
+}
+
 /// An image with a single program may have it in its root, and no PATH to it.
 fn find(program: &str) -> PathBuf {
     let search = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&search).chain(["/".into()]);
-    let is_program =
-        |file: &PathBuf| fs::metadata(file).is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0);
-    let found = folders.map(|folder| folder.join(program)).find(is_program);
+    let found = folders.map(|folder| folder.join(program)).find(|file| is_program(file));
     found.filter(|_| !program.contains('/')).unwrap_or_else(|| program.into())
 }
 

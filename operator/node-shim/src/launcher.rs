@@ -16,9 +16,8 @@ use std::{
 };
 
 use nix::{
-    errno::Errno,
     libc::SIGKILL,
-    poll::{PollFd, PollFlags, PollTimeout, poll},
+    poll::{PollFd, PollFlags},
     sys::{
         prctl,
         signal::{SigSet, Signal},
@@ -354,15 +353,7 @@ impl Launcher<'_> {
     fn poll(&self, until: Option<Instant>) -> Result<(), String> {
         let fds = self.members.iter().map(Member::output).chain([self.signals.as_fd()]);
         let mut fds: Vec<PollFd<'_>> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
-        // Rounded up, so as not to wake before `until`.
-        let limit = until.map_or(PollTimeout::NONE, |until| {
-            let left = until.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
-            PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)
-        });
-        match poll(&mut fds, limit) {
-            Ok(_) | Err(Errno::EINTR) => Ok(()),
-            Err(errno) => Err(format!("cannot wait: {errno}")),
-        }
+        kernel::poll_until(&mut fds, until).map(drop).map_err(|errno| format!("cannot wait: {errno}"))
     }
 
     /// Forgets a process that was reaped, and describes its exit. Returns `None` for an orphan that is not followed.

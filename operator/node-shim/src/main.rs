@@ -9,17 +9,12 @@ mod node;
 mod program;
 mod socket;
 
-use std::{
-    fmt,
-    os::fd::AsFd,
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
-use netsplit_node_shim::{cpu_wait::Meter, launch};
+use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch};
 use nix::{
     errno::Errno,
-    poll::{PollFd, PollFlags, PollTimeout, poll},
+    poll::{PollFd, PollFlags},
     sys::{
         prctl,
         signal::{SigSet, Signal},
@@ -127,13 +122,5 @@ fn run() -> Result<u8, Failure> {
 fn wait(signals: &SignalFd, socket: &Socket, until: Option<Instant>) -> Result<(), Failure> {
     let mut fds = vec![PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
     fds.extend(socket.fds().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
-    // Rounded up, so as not to wake before `until`.
-    let limit = until.map_or(PollTimeout::NONE, |until| {
-        let left = until.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
-        PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)
-    });
-    match poll(&mut fds, limit) {
-        Ok(_) | Err(Errno::EINTR) => Ok(()),
-        Err(errno) => Err(Failure::system("wait")(errno)),
-    }
+    poll_until(&mut fds, until).map(drop).map_err(Failure::system("wait"))
 }

@@ -5,14 +5,14 @@ use std::{
     ffi::{OsStr, OsString},
     fmt::Display,
     fs, io,
-    os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
+    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
 
 use netsplit_node_shim::{
-    launch::Launch,
+    launch::{Launch, is_program},
     processes,
     upgrade::{self, Upgrade},
 };
@@ -147,8 +147,4 @@ impl Program {
         let pid = Pid::from_raw(child.id().cast_signed());
         Ok(Started { pid, upgrade: upgrade.id, shutdown_limit: launch.shutdown_limit() })
     }
-}
-
-fn is_program(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
 }

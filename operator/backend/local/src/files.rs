@@ -3,21 +3,17 @@
 use std::{
     fs,
     io::{self, Read as _},
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Component, Path},
 };
 
 use netsplit_backend::{BackendError, NodeArtifacts};
+pub use netsplit_node_shim::launch::is_program;
 
 use super::client::io_error;
 
 /// The first bytes of a script that names its interpreter.
 pub(super) const SHEBANG: &[u8] = b"#!";
-
-/// Whether a file is executable for any user.
-pub fn is_program(file: &Path) -> bool {
-    fs::metadata(file).is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
-}
 
 /// Whether a file begins with these bytes. One that cannot be read does not.
 pub(super) fn begins_with(file: &Path, bytes: &[u8]) -> bool {

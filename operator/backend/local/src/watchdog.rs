@@ -6,7 +6,6 @@
 //! ended wait for the sandbox. When the sandbox dies, its nodes and the watchdog die with it.
 
 use std::{
-    fs,
     io::{self, Write as _},
     os::{
         fd::{AsFd, OwnedFd},
@@ -17,11 +16,13 @@ use std::{
 };
 
 use netsplit_links::frame;
-use netsplit_node_shim::Lease;
+use netsplit_node_shim::{
+    Lease,
+    kernel::{parent_of, poll_until},
+};
 use nix::{
-    errno::Errno,
     fcntl::{FcntlArg, OFlag, fcntl},
-    poll::{PollFd, PollFlags, PollTimeout, poll},
+    poll::{PollFd, PollFlags},
     sys::signal::{Signal, killpg},
     unistd::{Pid, getppid},
 };
@@ -71,8 +72,8 @@ pub fn run_watchdog() -> Result<(), LocalError> {
         .map_err(|errno| LocalError::system("request the parent-death signal")(errno.into()))?;
     let mut watched: Option<(Watched, Lease)> = None;
     loop {
-        let left = watched.as_ref().map(|(_, lease)| lease.remaining(Instant::now()));
-        if !is_readable(&control, left).map_err(LocalError::system("wait for the sandbox"))? {
+        let deadline = watched.as_ref().map(|(_, lease)| lease.expires_at());
+        if !is_readable(&control, deadline).map_err(LocalError::system("wait for the sandbox"))? {
             if let Some((watched, _)) = watched.take_if(|(_, lease)| lease.is_expired(Instant::now())) {
                 resume(&watched.paused);
             }
@@ -86,35 +87,21 @@ pub fn run_watchdog() -> Result<(), LocalError> {
     }
 }
 
-/// Waits for a message, at most for `left` if given.
-fn is_readable(control: &OwnedFd, left: Option<Duration>) -> io::Result<bool> {
-    // Rounded up to milliseconds, so as not to wake before the end.
-    let limit = left.map_or(PollTimeout::NONE, |left| {
-        PollTimeout::try_from(left + Duration::from_millis(1)).unwrap_or(PollTimeout::MAX)
-    });
-    match poll(&mut [PollFd::new(control.as_fd(), PollFlags::POLLIN)], limit) {
-        Ok(ready) => Ok(ready > 0),
-        Err(Errno::EINTR) => Ok(false),
-        Err(errno) => Err(errno.into()),
-    }
+/// Waits for a message, at most until the deadline if there is one.
+fn is_readable(control: &OwnedFd, deadline: Option<Instant>) -> io::Result<bool> {
+    Ok(poll_until(&mut [PollFd::new(control.as_fd(), PollFlags::POLLIN)], deadline)?)
 }
 
 fn resume(paused: &[u32]) {
     let parent = getppid();
+    let pids = paused.iter().map(|pid| Pid::from_raw(pid.cast_signed()));
     // A process id may have been reused, but not by a child of a process that hangs.
-    for pid in paused.iter().filter(|pid| parent_of(**pid) == Some(parent)) {
-        let news = match killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT) {
+    for pid in pids.filter(|pid| parent_of(*pid) == Some(parent)) {
+        let news = match killpg(pid, Signal::SIGCONT) {
             Ok(()) => format!("lease expired, resumed process {pid}"),
             Err(errno) => format!("cannot resume process {pid}: {errno}"),
         };
         // A full disk behind the log must not leave the other nodes paused.
         writeln!(io::stderr(), "watchdog: {news}").ok();
     }
-}
-
-fn parent_of(pid: u32) -> Option<Pid> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // State and parent follow the name, which may contain any character.
-    let parent = stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?;
-    Some(Pid::from_raw(parent))
 }
