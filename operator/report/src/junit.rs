@@ -3,16 +3,20 @@
 //! GitLab shows the text of an element and not its `message`, reads nothing outside of cases, and keeps one
 //! of several cases with the same name. Jenkins drops a suite whose name and timestamp it has seen.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use maud::{Markup, PreEscaped, html};
+use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::RunOutcome;
 use netsplit_plan::experiment::{Outcome, Phase, Reason};
+use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::About;
 
 /// The cases that get the lines of the logs, which are the same for all.
 const CASES_WITH_LOGS: usize = 10;
+/// Stands for a tab until the document is serialized, because quick-junit deletes tabs. XML forbids this character,
+/// so it has no other use in the document.
+const TAB_PLACEHOLDER: &str = "\u{ffff}";
 
 struct Case<'a> {
     name: String,
@@ -29,30 +33,23 @@ pub struct Names<'a> {
     pub folder: Option<&'a str>,
 }
 
-/// The `testsuite` of one run.
-#[derive(Debug)]
-pub struct Part {
-    xml: String,
-    tests: usize,
-    failures: usize,
-    errors: usize,
-    lasted_ms: u64,
-}
-
-pub fn render(outcome: &RunOutcome, about: &About) -> String {
+/// Returns the JUnit file of a single run.
+pub fn render(outcome: &RunOutcome, about: &About) -> Result<String> {
     let names = Names { suite: &outcome.experiment, class: &outcome.testnet, folder: None };
-    document(&[&part(outcome, about, &names)])
+    document([run_suite(outcome, about, &names)])
 }
 
-/// An error, since a pipeline shows a file with skipped cases as green.
-pub fn not_run(name: &str, why: &str) -> Part {
-    let detail = format!("not run: {why}");
-    let xml = html! {
-        testsuite name=(name) tests="1" failures="0" errors="1" skipped="0" time=(seconds(0)) {
-            testcase classname=(name) name="verdict" { error message=(detail) type="NotRun" { (detail) } }
-        }
-    };
-    Part { xml: xml.into_string(), tests: 1, failures: 0, errors: 1, lasted_ms: 0 }
+/// Returns the `testsuite` of a run that never started. Its case is an error, since a pipeline shows a file with
+/// skipped cases as green.
+pub fn not_run(name: &str, why: &str) -> TestSuite {
+    let detail = sanitize(&format!("not run: {why}"));
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+    status.set_message(&detail).set_type("NotRun").set_description(&detail);
+    let mut case = TestCase::new("verdict", status);
+    case.set_classname(sanitize(name));
+    let mut suite = empty_suite(name, 0);
+    suite.add_test_case(case);
+    suite
 }
 
 /// A case of a command that makes many runs.
@@ -64,77 +61,77 @@ pub struct Plain {
 }
 
 /// The `testsuite` of such cases. `context` goes with each one that has not passed.
-pub fn plain(name: &str, cases: &[Plain], context: &str, lasted_ms: u64) -> Part {
-    let count = |wanted| cases.iter().filter(|case| case.outcome == wanted).count();
-    let failures = count(Outcome::Failed);
-    let errors = count(Outcome::Invalid);
-    let xml = html! {
-        testsuite name=(name) tests=(cases.len()) failures=(failures) errors=(errors)
-            skipped=(count(Outcome::NotJudged)) time=(seconds(lasted_ms)) {
-            @for Plain { name: own, outcome, reason, detail } in cases {
-                @let case = Case { name: own.clone(), outcome: *outcome, reason: reason.as_ref(), detail: detail.clone() };
-                testcase classname=(name) name=(own) { (result(&case, context)) }
-            }
-        }
-    };
-    Part { xml: xml.into_string(), tests: cases.len(), failures, errors, lasted_ms }
+pub fn plain(name: &str, cases: &[Plain], context: &str, lasted_ms: u64) -> TestSuite {
+    let mut suite = empty_suite(name, lasted_ms);
+    for case in cases {
+        let case = Case {
+            name: case.name.clone(),
+            outcome: case.outcome,
+            reason: case.reason.as_ref(),
+            detail: case.detail.clone(),
+        };
+        suite.add_test_case(test_case(&case, name, context));
+    }
+    suite
 }
 
-pub fn part(outcome: &RunOutcome, about: &About, names: &Names<'_>) -> Part {
-    let cases = cases(outcome);
-    let lasted_ms = outcome.verdict.lasted_ms;
-    let count = |wanted| cases.iter().filter(|case| case.outcome == wanted).count();
-    let failures = count(Outcome::Failed);
-    let errors = count(Outcome::Invalid);
-    let logs = Some(log_lines(outcome)).filter(|lines| !lines.is_empty());
-    let mut logs_of_cases = std::iter::repeat_n(logs.as_deref(), CASES_WITH_LOGS).flatten();
-    let context = context(outcome, about, names.folder);
-    // The format has neither fractions of a second nor a zone.
-    let timestamp = about.started_at.as_deref().and_then(|time| time.split('.').next());
+/// Returns the `testsuite` of one run.
+pub fn run_suite(outcome: &RunOutcome, about: &About, names: &Names<'_>) -> TestSuite {
+    let mut suite = empty_suite(names.suite, outcome.verdict.lasted_ms);
+    // The format has neither fractions of a second nor a zone, and `set_timestamp` would write both.
+    if let Some(timestamp) = about.started_at.as_deref().and_then(|time| time.split('.').next()) {
+        suite.extra.insert("timestamp".into(), timestamp.into());
+    }
     let properties =
         [("version", Some(&about.version)), ("seed", about.seed.as_ref()), ("command", Some(&about.command))];
-    let xml = html! {
-        testsuite name=(names.suite) tests=(cases.len()) failures=(failures) errors=(errors)
-            skipped=(count(Outcome::NotJudged)) time=(seconds(lasted_ms)) timestamp=[timestamp] {
-            properties {
-                @for (name, value) in properties {
-                    @if let Some(value) = value { property name=(name) value=(value) {} }
-                }
-            }
-            @for case in &cases {
-                testcase classname=(names.class) name=(case.name) {
-                    (result(case, &context))
-                    @if matches!(case.outcome, Outcome::Failed | Outcome::Invalid) {
-                        @if let Some(lines) = logs_of_cases.next() { system-err { (lines) } }
-                    }
-                }
-            }
-            @if let Some(lines) = &logs { system-err { (lines) } }
+    for (name, value) in properties {
+        if let Some(value) = value {
+            suite.add_property(Property::new(name, sanitize(value)));
         }
-    };
-    Part { xml: xml.into_string(), tests: cases.len(), failures, errors, lasted_ms }
+    }
+
+    let logs = Some(sanitize(&log_lines(outcome))).filter(|lines| !lines.is_empty());
+    let mut logs_of_cases = std::iter::repeat_n(logs.as_deref(), CASES_WITH_LOGS).flatten();
+    let context = context(outcome, about, names.folder);
+    for case in cases(outcome) {
+        let mut element = test_case(&case, names.class, &context);
+        if matches!(case.outcome, Outcome::Failed | Outcome::Invalid)
+            && let Some(lines) = logs_of_cases.next()
+        {
+            element.set_system_err(lines);
+        }
+        suite.add_test_case(element);
+    }
+    if let Some(lines) = &logs {
+        suite.set_system_err(lines);
+    }
+    suite
 }
 
-fn seconds(ms: u64) -> String {
-    format!("{:.3}", ms as f64 / 1_000.0)
+fn empty_suite(name: &str, lasted_ms: u64) -> TestSuite {
+    let mut suite = TestSuite::new(sanitize(name));
+    suite.set_time(Duration::from_millis(lasted_ms));
+    suite
 }
 
-/// The whole file.
-pub fn document(parts: &[&Part]) -> String {
-    let sum = |count: fn(&Part) -> usize| parts.iter().map(|part| count(part)).sum::<usize>();
-    let time = seconds(parts.iter().map(|part| part.lasted_ms).sum());
-    let body = html! {
-        testsuites tests=(sum(|part| part.tests)) failures=(sum(|part| part.failures))
-            errors=(sum(|part| part.errors)) time=(time) {
-            @for part in parts { (PreEscaped(&part.xml)) }
-        }
-    };
-    let text = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}\n", body.into_string());
-    // XML cannot contain these, and a reason may quote a program's output.
-    text.replace(
-        |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}'),
-        " ",
-    )
+/// Returns the whole file.
+pub fn document(suites: impl IntoIterator<Item = TestSuite>) -> Result<String> {
+    let mut report = Report::unnamed();
+    report.add_test_suites(suites);
+    report.time = Some(report.test_suites.iter().filter_map(|suite| suite.time).sum::<Duration>());
+    let xml = report.to_string().context("cannot write the report as JUnit XML")?;
+    // The root element has no `skipped` attribute. That distinguishes this file from those of other programs that
+    // use quick-junit, which must not be recognized as part of a report and removed.
+    let xml = xml.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
+    Ok(xml.replace(TAB_PLACEHOLDER, "\t"))
+}
+
+/// Replaces control characters other than newlines and tabs with spaces, and likewise the two noncharacters that XML
+/// forbids. Every text passes through this function, because it may quote a program's output.
+fn sanitize(text: &str) -> String {
+    let is_replaced =
+        |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}');
+    text.replace(is_replaced, " ").replace('\t', TAB_PLACEHOLDER)
 }
 
 fn cases(outcome: &RunOutcome) -> Vec<Case<'_>> {
@@ -173,16 +170,32 @@ fn cases(outcome: &RunOutcome) -> Vec<Case<'_>> {
     cases
 }
 
-fn result(case: &Case<'_>, context: &str) -> Markup {
-    let Case { detail, reason, .. } = case;
-    html! {
-        @match case.outcome {
-            Outcome::Passed => { system-out { (detail) } }
-            Outcome::Failed => { failure message=(detail) type=[reason] { (detail) "\n\n" (context) } }
-            Outcome::Invalid => { error message=(detail) type=[reason] { (detail) "\n\n" (context) } }
-            Outcome::NotJudged => { skipped message=(detail) { (detail) } }
+fn test_case(case: &Case<'_>, class: &str, context: &str) -> TestCase {
+    let detail = sanitize(&case.detail);
+    let non_success = |kind: NonSuccessKind| {
+        let mut status = TestCaseStatus::non_success(kind);
+        status.set_message(&detail).set_description(format!("{detail}\n\n{}", sanitize(context)));
+        if let Some(reason) = case.reason {
+            status.set_type(sanitize(&reason.to_string()));
         }
+        status
+    };
+    let status = match case.outcome {
+        Outcome::Passed => TestCaseStatus::success(),
+        Outcome::Failed => non_success(NonSuccessKind::Failure),
+        Outcome::Invalid => non_success(NonSuccessKind::Error),
+        Outcome::NotJudged => {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(&detail).set_description(&detail);
+            status
+        }
+    };
+    let mut element = TestCase::new(sanitize(&case.name), status);
+    element.set_classname(sanitize(class));
+    if case.outcome == Outcome::Passed {
+        element.set_system_out(detail);
     }
+    element
 }
 
 /// What a reader of one case has to know about the run.
@@ -213,7 +226,7 @@ mod tests {
     use super::*;
 
     fn render(outcome: &RunOutcome) -> String {
-        super::render(outcome, &crate::about::tests::about())
+        super::render(outcome, &crate::about::tests::about()).unwrap()
     }
 
     #[test]
@@ -271,11 +284,19 @@ mod tests {
     }
 
     #[test]
+    fn tabs_and_newlines_are_kept_and_other_control_characters_become_spaces() {
+        let text = document([not_run("a", "1\t2\n3\r4\u{0}5\u{7f}6\u{85}7\u{fffe}8\u{ffff}9")]).unwrap();
+        assert!(text.contains(">not run: 1\t2\n3 4 5 6 7 8 9</error>"), "{text}");
+    }
+
+    #[test]
     fn a_run_that_failed_without_a_missed_expectation_has_a_failure() {
         let mut outcome = sample::passed();
         outcome.verdict.phase = Phase::Failed;
         outcome.faults[0].proven = false;
-        assert!(render(&outcome).contains("name=\"verdict\"><failure "));
+        let text = render(&outcome);
+        let (_, case) = text.split_once("<testcase name=\"verdict\"").unwrap();
+        assert!(case.lines().nth(1).unwrap().trim_start().starts_with("<failure "), "{text}");
     }
 
     #[test]

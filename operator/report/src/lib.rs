@@ -72,7 +72,7 @@ pub fn write_elsewhere(outcome: &RunOutcome, about: &About, logs: &[Log]) -> Res
 
 /// Writes the report into a folder that was [prepared](prepare).
 pub fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
-    write_with(dir, outcome, about, logs, Some(junit::render(outcome, about)))
+    write_with(dir, outcome, about, logs, Some(junit::render(outcome, about)?))
 }
 
 /// The same without JUnit: a pipeline that collects all such files would count the run twice.

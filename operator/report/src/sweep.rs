@@ -87,7 +87,7 @@ impl View<'_> {
     pub fn write(&self, dir: &Path) -> Result<PathBuf> {
         let files = [
             (JSON, self.json().to_string()),
-            (JUNIT, self.junit()),
+            (JUNIT, self.junit()?),
             (STYLES, STYLE.to_owned()),
             (INDEX, self.page()),
         ];
@@ -140,12 +140,12 @@ impl View<'_> {
         format!("{}: {}{doubt}", self.sweep.range.path, self.sweep.conclusion())
     }
 
-    fn junit(&self) -> String {
+    fn junit(&self) -> Result<String> {
         let outcome = if self.sweep.is_conclusive() { Outcome::Passed } else { Outcome::Invalid };
         let case =
             Plain { name: self.sweep.range.path.clone(), outcome, reason: None, detail: self.result() };
         let lasted_ms = self.runs.iter().map(|run| run.verdict.lasted_ms).sum();
-        junit::document(&[&junit::plain(&format!("sweep {}", self.experiment), &[case], "", lasted_ms)])
+        junit::document([junit::plain(&format!("sweep {}", self.experiment), &[case], "", lasted_ms)])
     }
 
     fn page(&self) -> String {

@@ -19,9 +19,14 @@ use crate::{HTML, JSON, JUNIT, STYLES, about, logs, search, suite, sweep};
 /// The number of bytes at the start of a text file that are examined.
 const HEAD_BYTES: u64 = 8 << 10;
 const STYLE_START: &str = ":root { color-scheme: light dark; --text: #1c2430;";
-/// The start of a JUnit file without its attribute values. Other tools order or indent these differently.
-const JUNIT_START: &str = "<?xml version= encoding=?>\n<testsuites tests= failures= errors= time=>\
-                           <testsuite name= tests= failures= errors= skipped= time=";
+/// The possible starts of a JUnit file, without its attribute values. Other tools order or indent these differently.
+/// The second form is that of earlier releases.
+const JUNIT_STARTS: [&str; 2] = [
+    "<?xml version= encoding=?>\n<testsuites tests= failures= errors= time=>\n    \
+     <testsuite name= tests= skipped= errors= failures= time=",
+    "<?xml version= encoding=?>\n<testsuites tests= failures= errors= time=>\
+     <testsuite name= tests= failures= errors= skipped= time=",
+];
 const SUMMARY_HEADER: &str = "\n| experiment | verdict | passed | time | why |\n";
 
 /// Returns whether netsplit wrote this file as part of a report. A file that cannot be read is not recognized.
@@ -38,9 +43,10 @@ pub(super) fn is_ours(file: &Path) -> bool {
                 && style.is_some_and(|(_, style)| style.starts_with(STYLE_START))
         }),
         Some(STYLES) => head_matches(|head| head.starts_with(STYLE_START)),
-        Some(JUNIT) => {
-            head_matches(|head| head.split('"').step_by(2).collect::<String>().starts_with(JUNIT_START))
-        }
+        Some(JUNIT) => head_matches(|head| {
+            let markup: String = head.split('"').step_by(2).collect();
+            JUNIT_STARTS.into_iter().any(|start| markup.starts_with(start))
+        }),
         Some(suite::MARKDOWN) => {
             head_matches(|head| head.starts_with("### ") && head.contains(SUMMARY_HEADER))
         }

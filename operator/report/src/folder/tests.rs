@@ -177,6 +177,23 @@ fn the_junit_file_of_another_tool_is_not_recognized() {
                 <testsuite tests=\"1\" failures=\"0\" time=\"0.1\" name=\"unit\"></testsuite></testsuites>\n";
     fs::write(&file, text).unwrap();
     assert!(!is_ours(&file));
+
+    let mut same_library = quick_junit::Report::unnamed();
+    same_library.set_time(std::time::Duration::ZERO).add_test_suite(crate::junit::not_run("unit", "why"));
+    fs::write(&file, same_library.to_string().unwrap()).unwrap();
+    assert!(!is_ours(&file));
+}
+
+#[test]
+fn the_junit_file_of_an_earlier_release_is_recognized() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join(JUNIT);
+    let text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
+                <testsuites tests=\"0\" failures=\"0\" errors=\"0\" time=\"0.000\">\
+                <testsuite name=\"split\" tests=\"0\" failures=\"0\" errors=\"0\" skipped=\"0\" time=\"0.000\">\
+                </testsuite></testsuites>\n";
+    fs::write(&file, text).unwrap();
+    assert!(is_ours(&file));
 }
 
 #[test]

@@ -155,7 +155,7 @@ impl Folder {
         let files = [
             (STATE, serde_json::to_string(&state).context("cannot write the search as JSON")?),
             (JSON, view.json().to_string()),
-            (JUNIT, view.junit()),
+            (JUNIT, view.junit()?),
             (STYLES, html::STYLE.to_owned()),
             (INDEX, page::render(view)),
         ];

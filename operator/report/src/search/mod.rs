@@ -5,6 +5,7 @@ mod page;
 
 use std::time::Duration;
 
+use anyhow::Result;
 use netsplit_explore::{Finding, Kind, Search};
 use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
 use netsplit_spec::format_duration;
@@ -100,7 +101,7 @@ impl View<'_> {
     }
 
     /// A case for each finding, and one for the search itself: without it, one that proves nothing would be green.
-    fn junit(&self) -> String {
+    fn junit(&self) -> Result<String> {
         let of_finding = |finding: &Finding| Plain {
             name: format!("finding {}: {}", finding.number, finding.failure.title()),
             outcome: Outcome::Failed,
@@ -120,7 +121,7 @@ impl View<'_> {
         };
         let whole = Plain { name: "verdict".to_owned(), outcome, reason: None, detail: self.result() };
         let cases: Vec<Plain> = self.search.found().map(of_finding).chain([whole]).collect();
-        junit::document(&[&junit::plain(self.title, &cases, "", self.search.lasted.as_millis() as u64)])
+        junit::document([junit::plain(self.title, &cases, "", self.search.lasted.as_millis() as u64)])
     }
 }
 

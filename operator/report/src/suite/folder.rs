@@ -35,7 +35,7 @@ impl Suite {
     pub fn write(&self, dir: &Path) -> Result<()> {
         let files = [
             (JSON, self.json().to_string()),
-            (JUNIT, self.junit()),
+            (JUNIT, self.junit()?),
             (MARKDOWN, self.markdown()),
             (STYLES, html::STYLE.to_owned()),
             (INDEX, index::render(self)),

@@ -12,6 +12,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::RunOutcome;
+use quick_junit::TestSuite;
 use serde_json::{Value, json};
 
 pub use self::folder::{INDEX, JSON, check, prepare};
@@ -70,7 +71,7 @@ struct Run {
     report: Option<String>,
     /// What `netsplit run --json` prints of one run; null if it was not run.
     outcome: Value,
-    junit: junit::Part,
+    junit: TestSuite,
 }
 
 impl Run {
@@ -156,7 +157,7 @@ impl Suite {
             measured: Measured::of(ending, &json),
             reason: outcome.verdict.reasons.first().filter(|_| ending != Ending::Passed).cloned(),
             lasted_ms: Some(outcome.verdict.lasted_ms),
-            junit: junit::part(outcome, about, &names),
+            junit: junit::run_suite(outcome, about, &names),
             report,
             outcome: json,
         };
@@ -199,9 +200,9 @@ impl Suite {
         })
     }
 
-    fn junit(&self) -> String {
+    fn junit(&self) -> Result<String> {
         let runs = self.entries.iter().flat_map(|entry| &entry.runs);
-        junit::document(&runs.map(|run| &run.junit).collect::<Vec<_>>())
+        junit::document(runs.map(|run| run.junit.clone()))
     }
 }
 
@@ -242,12 +243,13 @@ pub(crate) mod tests {
         let json = suite.json();
         assert_eq!(json["verdict"]["phase"], "Invalid");
         assert_eq!(json["experiments"][1]["runs"][1]["phase"], "NotRun");
-        let junit = suite.junit();
+        let junit = suite.junit().unwrap();
         assert!(
             junit.contains("<testsuites tests=\"10\" failures=\"0\" errors=\"1\" time=\"90.000\">"),
             "{junit}"
         );
-        assert!(junit.contains("classname=\"split@b.yaml, run 2\" name=\"verdict\"><error "), "{junit}");
+        let (_, case) = junit.split_once("name=\"verdict\" classname=\"split@b.yaml, run 2\">").unwrap();
+        assert!(case.trim_start().starts_with("<error "), "{junit}");
         for text in [suite.summary(), suite.markdown(), index::render(&suite)] {
             assert!(text.contains("INVALID") && text.contains("3 of 4 passed, 1 not run"), "{text}");
         }
