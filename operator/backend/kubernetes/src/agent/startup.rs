@@ -12,8 +12,13 @@ use std::{
     time::Duration,
 };
 
+use axum::{Router, extract::State, http::StatusCode, routing::post};
+use hyper::server::conn::http1;
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    service::TowerToHyperService,
+};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
     sync::{Semaphore, watch},
     time::timeout,
@@ -21,7 +26,8 @@ use tokio::{
 
 use super::PodAgentError;
 
-/// The whole request with which a leader announces itself. It gets no answer.
+/// The whole request with which a leader announces itself. The leader does not wait for the response. Agents of
+/// earlier releases accept only these exact bytes.
 pub(in super::super) const LEADER_REQUEST: &[u8] = b"POST /leader HTTP/1.0\r\n\r\n";
 /// Less than the kubelet's timeout.
 const HELD_BACK: Duration = Duration::from_secs(8);
@@ -29,6 +35,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for `GET /startup` and a kubelet's headers.
 const MAX_REQUEST: usize = 4096;
 const MAX_CONNECTIONS: usize = 8;
+
+/// The state that the handlers of one connection use.
+#[derive(Clone)]
+struct Connection {
+    peer: IpAddr,
+    readiness: watch::Receiver<bool>,
+    leader: watch::Sender<Option<IpAddr>>,
+}
 
 /// Listens, and returns the future that serves, which ends only with an error.
 pub(super) async fn serve(
@@ -41,17 +55,17 @@ pub(super) async fn serve(
     Ok(async move {
         let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
-            let stream = match listener.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, peer) = match listener.accept().await {
+                Ok(accepted) => accepted,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
                 Err(error) => return failed(error),
             };
             // A kubelet opens fewer connections: the excess is dropped.
             let Ok(permit) = Arc::clone(&room).try_acquire_owned() else { continue };
-            let readiness = readiness.clone();
-            let leader = leader.clone();
+            let connection =
+                Connection { peer: peer.ip(), readiness: readiness.clone(), leader: leader.clone() };
             tokio::spawn(async move {
-                if let Err(error) = answer(stream, readiness, &leader).await {
+                if let Err(error) = serve_connection(stream, connection).await {
                     tracing::debug!(%error, "a startup probe failed");
                 }
                 drop(permit);
@@ -60,57 +74,89 @@ pub(super) async fn serve(
     })
 }
 
-async fn answer(
-    mut stream: TcpStream,
-    mut readiness: watch::Receiver<bool>,
-    leader: &watch::Sender<Option<IpAddr>>,
-) -> io::Result<()> {
-    let mut request = Vec::new();
-    let whole = async {
-        while !request.windows(4).any(|bytes| bytes == b"\r\n\r\n") {
-            if request.len() > MAX_REQUEST || stream.read_buf(&mut request).await? == 0 {
-                return Err(io::Error::from(io::ErrorKind::InvalidData));
-            }
-        }
-        Ok(())
-    };
-    timeout(REQUEST_TIMEOUT, whole).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    if request == LEADER_REQUEST {
-        leader.send_replace(Some(stream.peer_addr()?.ip().to_canonical()));
-        return Ok(());
-    }
+/// Serves one request. This calls hyper directly, because `axum::serve` cannot set any of these limits.
+async fn serve_connection(stream: TcpStream, connection: Connection) -> hyper::Result<()> {
+    let routes: Router =
+        Router::new().route("/leader", post(record_leader)).fallback(answer_probe).with_state(connection);
+    let serving = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(REQUEST_TIMEOUT)
+        .max_header_size(MAX_REQUEST)
+        .keep_alive(false)
+        // A leader closes the connection as soon as it has sent its request, which must still be handled.
+        .half_close(true)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
+    serving.await
+}
+
+async fn record_leader(State(connection): State<Connection>) -> StatusCode {
+    connection.leader.send_replace(Some(connection.peer.to_canonical()));
+    StatusCode::NO_CONTENT
+}
+
+async fn answer_probe(State(connection): State<Connection>) -> (StatusCode, &'static str) {
+    let mut readiness = connection.readiness;
     let ready = timeout(HELD_BACK, readiness.wait_for(|ready| *ready)).await.is_ok_and(|ready| ready.is_ok());
-    let (status, body) = if ready {
-        ("200 OK", "the node may start\n")
+    if ready {
+        (StatusCode::OK, "the node may start\n")
     } else {
-        ("503 Service Unavailable", "no link table yet: the node must wait\n")
-    };
-    let length = body.len();
-    let response = format!(
-        "HTTP/1.1 {status}\r\ncontent-type: text/plain\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
-    );
-    stream.write_all(response.as_bytes()).await?;
-    stream.shutdown().await
+        (StatusCode::SERVICE_UNAVAILABLE, "no link table yet: the node must wait\n")
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
 
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
     use super::*;
+
+    const PROBE: &[u8] = b"GET /startup HTTP/1.1\r\n\r\n";
+
+    /// Sends the bytes, and returns the client's end, the server's end, and the state of an agent that is ready.
+    async fn send(request: &[u8]) -> (TcpStream, TcpStream, Connection) {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        client.write_all(request).await.unwrap();
+        let (server, peer) = listener.accept().await.unwrap();
+        let connection =
+            Connection { peer: peer.ip(), readiness: watch::channel(true).1, leader: watch::channel(None).0 };
+        (client, server, connection)
+    }
 
     #[tokio::test]
     async fn only_the_leaders_request_names_its_sender() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let (_ready, readiness) = watch::channel(true);
-        let (announced, leader) = watch::channel(None);
-        let probe = b"GET /startup HTTP/1.1\r\n\r\n".as_slice();
-        for (request, expected) in [(probe, None), (LEADER_REQUEST, Some(IpAddr::from(Ipv4Addr::LOCALHOST)))]
+        for (request, expected) in [(PROBE, None), (LEADER_REQUEST, Some(IpAddr::from(Ipv4Addr::LOCALHOST)))]
         {
-            let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-            client.write_all(request).await.unwrap();
-            answer(listener.accept().await.unwrap().0, readiness.clone(), &announced).await.unwrap();
+            let (mut client, server, connection) = send(request).await;
+            client.shutdown().await.unwrap();
+            let leader = connection.leader.subscribe();
+            serve_connection(server, connection).await.unwrap();
             assert_eq!(*leader.borrow(), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn the_connection_is_closed_after_one_response() {
+        let (mut client, server, connection) = send(PROBE).await;
+        serve_connection(server, connection).await.unwrap();
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
+        assert!(response.ends_with("the node may start\n"), "{response}");
+    }
+
+    #[tokio::test]
+    async fn an_incomplete_request_times_out() {
+        let (_client, server, connection) = send(b"GET /startup HTTP/1.1\r\n").await;
+        assert!(serve_connection(server, connection).await.unwrap_err().is_timeout());
+    }
+
+    #[tokio::test]
+    async fn an_oversized_request_is_refused() {
+        let request = format!("GET /startup HTTP/1.1\r\npadding: {}\r\n\r\n", "x".repeat(MAX_REQUEST));
+        let (_client, server, connection) = send(request.as_bytes()).await;
+        assert!(serve_connection(server, connection).await.unwrap_err().is_parse());
     }
 }
