@@ -175,9 +175,19 @@ impl Testnet<'_> {
         Ok(status.nodes)
     }
 
+    /// Returns the folder in which netsplit keeps the testnet's state.
+    fn folder(&self) -> PathBuf {
+        self.lab.folder.path().join("state").join(&self.name)
+    }
+
+    /// Returns the working directory of a node.
+    pub fn node_folder(&self, node: &str) -> PathBuf {
+        self.folder().join("nodes").join(node)
+    }
+
     /// The process that holds the testnet.
     pub fn supervisor(&self) -> Result<u32> {
-        let lock = self.lab.folder.path().join("state").join(&self.name).join("lock");
+        let lock = self.folder().join("lock");
         let text = fs::read_to_string(&lock).with_context(|| format!("cannot read {}", lock.display()))?;
         text.trim().parse().context("the lock names no process")
     }
@@ -218,6 +228,11 @@ impl Testnet<'_> {
     /// Memory of each node in MiB, shared pages in proportion.
     pub fn memory_mib(&self) -> Result<Vec<f64>> {
         self.pids()?.into_iter().map(pss_mib).collect()
+    }
+
+    /// Returns the memory of the largest node in MiB.
+    pub fn largest_memory_mib(&self) -> Result<f64> {
+        Ok(self.memory_mib()?.into_iter().fold(0.0, f64::max))
     }
 
     /// Processor time of all nodes so far, in seconds.

@@ -33,6 +33,8 @@ use netsplit_backend_local::{
     AGENT_COMMAND, ORPHAN_KILLER_COMMAND, SANDBOX_COMMAND, run_agent, run_orphan_killer, run_sandbox,
 };
 
+use crate::cometbft::baseline::Source;
+
 /// Measure this machine: start-up, transfers, latency, memory, cuts, heals, peers, links, Kubernetes.
 #[derive(Debug, Parser)]
 #[command(name = "netsplit-bench", version)]
@@ -46,9 +48,10 @@ struct Cli {
     /// The folder of netsplit and netsplit-node [default: where this program is]
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
-    /// The script that runs the baseline of latency and memory
-    #[arg(long, value_name = "FILE", default_value = "bench/cometbft.sh")]
-    baseline: PathBuf,
+    /// A script that measures the baseline of latency and memory, in place of CometBFT. It gets the seconds and the rate
+    /// as arguments, and prints `key=value` lines for latency_mean_ms, latency_worst_ms, idle_mib and loaded_mib
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     /// The netsplit-node of an earlier commit, for the row `earlier`
     #[arg(long, value_name = "FILE")]
     old_node: Option<PathBuf>,
@@ -84,7 +87,8 @@ fn bench(cli: &Cli) -> Result<()> {
         None => std::env::current_exe()?.parent().context("this program is in no folder")?.to_path_buf(),
     };
     let plan = if cli.quick { measures::Plan::quick() } else { measures::Plan::full() };
-    let baseline = (!cli.no_baseline).then_some(cli.baseline.as_path());
+    let source = cli.baseline.as_deref().map_or(Source::CometBft, Source::Script);
+    let baseline = (!cli.no_baseline).then_some(source);
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
     let lab = lab::Lab::new(&programs)?;
     let rows = runtime.block_on(measures::all(&lab, &plan, &cli.only, baseline, cli.old_node.as_deref()));

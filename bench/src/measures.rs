@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::ValueEnum;
 
-use crate::cometbft::{self, Baseline};
+use crate::cometbft::baseline::{self, Baseline, Source};
 use crate::cut;
 use crate::kubernetes;
-use crate::lab::{Lab, SATURATING, Testnet};
+use crate::lab::{Lab, SATURATING};
 use crate::links;
 use crate::news;
 use crate::peers;
@@ -88,7 +88,7 @@ pub async fn all(
     lab: &Lab,
     plan: &Plan,
     only: &[Part],
-    script: Option<&Path>,
+    baseline_source: Option<Source<'_>>,
     old_node: Option<&Path>,
 ) -> Vec<Row> {
     let wanted = |part| only.is_empty() || only.contains(&part);
@@ -103,11 +103,11 @@ pub async fn all(
     if only.contains(&Part::Earlier) || only.is_empty() && old_node.is_some() {
         rows.push(crate::earlier::row(lab, old_node, plan.loads, plan.load_seconds));
     }
-    if wanted(Part::Comparison) && script.is_some() {
+    if wanted(Part::Comparison) && baseline_source.is_some() {
         rows.extend(crate::comparison::rows(lab, plan.loads, Duration::from_secs(plan.load_seconds)).await);
     }
     if wanted(Part::Latency) {
-        let baseline = script.and_then(|script| baseline(script, plan, STEADY));
+        let baseline = baseline_source.and_then(|source| measure_baseline(lab, source, plan, STEADY));
         rows.extend(latency_and_memory(lab, plan, baseline));
     }
     if wanted(Part::Cut) {
@@ -152,12 +152,12 @@ pub async fn all(
     rows
 }
 
-fn baseline(script: &Path, plan: &Plan, rate: u32) -> Option<Baseline> {
+fn measure_baseline(lab: &Lab, source: Source<'_>, plan: &Plan, rate: u32) -> Option<Baseline> {
     progress(&format!("CometBFT, {rate} transactions/s offered"));
-    match cometbft::run(script, plan.load_seconds, rate) {
+    match baseline::measure(lab, source, plan.load_seconds, rate) {
         Ok(baseline) => Some(baseline),
         Err(error) => {
-            eprintln!("NO BASELINE: {error:#}. It needs go, curl and jq; --no-baseline leaves it out.");
+            eprintln!("NO BASELINE: {error:#}. It needs Go; --no-baseline leaves it out.");
             None
         }
     }
@@ -220,14 +220,14 @@ fn latency_and_memory(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> Vec
     progress(&name("latency and memory"));
     let measure = || -> Result<[Vec<f64>; 4]> {
         let testnet = lab.up(4, 0)?;
-        let resting = vec![largest(&testnet)?];
+        let resting = vec![testnet.largest_memory_mib()?];
         let (mut middle, mut worst) = (Vec::new(), Vec::new());
         for _ in 0..plan.loads {
             let load = testnet.load(STEADY, plan.load_seconds)?;
             middle.push(load.latency_ms.p50);
             worst.push(load.latency_ms.p99);
         }
-        Ok([middle, worst, resting, vec![largest(&testnet)?]])
+        Ok([middle, worst, resting, vec![testnet.largest_memory_mib()?]])
     };
     match measure() {
         Ok([middle, worst, resting, loaded]) => vec![
@@ -238,10 +238,6 @@ fn latency_and_memory(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> Vec
         ],
         Err(error) => [p50, p99, idle, after].map(|row| row.failed(&error)).into(),
     }
-}
-
-fn largest(testnet: &Testnet<'_>) -> Result<f64> {
-    Ok(testnet.memory_mib()?.into_iter().fold(0.0, f64::max))
 }
 
 async fn cuts() -> Vec<Row> {

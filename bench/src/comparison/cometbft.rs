@@ -1,8 +1,6 @@
 //! CometBFT: unsigned writes to 1,000 keys of its key-value store, over JSON-RPC.
 
-use std::process::{Command, Stdio};
-
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -10,48 +8,21 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 use super::{BATCH, CONSENSUS, Contender, NODES};
+use crate::cometbft::{Change, CometBft};
 use crate::lab::{Lab, Testnet};
 
-const BUILD: &str = "scripts/cometbft.sh";
-const BUNDLED: &str = include_str!("../../../operator/spec/chains/cometbft.yaml");
-/// What differs from the bundled Chain, all for speed: each text, and what replaces it.
-const CHANGES: [[&str; 2]; 6] = [
-    ["{name: cometbft}", "{name: tuned}"],
-    ["\"persistent_kvstore\"", "\"kvstore\"\n      log_level = \"error\""],
+/// These changes to the bundled Chain raise CometBFT's throughput.
+pub(super) const CHANGES: [Change; 3] = [
     ["\"max_bytes\": \"2097152\"", "\"max_bytes\": \"4194304\""],
     ["[mempool]", "[tx_index]\n      indexer = \"null\"\n      [mempool]\n      recheck = false"],
     [
         "[p2p]",
         "[storage]\n      discard_abci_responses = true\n      [p2p]\n      send_rate = 100000000\n      recv_rate = 100000000",
     ],
-    // The observer would make each node encode the results of all transactions.
-    ["state: rpc(", "# state: rpc("],
 ];
 const KEYS: usize = 1_000;
 /// With its key, a transaction is about as long as a transfer.
 const VALUE_BYTES: usize = 180;
-
-pub(super) struct CometBft {
-    group: String,
-    chain: String,
-}
-
-impl CometBft {
-    pub fn new() -> Result<Self> {
-        let built = Command::new(BUILD).stderr(Stdio::inherit()).output();
-        let built = built.with_context(|| format!("cannot run {BUILD}"))?;
-        ensure!(built.status.success(), "{BUILD} ended with {}", built.status);
-        let folder = String::from_utf8(built.stdout)?;
-        let program = format!("{}/cometbft", folder.trim());
-        let group = format!("{{name: validator, role: validator, count: {NODES}, program: {program:?}}}");
-        let mut chain = BUNDLED.to_owned();
-        for [text, instead] in CHANGES {
-            ensure!(chain.contains(text), "the bundled Chain has no {text} any more");
-            chain = chain.replace(text, instead);
-        }
-        Ok(Self { group, chain })
-    }
-}
 
 impl Contender for CometBft {
     const NAME: &str = "CometBFT";
@@ -60,7 +31,7 @@ impl Contender for CometBft {
     type Connection = SendRequest<String>;
 
     fn launch<'a>(&self, lab: &'a Lab) -> Result<Testnet<'a>> {
-        lab.launch(CONSENSUS, &self.group, &format!("chain: {{name: tuned}}\n---\n{}", self.chain))
+        self.start(lab, CONSENSUS, NODES)
     }
 
     fn prepare(&self, node: usize, requests: usize) -> Vec<String> {

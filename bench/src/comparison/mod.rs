@@ -12,7 +12,8 @@ use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use self::{builtin::Builtin, cometbft::CometBft};
+use self::builtin::Builtin;
+use crate::cometbft::CometBft;
 use crate::lab::{Lab, Testnet, read};
 use crate::report::{Goal, Row, progress, quantile};
 
@@ -86,7 +87,7 @@ pub async fn rows(lab: &Lab, rounds: usize, lasts: Duration) -> Vec<Row> {
 
 async fn in_turns(lab: &Lab, rounds: usize, lasts: Duration) -> Result<[Vec<Sustained>; 2]> {
     let builtin = Builtin::new(lab)?;
-    let cometbft = CometBft::new()?;
+    let cometbft = CometBft::build(&cometbft::CHANGES)?;
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
     for _ in 0..rounds {
