@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, Result, anyhow};
 
 use crate::{
-    lab::{self, Lab, Testnet, unix_ms},
+    harness::{self, Harness, Testnet, unix_ms},
     report::{Goal, Row, progress},
 };
 
@@ -22,25 +22,25 @@ const BLOCK_MS: u64 = 473;
 /// Tells a node how many lines to log a second.
 const LINES_VARIABLE: &str = "LINES_A_SECOND";
 const LINES_A_SECOND: u32 = 1_000;
-const WATCHED: Duration = Duration::from_secs(10);
+const MEASURING_TIME: Duration = Duration::from_secs(10);
 
-pub fn rows(lab: &Lab) -> Vec<Row> {
+pub fn rows(harness: &Harness) -> Vec<Row> {
     progress("declared chains");
     let mut rows = Vec::new();
     let up = Row::new("`up` of four declared nodes that start at once", "s", Goal::AtMost, 0.5);
-    let ups: Result<Vec<f64>> = (0..5).map(|_| Ok(clocks(lab, 4)?.up.as_secs_f64())).collect();
+    let ups: Result<Vec<f64>> = (0..5).map(|_| Ok(start_clock_nodes(harness, 4)?.up.as_secs_f64())).collect();
     rows.push(ups.map_or_else(|error| up.clone().failed(&error), |ups| up.clone().median_of(ups)));
 
     let seen =
         Row::new("from a block at a declared node to the observer, longest", "ms", Goal::AtMost, 100.0);
     rows.push(
-        lags(lab)
+        lags(harness)
             .map_or_else(|error| seen.clone().failed(&error), |lags| seen.clone().quantile_of(lags, 1.0)),
     );
 
-    let many = clocks(lab, 50).and_then(|testnet| {
+    let many = start_clock_nodes(harness, 50).and_then(|testnet| {
         cost(&testnet, || {
-            sleep(WATCHED);
+            sleep(MEASURING_TIME);
             Ok(())
         })
     });
@@ -61,9 +61,12 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
     ));
 
     let mut rate = 0.0;
-    let loaded = lab.launch("bft: {blockTime: 1s}", &group(3), "chain: {name: etcd}").and_then(|testnet| {
-        cost(&testnet, || testnet.load(2_000, WATCHED.as_secs()).map(|load| rate = load.committed_per_second))
-    });
+    let loaded =
+        harness.launch("bft: {blockTime: 1s}", &group(3), "chain: {name: etcd}").and_then(|testnet| {
+            cost(&testnet, || {
+                testnet.load(2_000, MEASURING_TIME.as_secs()).map(|load| rate = load.committed_per_second)
+            })
+        });
     let percent = loaded.as_ref().map(|cost| cost.percent);
     rows.push(Row::once(
         "offering etcd 2,000 writes/s, and following each",
@@ -76,13 +79,13 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
     rows
 }
 
-/// A run that expects of 50 talkative nodes that they never log a pattern. It has to pass, so no line is lost.
-pub fn log_rows(lab: &Lab) -> Vec<Row> {
+/// A run that expects of 50 heavily logging nodes that they never log a pattern. It has to pass, so no line is lost.
+pub fn log_rows(harness: &Harness) -> Vec<Row> {
     progress("logs");
-    let followed =
-        clocks_with(lab, 50, &format!("{{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}")).and_then(|testnet| {
+    let followed = start_clock_nodes_with(harness, 50, &format!("{{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}"))
+        .and_then(|testnet| {
             let before = cost(&testnet, || {
-                sleep(WATCHED);
+                sleep(MEASURING_TIME);
                 Ok(())
             })?;
             let expect = r"[log: {never: '(?i)panic|\bERROR\b|fatal'}]";
@@ -108,11 +111,11 @@ fn group(nodes: usize) -> String {
     format!("{{name: n, role: validator, count: {nodes}}}")
 }
 
-fn clocks(lab: &Lab, nodes: usize) -> Result<Testnet<'_>> {
-    clocks_with(lab, nodes, "{}")
+fn start_clock_nodes(harness: &Harness, nodes: usize) -> Result<Testnet<'_>> {
+    start_clock_nodes_with(harness, nodes, "{}")
 }
 
-fn clocks_with<'a>(lab: &'a Lab, nodes: usize, environment: &str) -> Result<Testnet<'a>> {
+fn start_clock_nodes_with<'a>(harness: &'a Harness, nodes: usize, environment: &str) -> Result<Testnet<'a>> {
     let program = std::env::current_exe()?;
     let rest = format!(
         "chain: {{name: clock}}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: clock}}\nspec:\n  \
@@ -120,18 +123,18 @@ fn clocks_with<'a>(lab: &'a Lab, nodes: usize, environment: &str) -> Result<Test
         program.display(),
         unix_ms() - BLOCK_MS
     );
-    lab.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &rest)
+    harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &rest)
 }
 
 /// How long after its time each block was first asked for.
-fn lags(lab: &Lab) -> Result<Vec<f64>> {
-    let testnet = clocks(lab, 4)?;
+fn lags(harness: &Harness) -> Result<Vec<f64>> {
+    let testnet = start_clock_nodes(harness, 4)?;
     let first = *testnet.metrics_addresses()?.first().context("the testnet has no nodes")?;
     let read = || -> Result<Vec<f64>> {
         Ok(serde_json::from_str(&netsplit_e2e::http_get(first, "/lags").context("a node does not answer")?)?)
     };
     let during_start = read()?.len();
-    sleep(WATCHED);
+    sleep(MEASURING_TIME);
     Ok(read()?.split_off(during_start))
 }
 
@@ -143,11 +146,11 @@ struct Cost {
 
 fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Cost> {
     let supervisor = testnet.supervisor()?;
-    let before = lab::processor_seconds(supervisor)?;
+    let before = harness::processor_seconds(supervisor)?;
     let began = Instant::now();
     during()?;
-    let used = lab::processor_seconds(supervisor)? - before;
-    Ok(Cost { percent: 100.0 * used / began.elapsed().as_secs_f64(), mib: lab::pss_mib(supervisor)? })
+    let used = harness::processor_seconds(supervisor)? - before;
+    Ok(Cost { percent: 100.0 * used / began.elapsed().as_secs_f64(), mib: harness::pss_mib(supervisor)? })
 }
 
 /// Block 0 is at `genesis_ms`. The node runs in a network of its own.
@@ -155,7 +158,7 @@ pub fn run_node(genesis_ms: &str) -> Result<()> {
     let genesis_ms = genesis_ms.parse()?;
     if let Ok(rate) = std::env::var(LINES_VARIABLE) {
         let rate = rate.parse()?;
-        thread::spawn(move || talk(rate).inspect_err(|error| eprintln!("{error:#}")));
+        thread::spawn(move || write_logs(rate).inspect_err(|error| eprintln!("{error:#}")));
     }
     let listener = TcpListener::bind("0.0.0.0:26601")?;
     loop {
@@ -165,7 +168,7 @@ pub fn run_node(genesis_ms: &str) -> Result<()> {
 }
 
 /// Logs lines of some 120 bytes, by the clock.
-fn talk(lines_a_second: u128) -> Result<()> {
+fn write_logs(lines_a_second: u128) -> Result<()> {
     let began = Instant::now();
     let mut written = 0;
     loop {

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::lab::{Lab, Testnet, read, wait_until};
+use crate::harness::{Harness, Testnet, read, wait_until};
 use crate::report::{Goal, Row, progress};
 
 const BLOCKS: &str = "netsplit_chain_blocks_total";
 
-pub fn rows(lab: &Lab) -> Vec<Row> {
+pub fn rows(harness: &Harness) -> Vec<Row> {
     // Two blocks compete if the second is found before the first has arrived.
     let theory = 100.0 * (1.0 - (-0.020_f64 / 2.0).exp());
-    let (mined, reorganised, lost) = (mine(lab), reorganise(lab), elect(lab));
+    let (mined, reorganised, lost) = (mine(harness), reorganise(harness), elect(harness));
     let mut stale = Row::once(
         "20 miners: stale blocks (baseline: theory)",
         "%",
@@ -52,12 +52,15 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
 }
 
 /// Per cent of stale blocks; processor seconds a block, and the same of validators.
-fn mine(lab: &Lab) -> Result<(f64, f64, f64)> {
+fn mine(harness: &Harness) -> Result<(f64, f64, f64)> {
     const LINKS: &str = "topology: mesh\n  links: {latency: 20ms}";
     progress("20 validators, then 20 miners for five minutes");
-    let voted = cost(&lab.up_with(20, 0, "2s", LINKS)?, 20)?;
-    let testnet =
-        lab.launch("pow: {blockTime: 2s, finalDepth: 6}", "{name: miner, role: miner, count: 20}", LINKS)?;
+    let voted = cost(&harness.up_with(20, 0, "2s", LINKS)?, 20)?;
+    let testnet = harness.launch(
+        "pow: {blockTime: 2s, finalDepth: 6}",
+        "{name: miner, role: miner, count: 20}",
+        LINKS,
+    )?;
     let mined = cost(&testnet, 300)?;
     let [stale, blocks] = read(&testnet.metrics_addresses()?, ["netsplit_pow_stale_blocks_total", BLOCKS])?;
     Ok((100.0 * stale / (stale + blocks), mined, voted))
@@ -71,9 +74,9 @@ fn cost(testnet: &Testnet<'_>, seconds: u64) -> Result<f64> {
 }
 
 /// Seconds from the new session until the loser has fetched and checked the other branch, and how deep its own was.
-fn reorganise(lab: &Lab) -> Result<(f64, f64)> {
+fn reorganise(harness: &Harness) -> Result<(f64, f64)> {
     progress("two miners apart for 10 s");
-    let testnet = lab.launch(
+    let testnet = harness.launch(
         "pow: {blockTime: 500ms, finalDepth: 30}",
         "{name: miner, role: miner, count: 2}",
         "load: {transfersPerSecond: 2400}",
@@ -84,21 +87,21 @@ fn reorganise(lab: &Lab) -> Result<(f64, f64)> {
     sleep(Duration::from_secs(10));
     let before = undone()?;
     testnet.run(&["heal"])?;
-    let mut apart = Instant::now();
+    let mut last_disconnected = Instant::now();
     wait_until("a reorganisation", || {
         let now = Instant::now();
         if read(&nodes, ["netsplit_peer_sessions"])?[0] < 1.0 {
-            apart = now;
+            last_disconnected = now;
         }
         Ok(undone()? > before)
     })?;
-    Ok((apart.elapsed().as_secs_f64(), undone()? - before))
+    Ok((last_disconnected.elapsed().as_secs_f64(), undone()? - before))
 }
 
-fn elect(lab: &Lab) -> Result<f64> {
+fn elect(harness: &Harness) -> Result<f64> {
     progress("a candidate that wins and loses its seat twice");
     let nodes = "{name: validator, role: validator, count: 4}, {name: spare, role: validator, stake: 1000}";
-    let testnet = lab.launch(
+    let testnet = harness.launch(
         "dpos: {validators: 4, epoch: 2s, blockTime: 100ms}",
         nodes,
         "load: {transfersPerSecond: 1000}",

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use netsplit_backend::{Backend as _, CutRequest, LinkSet, Parts as _, Proof};
 
-use crate::{report::ms, sleepers::Sleepers};
+use crate::{idle_nodes::IdleNodes, report::ms};
 
 /// Each round applies and heals the cut; the medians count.
 const ROUNDS: usize = 21;
 /// The longest wait for a proof.
 const TIMEOUT: Duration = Duration::from_mins(1);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// In milliseconds.
 #[derive(Debug, Default)]
@@ -25,10 +25,10 @@ pub struct CutTimes {
 
 pub async fn half_half(nodes: usize) -> Result<CutTimes> {
     let started = Instant::now();
-    let sleepers = Sleepers::start(nodes).await?;
+    let idle_nodes = IdleNodes::start(nodes).await?;
     let mut times = CutTimes { set_up: ms(started), ..CutTimes::default() };
-    let backend = &sleepers.backend;
-    let (left, right) = sleepers.names.split_at(nodes / 2);
+    let backend = &idle_nodes.backend;
+    let (left, right) = idle_nodes.names.split_at(nodes / 2);
     let link_set = |from: &[String], to: &[String]| LinkSet { from: from.to_vec(), to: to.to_vec() };
     let cut = CutRequest {
         id: "half".to_owned(),
@@ -51,7 +51,7 @@ pub async fn half_half(nodes: usize) -> Result<CutTimes> {
             break;
         }
         ensure!(started.elapsed() < TIMEOUT, "the cut was not proven");
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     times.proven = ms(started);
     backend.stop().await?;

@@ -4,16 +4,16 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::lab::Lab;
+use crate::harness::Harness;
 use crate::report::{Goal, Row, progress, quantile};
 
 /// Of the earlier node's time.
 const GOAL: f64 = 0.7;
 
-pub fn row(lab: &Lab, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Row {
+pub fn row(harness: &Harness, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Row {
     let name = "processor time of a transfer (baseline: the earlier node)";
     let row = Row::new(name, "us", Goal::AtMost, 0.0);
-    match in_turns(lab, earlier, rounds, seconds) {
+    match run_alternately(harness, earlier, rounds, seconds) {
         Ok([today, before]) => {
             eprintln!("by round: {today:.0?} us today, {before:.0?} us before");
             let baseline = quantile(&before, 0.5);
@@ -23,23 +23,28 @@ pub fn row(lab: &Lab, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Ro
     }
 }
 
-fn in_turns(lab: &Lab, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Result<[Vec<f64>; 2]> {
+fn run_alternately(
+    harness: &Harness,
+    earlier: Option<&Path>,
+    rounds: usize,
+    seconds: u64,
+) -> Result<[Vec<f64>; 2]> {
     let earlier = earlier.context("give --old-node; scripts/old-node.sh builds one and prints its path")?;
     let program = format!("program: {}", serde_json::to_string(&std::path::absolute(earlier)?)?);
     let mut today = Vec::new();
     let mut before = Vec::new();
     for _ in 0..rounds {
         progress("transfers on today's node and on the earlier one");
-        today.push(micros(lab, "", seconds)?);
-        before.push(micros(lab, &program, seconds)?);
+        today.push(micros(harness, "", seconds)?);
+        before.push(micros(harness, &program, seconds)?);
     }
     Ok([today, before])
 }
 
 /// Of all four validators. `fields` are further ones of their group.
-fn micros(lab: &Lab, fields: &str, seconds: u64) -> Result<f64> {
+fn micros(harness: &Harness, fields: &str, seconds: u64) -> Result<f64> {
     let group = format!("{{name: validator, role: validator, count: 4, {fields}}}");
     // The earlier node knows no later rules.
-    let testnet = lab.launch("bft: {blockTime: 100ms}", &group, "rules: 1")?;
+    let testnet = harness.launch("bft: {blockTime: 100ms}", &group, "rules: 1")?;
     Ok(testnet.saturate(seconds)?.micros)
 }

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
-use crate::lab::Lab;
+use crate::harness::Harness;
 use crate::report::{Goal, Row, progress};
 
 /// A run mostly waits for its faults to end, so two cores carry several.
@@ -23,19 +23,22 @@ struct Runs {
     passed: f64,
 }
 
-pub fn row(lab: &Lab, minutes: u32) -> Row {
+pub fn row(harness: &Harness, minutes: u32) -> Row {
     let name = format!("`explore --jobs {JOBS}`, four validators: judged");
     progress(&format!("a search of {minutes} min"));
-    Row::once(&name, "runs/h", Goal::AtLeast, 600.0, runs_an_hour(lab, minutes).as_ref().copied())
+    Row::once(&name, "runs/h", Goal::AtLeast, 600.0, runs_an_hour(harness, minutes).as_ref().copied())
 }
 
-fn runs_an_hour(lab: &Lab, minutes: u32) -> Result<f64> {
-    let file =
-        lab.write_testnet("bft: {blockTime: 100ms}", "{name: validator, role: validator, count: 4}", "")?;
+fn runs_an_hour(harness: &Harness, minutes: u32) -> Result<f64> {
+    let file = harness.write_testnet(
+        "bft: {blockTime: 100ms}",
+        "{name: validator, role: validator, count: 4}",
+        "",
+    )?;
     let report = format!("{file}.search");
     let time = format!("{minutes}m");
     let output =
-        lab.run(&["explore", &file, "--for", &time, "--jobs", JOBS, "--report", &report, "--json"])?;
+        harness.run(&["explore", &file, "--for", &time, "--jobs", JOBS, "--report", &report, "--json"])?;
     let search: Search =
         serde_json::from_slice(&output.stdout).context("cannot read the result of the search")?;
     Ok(search.runs.passed * HOUR_MS / search.lasted_ms)

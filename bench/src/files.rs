@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 
-use crate::lab::{Lab, Testnet, read};
+use crate::harness::{Harness, Testnet, read};
 use crate::report::{Goal, Row, progress};
 
-pub fn rows(lab: &Lab) -> [Row; 4] {
-    let (spread, large) = (spread(lab), large(lab));
+pub fn rows(harness: &Harness) -> [Row; 4] {
+    let (distribution, large) = (distribution(harness), large(harness));
     let part = |pick: fn(&Large) -> f64| large.as_ref().map(pick);
     let before = part(|large| large.block_ms[0]).ok();
     [
@@ -19,7 +19,7 @@ pub fn rows(lab: &Lab) -> [Row; 4] {
             "s",
             Goal::AtMost,
             1.5 * 8.0,
-            spread.as_ref().copied(),
+            distribution.as_ref().copied(),
         ),
         Row::once(
             "a validator serves 1 GB to three: memory above idle",
@@ -50,9 +50,9 @@ fn add(testnet: &Testnet<'_>, bytes: u64) -> Result<String> {
         .to_owned())
 }
 
-fn spread(lab: &Lab) -> Result<f64> {
+fn distribution(harness: &Harness) -> Result<f64> {
     progress("100 MB to 20 nodes");
-    let testnet = lab.up_with(4, 17, "1s", "links: {rate: 100mbit}")?;
+    let testnet = harness.up_with(4, 17, "1s", "links: {rate: 100mbit}")?;
     let (id, began) = (add(&testnet, 100_000_000)?, Instant::now());
     testnet.run(&["files", "get", &id])?;
     Ok(began.elapsed().as_secs_f64())
@@ -64,11 +64,11 @@ struct Large {
     rounds_lost: f64,
 }
 
-fn large(lab: &Lab) -> Result<Large> {
+fn large(harness: &Harness) -> Result<Large> {
     progress("1 GB between four validators, links of 100 Mbit/s");
-    let testnet = lab.up_with(4, 0, "500ms", "links: {rate: 100mbit}")?;
+    let testnet = harness.up_with(4, 0, "500ms", "links: {rate: 100mbit}")?;
     let (idle, nodes) = (testnet.memory_mib()?[0], testnet.metrics_addresses()?);
-    let look = || {
+    let read_counters = || {
         read(
             &nodes[..1],
             [
@@ -78,9 +78,9 @@ fn large(lab: &Lab) -> Result<Large> {
             ],
         )
     };
-    let (id, first) = (add(&testnet, 1_000_000_000)?, look()?);
+    let (id, first) = (add(&testnet, 1_000_000_000)?, read_counters()?);
     sleep(Duration::from_secs(10));
-    let (second, mut most) = (look()?, idle);
+    let (second, mut most) = (read_counters()?, idle);
     std::thread::scope(|scope| {
         let download = scope.spawn(|| testnet.run(&["files", "get", &id]));
         while !download.is_finished() {
@@ -89,7 +89,7 @@ fn large(lab: &Lab) -> Result<Large> {
         }
         download.join().map_err(|_| anyhow!("the download's thread panicked"))?
     })?;
-    let third = look()?;
+    let third = read_counters()?;
     Ok(Large {
         more_mib: most - idle,
         block_ms: [(first, second), (second, third)]

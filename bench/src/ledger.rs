@@ -2,10 +2,10 @@
 
 use anyhow::{Result, ensure};
 
-use crate::lab::{Lab, SATURATING, read};
+use crate::harness::{Harness, SATURATING, read};
 use crate::report::{Goal, Row, progress};
 
-pub fn rows(lab: &Lab) -> [Row; 2] {
+pub fn rows(harness: &Harness) -> [Row; 2] {
     [
         ("calls of a counter (baseline: transfers)", 0.6, ["mix: {transfers: 1}", "mix: {calls: 1}"]),
         // Two equal runs differ by a tenth.
@@ -17,7 +17,7 @@ pub fn rows(lab: &Lab) -> [Row; 2] {
     ]
     .map(|(measure, share, loads)| {
         progress(measure);
-        let rates = rate(lab, loads[0]).and_then(|baseline| Ok((baseline, rate(lab, loads[1])?)));
+        let rates = rate(harness, loads[0]).and_then(|baseline| Ok((baseline, rate(harness, loads[1])?)));
         let baseline = rates.as_ref().ok().map(|rates| rates.0);
         Row {
             baseline,
@@ -32,8 +32,8 @@ pub fn rows(lab: &Lab) -> [Row; 2] {
     })
 }
 
-fn rate(lab: &Lab, load: &str) -> Result<f64> {
-    let testnet = lab.up_with(4, 0, "100ms", &format!("load: {{{load}}}"))?;
+fn rate(harness: &Harness, load: &str) -> Result<f64> {
+    let testnet = harness.up_with(4, 0, "100ms", &format!("load: {{{load}}}"))?;
     let rate = testnet.load(SATURATING, 15)?.committed_per_second;
     let [failed] = read(&testnet.metrics_addresses()?, ["netsplit_chain_failed_transactions_total"])?;
     ensure!(failed == 0.0, "{failed} transactions have failed");

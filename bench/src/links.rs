@@ -19,10 +19,10 @@ use netsplit_e2e::BusyLoops;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::{
-    inside::{self, inside, now_ns, udp_at},
-    lab::processor_seconds,
+    harness::processor_seconds,
+    idle_nodes::{IdleNodes, NodeLocation},
+    netns::{self, now_ns, run_in_namespace, udp_at},
     report::{Goal, Row, ms, progress, quantile},
-    sleepers::{Place, Sleepers},
 };
 
 const PEER_PORT: u16 = 26600;
@@ -104,24 +104,24 @@ async fn delay_errors(plan: &Plan, busy: bool) -> Vec<Row> {
 
 /// In milliseconds, of each datagram.
 async fn errors_of_a_delay(lasts: Duration) -> Result<Vec<f64>> {
-    let sleepers = Sleepers::start(2).await?;
+    let idle_nodes = IdleNodes::start(2).await?;
     let state = LinkState { latency: LATENCY, ..LinkState::default() };
-    sleepers.backend.set_links(request(vec![link(0, 1, state)])).await?;
-    let places = sleepers.places().await?;
-    let errors = tokio::task::spawn_blocking(move || stream(&places, lasts)).await??;
-    sleepers.backend.stop().await?;
+    idle_nodes.backend.set_links(request(vec![link(0, 1, state)])).await?;
+    let locations = idle_nodes.locations().await?;
+    let errors = tokio::task::spawn_blocking(move || stream(&locations, lasts)).await??;
+    idle_nodes.backend.stop().await?;
     Ok(errors)
 }
 
-fn stream(places: &[Place], lasts: Duration) -> Result<Vec<f64>> {
-    let [from, to] = places else { return Err(anyhow!("two nodes are needed")) };
+fn stream(locations: &[NodeLocation], lasts: Duration) -> Result<Vec<f64>> {
+    let [from, to] = locations else { return Err(anyhow!("two nodes are needed")) };
     let there = SocketAddr::new(to.address, PEER_PORT);
     let sender = udp_at(from.pid, SocketAddr::new(from.address, PEER_PORT))?;
     let receiver = udp_at(to.pid, there)?;
     let stop = Arc::new(AtomicBool::new(false));
-    let taken = {
+    let receiving = {
         let stop = Arc::clone(&stop);
-        thread::spawn(move || take(&receiver, &stop))
+        thread::spawn(move || receive_datagrams(&receiver, &stop))
     };
     let count = lasts.as_secs() * u64::from(RATE);
     let began = Instant::now();
@@ -132,22 +132,22 @@ fn stream(places: &[Place], lasts: Duration) -> Result<Vec<f64>> {
     }
     thread::sleep(2 * LATENCY + Duration::from_millis(200));
     stop.store(true, Ordering::Relaxed);
-    let ways = taken.join().map_err(|_| anyhow!("the receiving thread panicked"))??;
-    ensure!(ways.len() as u64 == count, "{} of {count} datagrams arrived", ways.len());
-    Ok(ways.into_iter().map(|way| (way - LATENCY.as_secs_f64() * 1e3).abs()).collect())
+    let transit_times = receiving.join().map_err(|_| anyhow!("the receiving thread panicked"))??;
+    ensure!(transit_times.len() as u64 == count, "{} of {count} datagrams arrived", transit_times.len());
+    Ok(transit_times.into_iter().map(|transit_ms| (transit_ms - LATENCY.as_secs_f64() * 1e3).abs()).collect())
 }
 
 /// The time that each datagram took, in milliseconds.
-fn take(socket: &UdpSocket, stop: &AtomicBool) -> Result<Vec<f64>> {
-    let mut ways = Vec::new();
+fn receive_datagrams(socket: &UdpSocket, stop: &AtomicBool) -> Result<Vec<f64>> {
+    let mut transit_times = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let mut waiting = [PollFd::new(socket.as_fd(), PollFlags::POLLIN)];
         poll(&mut waiting, PollTimeout::from(100u8)).context("cannot wait for datagrams")?;
-        while let Some((sent, came)) = inside::receive::<8>(socket) {
-            ways.push((came as f64 - u64::from_be_bytes(sent) as f64) / 1e6);
+        while let Some((sent, came)) = netns::receive::<8>(socket) {
+            transit_times.push((came as f64 - u64::from_be_bytes(sent) as f64) / 1e6);
         }
     }
-    Ok(ways)
+    Ok(transit_times)
 }
 
 // === What a link carries ===
@@ -195,24 +195,24 @@ async fn flows(plan: &Plan) -> Vec<Row> {
 }
 
 async fn flow(state: LinkState, lasts: Duration) -> Result<Flow> {
-    let sleepers = Sleepers::start(2).await?;
-    sleepers.backend.set_links(request(vec![link(0, 1, state), link(1, 0, state)])).await?;
-    let places = sleepers.places().await?;
-    let agent = sleepers.backend.agent_pid().await?.context("there is no link agent")?;
+    let idle_nodes = IdleNodes::start(2).await?;
+    idle_nodes.backend.set_links(request(vec![link(0, 1, state), link(1, 0, state)])).await?;
+    let locations = idle_nodes.locations().await?;
+    let agent = idle_nodes.backend.agent_pid().await?.context("there is no link agent")?;
     let (bytes, seconds, used) =
-        tokio::task::spawn_blocking(move || transfer(&places, lasts, agent)).await??;
-    sleepers.backend.stop().await?;
+        tokio::task::spawn_blocking(move || transfer(&locations, lasts, agent)).await??;
+    idle_nodes.backend.stop().await?;
     let gbit = bytes as f64 * 8.0 / 1e9;
     Ok(Flow { gbit_per_second: gbit / seconds, agent_seconds_per_gbit: used / gbit })
 }
 
 /// Bytes that arrived after the growth phase, the seconds that they took, and the processor seconds
 /// that the agent used.
-fn transfer(places: &[Place], lasts: Duration, agent: u32) -> Result<(u64, f64, f64)> {
-    let [from, to] = places else { return Err(anyhow!("two nodes are needed")) };
+fn transfer(locations: &[NodeLocation], lasts: Duration, agent: u32) -> Result<(u64, f64, f64)> {
+    let [from, to] = locations else { return Err(anyhow!("two nodes are needed")) };
     let there = SocketAddr::new(to.address, PEER_PORT);
-    let listener = inside(to.pid, move || Ok(TcpListener::bind(there)?))?;
-    let sender = inside(from.pid, move || {
+    let listener = run_in_namespace(to.pid, move || Ok(TcpListener::bind(there)?))?;
+    let sender = run_in_namespace(from.pid, move || {
         fs::write("/proc/sys/net/ipv4/tcp_wmem", SEND_BUFFER).context("cannot set the sender's buffer")?;
         Ok(TcpStream::connect_timeout(&there, Duration::from_secs(5))?)
     })?;
@@ -298,22 +298,22 @@ fn all_links(changed_row: usize, shift_ms: u64) -> Vec<LinkRequest> {
 }
 
 async fn measure_matrix(plan: &Plan) -> Result<Matrix> {
-    let sleepers = Sleepers::start(MANY).await?;
-    let backend = &sleepers.backend;
+    let idle_nodes = IdleNodes::start(MANY).await?;
+    let backend = &idle_nodes.backend;
     let base = request(all_links(0, 0));
     let started = Instant::now();
     backend.set_links(base.clone()).await?;
     let apply = ms(started);
     let mut change = Vec::new();
     for round in 0..plan.changes {
-        let row = all_links(round, 1).into_iter().filter(|link| link.from == sleepers.names[round]);
+        let row = all_links(round, 1).into_iter().filter(|link| link.from == idle_nodes.names[round]);
         let table = LinksRequest { faulted: row.collect(), ..base.clone() };
         let started = Instant::now();
         backend.set_links(table).await?;
         change.push(ms(started));
     }
     backend.set_links(base.clone()).await?;
-    until_measured(&sleepers).await?;
+    until_measured(&idle_nodes).await?;
     progress("links: what probing costs");
     let agent = backend.agent_pid().await?.context("there is no link agent")?;
     let before = processor_seconds(agent)?;
@@ -322,7 +322,7 @@ async fn measure_matrix(plan: &Plan) -> Result<Matrix> {
     progress("links: how soon a wrong one is noticed");
     let mut wrong = base;
     wrong.faulted.push(link(1, 2, latency(1, 2, 2)));
-    let faulted = until_noticed(&sleepers, wrong, (1, 2)).await?;
+    let faulted = until_noticed(&idle_nodes, wrong, (1, 2)).await?;
     // Wrong in the base, so that no fault has it probed more often.
     backend.set_links(request(Vec::new())).await?;
     let mut links = all_links(0, 0);
@@ -330,16 +330,16 @@ async fn measure_matrix(plan: &Plan) -> Result<Matrix> {
     let number = link(ends.0, ends.1, LinkState::default()).number;
     let wrong = links.iter_mut().find(|link| link.number == number).context("there is such a link")?;
     wrong.state = latency(ends.0, ends.1, 2);
-    let any = until_noticed(&sleepers, request(links), ends).await?;
+    let any = until_noticed(&idle_nodes, request(links), ends).await?;
     backend.stop().await?;
     Ok(Matrix { apply, change, cost, faulted, any })
 }
 
 /// Waits until every link has enough probes to be judged, and is probed at its usual rate again.
-async fn until_measured(sleepers: &Sleepers) -> Result<()> {
+async fn until_measured(idle_nodes: &IdleNodes) -> Result<()> {
     let started = Instant::now();
     loop {
-        let seen = sleepers.backend.links().await?;
+        let seen = idle_nodes.backend.links().await?;
         ensure!(seen.faults.is_empty(), "the emulation has faults: {}", seen.faults.join("; "));
         if seen.links.len() == MANY * (MANY - 1) && seen.links.iter().all(|link| link.sent >= 30) {
             return Ok(());
@@ -350,14 +350,20 @@ async fn until_measured(sleepers: &Sleepers) -> Result<()> {
 }
 
 /// Seconds from the wrong table to a measurement that shows it.
-async fn until_noticed(sleepers: &Sleepers, wrong: LinksRequest, (from, to): (usize, usize)) -> Result<f64> {
+async fn until_noticed(
+    idle_nodes: &IdleNodes,
+    wrong: LinksRequest,
+    (from, to): (usize, usize),
+) -> Result<f64> {
     let configured = latency(from, to, 0).latency.as_micros() as i64;
     let started = Instant::now();
-    sleepers.backend.set_links(wrong).await?;
+    idle_nodes.backend.set_links(wrong).await?;
     loop {
-        let seen = sleepers.backend.links().await?;
-        let found =
-            seen.links.iter().find(|link| link.from == sleepers.names[from] && link.to == sleepers.names[to]);
+        let seen = idle_nodes.backend.links().await?;
+        let found = seen
+            .links
+            .iter()
+            .find(|link| link.from == idle_nodes.names[from] && link.to == idle_nodes.names[to]);
         let off = found.filter(|link| link.samples >= 25).and_then(|link| link.latency_us);
         if off.is_some_and(|measured| measured.abs_diff(configured) > 1_000) {
             return Ok(started.elapsed().as_secs_f64());

@@ -12,17 +12,17 @@ mod cut;
 mod earlier;
 mod explore;
 mod files;
-mod inside;
+mod harness;
+mod idle_nodes;
 mod kubernetes;
-mod lab;
 mod ledger;
 mod links;
 mod measures;
-mod news;
+mod netns;
 mod peers;
+mod propagation;
 mod report;
 mod scale;
-mod sleepers;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -90,8 +90,8 @@ fn bench(cli: &Cli) -> Result<()> {
     let source = cli.baseline.as_deref().map_or(Source::CometBft, Source::Script);
     let baseline = (!cli.no_baseline).then_some(source);
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let lab = lab::Lab::new(&programs)?;
-    let rows = runtime.block_on(measures::all(&lab, &plan, &cli.only, baseline, cli.old_node.as_deref()));
+    let harness = harness::Harness::new(&programs)?;
+    let rows = runtime.block_on(measures::all(&harness, &plan, &cli.only, baseline, cli.old_node.as_deref()));
     if cli.json {
         println!("{}", serde_json::to_string_pretty(&rows)?);
     } else {

@@ -8,11 +8,11 @@ use clap::ValueEnum;
 
 use crate::cometbft::baseline::{self, Baseline, Source};
 use crate::cut;
+use crate::harness::{Harness, SATURATING};
 use crate::kubernetes;
-use crate::lab::{Lab, SATURATING};
 use crate::links;
-use crate::news;
 use crate::peers;
+use crate::propagation;
 use crate::report::{Goal, Row, progress};
 
 const STEADY: u32 = 2_000;
@@ -31,7 +31,8 @@ pub enum Part {
     Heal,
     Peers,
     Scale,
-    News,
+    #[value(name = "news")]
+    Propagation,
     Consensus,
     Ledger,
     Files,
@@ -85,7 +86,7 @@ impl Plan {
 
 /// Measures the parts named in `only`, all if none is.
 pub async fn all(
-    lab: &Lab,
+    harness: &Harness,
     plan: &Plan,
     only: &[Part],
     baseline_source: Option<Source<'_>>,
@@ -94,54 +95,56 @@ pub async fn all(
     let wanted = |part| only.is_empty() || only.contains(&part);
     let mut rows = Vec::new();
     if wanted(Part::Up) {
-        rows.push(up(lab, plan, 4, 1.5));
-        rows.push(up(lab, plan, 20, 1.0));
+        rows.push(up(harness, plan, 4, 1.5));
+        rows.push(up(harness, plan, 20, 1.0));
     }
     if wanted(Part::Throughput) {
-        rows.extend(throughput(lab, plan));
+        rows.extend(throughput(harness, plan));
     }
     if only.contains(&Part::Earlier) || only.is_empty() && old_node.is_some() {
-        rows.push(crate::earlier::row(lab, old_node, plan.loads, plan.load_seconds));
+        rows.push(crate::earlier::row(harness, old_node, plan.loads, plan.load_seconds));
     }
     if wanted(Part::Comparison) && baseline_source.is_some() {
-        rows.extend(crate::comparison::rows(lab, plan.loads, Duration::from_secs(plan.load_seconds)).await);
+        rows.extend(
+            crate::comparison::rows(harness, plan.loads, Duration::from_secs(plan.load_seconds)).await,
+        );
     }
     if wanted(Part::Latency) {
-        let baseline = baseline_source.and_then(|source| measure_baseline(lab, source, plan, STEADY));
-        rows.extend(latency_and_memory(lab, plan, baseline));
+        let baseline = baseline_source.and_then(|source| measure_baseline(harness, source, plan, STEADY));
+        rows.extend(latency_and_memory(harness, plan, baseline));
     }
     if wanted(Part::Cut) {
         rows.extend(cuts().await);
     }
     if wanted(Part::Heal) {
-        rows.push(heal(lab, plan).await);
+        rows.push(heal(harness, plan).await);
     }
     if wanted(Part::Peers) {
-        rows.extend(peers::rows(lab));
+        rows.extend(peers::rows(harness));
     }
     if wanted(Part::Scale) {
-        rows.extend(crate::scale::rows(lab, plan.splits));
+        rows.extend(crate::scale::rows(harness, plan.splits));
     }
-    if wanted(Part::News) {
-        rows.extend(news::rows(lab));
+    if wanted(Part::Propagation) {
+        rows.extend(propagation::rows(harness));
     }
     if wanted(Part::Consensus) {
-        rows.extend(crate::consensus::rows(lab));
+        rows.extend(crate::consensus::rows(harness));
     }
     if wanted(Part::Ledger) {
-        rows.extend(crate::ledger::rows(lab));
+        rows.extend(crate::ledger::rows(harness));
     }
     if wanted(Part::Files) {
-        rows.extend(crate::files::rows(lab));
+        rows.extend(crate::files::rows(harness));
     }
     if wanted(Part::Logs) {
-        rows.extend(crate::chains::log_rows(lab));
+        rows.extend(crate::chains::log_rows(harness));
     }
     if wanted(Part::Chains) {
-        rows.extend(crate::chains::rows(lab));
+        rows.extend(crate::chains::rows(harness));
     }
     if wanted(Part::Explore) {
-        rows.push(crate::explore::row(lab, plan.search_minutes));
+        rows.push(crate::explore::row(harness, plan.search_minutes));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);
@@ -152,9 +155,9 @@ pub async fn all(
     rows
 }
 
-fn measure_baseline(lab: &Lab, source: Source<'_>, plan: &Plan, rate: u32) -> Option<Baseline> {
+fn measure_baseline(harness: &Harness, source: Source<'_>, plan: &Plan, rate: u32) -> Option<Baseline> {
     progress(&format!("CometBFT, {rate} transactions/s offered"));
-    match baseline::measure(lab, source, plan.load_seconds, rate) {
+    match baseline::measure(harness, source, plan.load_seconds, rate) {
         Ok(baseline) => Some(baseline),
         Err(error) => {
             eprintln!("NO BASELINE: {error:#}. It needs Go; --no-baseline leaves it out.");
@@ -163,14 +166,14 @@ fn measure_baseline(lab: &Lab, source: Source<'_>, plan: &Plan, rate: u32) -> Op
     }
 }
 
-fn up(lab: &Lab, plan: &Plan, nodes: usize, seconds: f64) -> Row {
+fn up(harness: &Harness, plan: &Plan, nodes: usize, seconds: f64) -> Row {
     let name = format!("`up` to first block final, warm, {nodes} validators");
     progress(&name);
     let row = Row::new(&name, "s", Goal::AtMost, seconds);
     let measure = || -> Result<Vec<f64>> {
         // The first run warms the caches.
-        drop(lab.up(nodes, 0)?);
-        (0..plan.ups).map(|_| Ok(lab.up(nodes, 0)?.up.as_secs_f64())).collect()
+        drop(harness.up(nodes, 0)?);
+        (0..plan.ups).map(|_| Ok(harness.up(nodes, 0)?.up.as_secs_f64())).collect()
     };
     match measure() {
         Ok(samples) => row.median_of(samples),
@@ -178,7 +181,7 @@ fn up(lab: &Lab, plan: &Plan, nodes: usize, seconds: f64) -> Row {
     }
 }
 
-fn throughput(lab: &Lab, plan: &Plan) -> [Row; 2] {
+fn throughput(harness: &Harness, plan: &Plan) -> [Row; 2] {
     let rate = Row::new(
         &format!("transfers final, 4 validators, 1,000 accounts, {SATURATING}/s offered"),
         "/s",
@@ -189,7 +192,7 @@ fn throughput(lab: &Lab, plan: &Plan) -> [Row; 2] {
     // Two cores have 2,000,000 us a second; 12,000 transfers may use 166 each, load included.
     let cost = Row::new("processor time of a transfer, 4 validators together", "us", Goal::AtMost, 130.0);
     let measure = || -> Result<(Vec<f64>, Vec<f64>)> {
-        let testnet = lab.up(4, 0)?;
+        let testnet = harness.up(4, 0)?;
         testnet.load(STEADY, 2)?;
         let (mut rates, mut costs) = (Vec::new(), Vec::new());
         for _ in 0..plan.loads {
@@ -205,7 +208,7 @@ fn throughput(lab: &Lab, plan: &Plan) -> [Row; 2] {
     }
 }
 
-fn latency_and_memory(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> Vec<Row> {
+fn latency_and_memory(harness: &Harness, plan: &Plan, baseline: Option<Baseline>) -> Vec<Row> {
     let name = |what: &str| format!("{what} at {STEADY} transfers/s");
     let mut p50 = Row::new(&name("submit to final, p50 (baseline: mean)"), "ms", Goal::AtMost, 80.0);
     let mut p99 = Row::new(&name("submit to final, p99 (baseline: worst)"), "ms", Goal::AtMost, 180.0);
@@ -219,7 +222,7 @@ fn latency_and_memory(lab: &Lab, plan: &Plan, baseline: Option<Baseline>) -> Vec
     }
     progress(&name("latency and memory"));
     let measure = || -> Result<[Vec<f64>; 4]> {
-        let testnet = lab.up(4, 0)?;
+        let testnet = harness.up(4, 0)?;
         let resting = vec![testnet.largest_memory_mib()?];
         let (mut middle, mut worst) = (Vec::new(), Vec::new());
         for _ in 0..plan.loads {
@@ -258,18 +261,18 @@ async fn cuts() -> Vec<Row> {
     }
 }
 
-async fn heal(lab: &Lab, plan: &Plan) -> Row {
+async fn heal(harness: &Harness, plan: &Plan) -> Row {
     let name = format!("heal of a {} s split to the next block final, p95", SPLIT.as_secs());
     progress(&name);
     let row = Row::new(&name, "s", Goal::AtMost, 1.5);
-    match heals(lab, plan.heals).await {
+    match heals(harness, plan.heals).await {
         Ok(samples) => row.quantile_of(samples, 0.95),
         Err(error) => row.failed(&error),
     }
 }
 
-async fn heals(lab: &Lab, count: usize) -> Result<Vec<f64>> {
-    let testnet = lab.up(4, 0)?;
+async fn heals(harness: &Harness, count: usize) -> Result<Vec<f64>> {
+    let testnet = harness.up(4, 0)?;
     let mut samples = Vec::with_capacity(count);
     for _ in 0..count {
         samples.push(testnet.heal_to_final(SPLIT).await?.as_secs_f64());

@@ -5,42 +5,42 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::lab::{Lab, Testnet};
+use crate::harness::{Harness, Testnet};
 use crate::report::{Goal, Row, progress};
 
 const VALIDATORS: usize = 4;
 /// For the last handshakes to end; then as long for the measurement.
 const IDLE: Duration = Duration::from_secs(10);
 
-pub fn rows(lab: &Lab) -> Vec<Row> {
-    let mut rows = vec![start(lab, 100, 5.0)];
+pub fn rows(harness: &Harness) -> Vec<Row> {
+    let mut rows = vec![start(harness, 100, 5.0)];
     let cpu = Row::new("idle node of 100: processor, mean", "% of a core", Goal::AtMost, 0.3);
     let memory = Row::new("idle node of 100: memory (PSS), mean", "MiB", Goal::AtMost, 12.0);
-    rows.extend(match idle(lab, 100) {
+    rows.extend(match idle(harness, 100) {
         Ok((percent, mib)) => [cpu.median_of(vec![percent]), memory.median_of(vec![mib])],
         Err(error) => [cpu.failed(&error), memory.failed(&error)],
     });
-    rows.push(start(lab, 200, 30.0));
+    rows.push(start(harness, 200, 30.0));
     rows
 }
 
-fn up(lab: &Lab, nodes: usize) -> Result<Testnet<'_>> {
+fn up(harness: &Harness, nodes: usize) -> Result<Testnet<'_>> {
     progress(&format!("{nodes} nodes from one seed"));
-    lab.up_with(VALIDATORS, nodes - VALIDATORS, "500ms", "discovery: {outbound: 4}")
+    harness.up_with(VALIDATORS, nodes - VALIDATORS, "500ms", "discovery: {outbound: 4}")
 }
 
-fn start(lab: &Lab, nodes: usize, limit: f64) -> Row {
+fn start(harness: &Harness, nodes: usize, limit: f64) -> Row {
     let row =
         Row::new(&format!("{nodes} nodes from one seed to a final block on all"), "s", Goal::AtMost, limit);
-    match up(lab, nodes) {
+    match up(harness, nodes) {
         Ok(testnet) => row.median_of(vec![testnet.up.as_secs_f64()]),
         Err(error) => row.failed(&error),
     }
 }
 
 /// Per cent of a core, and MiB, of one node.
-fn idle(lab: &Lab, nodes: usize) -> Result<(f64, f64)> {
-    let testnet = up(lab, nodes)?;
+fn idle(harness: &Harness, nodes: usize) -> Result<(f64, f64)> {
+    let testnet = up(harness, nodes)?;
     sleep(IDLE);
     let (before, began) = (testnet.processor_seconds()?, Instant::now());
     sleep(IDLE);

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use crate::lab::{Lab, processor_seconds, pss_mib};
+use crate::harness::{Harness, processor_seconds, pss_mib};
 use crate::report::{Goal, Row, progress};
 
 const FEW: u32 = 30;
@@ -25,14 +25,14 @@ struct Passed {
     mib: f64,
 }
 
-pub fn rows(lab: &Lab, count: u32) -> Vec<Row> {
+pub fn rows(harness: &Harness, count: u32) -> Vec<Row> {
     let name = format!("largest testnet on which {count} of {count} splits pass");
     let size = Row::new(&name, "nodes", Goal::AtLeast, GOAL.into());
-    let few = match runs(lab, FEW, count) {
+    let few = match runs(harness, FEW, count) {
         Ok(few) => few,
         Err(error) => return vec![size.failed(&error)],
     };
-    let passed = |nodes| runs(lab, nodes, count).inspect_err(|error| eprintln!("{error:#}")).ok();
+    let passed = |nodes| runs(harness, nodes, count).inspect_err(|error| eprintln!("{error:#}")).ok();
     let most = MORE.into_iter().map_while(passed).last().unwrap_or(few);
     let growth = |what: &str, unit, figure: fn(Passed) -> f64| {
         let name = format!("netsplit's own {what} there (baseline: {FEW} nodes)");
@@ -49,14 +49,14 @@ pub fn rows(lab: &Lab, count: u32) -> Vec<Row> {
     ]
 }
 
-fn runs(lab: &Lab, nodes: u32, count: u32) -> Result<Passed> {
+fn runs(harness: &Harness, nodes: u32, count: u32) -> Result<Passed> {
     progress(&format!("splits of {nodes} nodes"));
     let half = (nodes - 4) / 2;
     let groups = format!(
         "{{name: validator, role: validator, count: 4}}, {{name: left, role: full, count: {half}}}, {{name: right, role: full, count: {half}}}"
     );
-    let testnet = lab.launch("bft: {blockTime: 500ms}", &groups, "load: {transfersPerSecond: 5}")?;
-    let own = family(testnet.supervisor()?, &testnet.pids()?)?;
+    let testnet = harness.launch("bft: {blockTime: 500ms}", &groups, "load: {transfersPerSecond: 5}")?;
+    let own = process_tree(testnet.supervisor()?, &testnet.pids()?)?;
     let sum = |figure: fn(u32) -> Result<f64>| own.iter().copied().map(figure).sum::<Result<f64>>();
     let before = sum(processor_seconds)?;
     let began = Instant::now();
@@ -68,13 +68,13 @@ fn runs(lab: &Lab, nodes: u32, count: u32) -> Result<Passed> {
 }
 
 /// A process and all below it, without the nodes.
-fn family(root: u32, nodes: &[u32]) -> Result<Vec<u32>> {
+fn process_tree(root: u32, nodes: &[u32]) -> Result<Vec<u32>> {
     let mut all = vec![root];
     for thread in fs::read_dir(format!("/proc/{root}/task"))? {
         for child in fs::read_to_string(thread?.path().join("children"))?.split_whitespace() {
             let child = child.parse()?;
             if !nodes.contains(&child) {
-                all.extend(family(child, nodes)?);
+                all.extend(process_tree(child, nodes)?);
             }
         }
     }

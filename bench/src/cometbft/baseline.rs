@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 
 use super::{Change, CometBft, stdout_of};
-use crate::lab::{Lab, read, wait_until};
+use crate::harness::{Harness, read, wait_until};
 
 const VALIDATORS: usize = 4;
 /// The load is divided among this many validators, with one connection to each.
@@ -40,9 +40,9 @@ pub struct Baseline {
 }
 
 /// Offers `rate` transactions a second for `seconds`.
-pub fn measure(lab: &Lab, source: Source<'_>, seconds: u64, rate: u32) -> Result<Baseline> {
+pub fn measure(harness: &Harness, source: Source<'_>, seconds: u64, rate: u32) -> Result<Baseline> {
     match source {
-        Source::CometBft => measure_cometbft(lab, seconds, rate),
+        Source::CometBft => measure_cometbft(harness, seconds, rate),
         Source::Script(script) => {
             let arguments = [seconds.to_string(), rate.to_string()];
             let output = stdout_of(Command::new("bash").arg(script).args(arguments));
@@ -51,9 +51,9 @@ pub fn measure(lab: &Lab, source: Source<'_>, seconds: u64, rate: u32) -> Result
     }
 }
 
-fn measure_cometbft(lab: &Lab, seconds: u64, rate: u32) -> Result<Baseline> {
+fn measure_cometbft(harness: &Harness, seconds: u64, rate: u32) -> Result<Baseline> {
     let cometbft = CometBft::build(&CHANGES)?;
-    let testnet = cometbft.start(lab, "bft: {blockTime: 100ms}", VALIDATORS)?;
+    let testnet = cometbft.start(harness, "bft: {blockTime: 100ms}", VALIDATORS)?;
     let metrics = testnet.metrics_addresses()?;
     wait_until("CometBFT's third block", || Ok(read(&metrics[..1], [HEIGHT])?[0] >= 3.0))?;
     let idle_mib = testnet.largest_memory_mib()?;

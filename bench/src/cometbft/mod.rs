@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::lab::{Lab, Testnet};
+use crate::harness::{Harness, Testnet};
 
 const BUILD: &str = "scripts/cometbft.sh";
 const BUNDLED: &str = include_str!("../../../operator/spec/chains/cometbft.yaml");
@@ -45,10 +45,10 @@ impl CometBft {
     }
 
     /// Starts a testnet whose nodes are named `validator-0`, `validator-1` and so on.
-    pub fn start<'a>(&self, lab: &'a Lab, consensus: &str, validators: usize) -> Result<Testnet<'a>> {
+    pub fn start<'a>(&self, harness: &'a Harness, consensus: &str, validators: usize) -> Result<Testnet<'a>> {
         let program = serde_json::to_string(&self.program("cometbft"))?;
         let group = format!("{{name: validator, role: validator, count: {validators}, program: {program}}}");
-        lab.launch(consensus, &group, &format!("chain: {{name: tuned}}\n---\n{}", self.chain))
+        harness.launch(consensus, &group, &format!("chain: {{name: tuned}}\n---\n{}", self.chain))
     }
 }
 

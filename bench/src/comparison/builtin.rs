@@ -8,8 +8,8 @@ use netsplit_proto::node::{SubmitTransactionsRequest, node_client::NodeClient};
 use netsplit_spec::Document;
 use tonic::transport::{Channel, Endpoint};
 
-use super::{BATCH, CONSENSUS, Contender, NODES};
-use crate::lab::{Lab, Testnet};
+use super::{BATCH, CONSENSUS, ComparedChain, NODES};
+use crate::harness::{Harness, Testnet};
 
 pub(super) struct Builtin(Arc<dyn Wallet>);
 
@@ -18,22 +18,22 @@ fn group() -> String {
 }
 
 impl Builtin {
-    pub fn new(lab: &Lab) -> Result<Self> {
-        let file = lab.write_testnet(CONSENSUS, &group(), "")?;
+    pub fn new(harness: &Harness) -> Result<Self> {
+        let file = harness.write_testnet(CONSENSUS, &group(), "")?;
         let documents = netsplit_spec::parse(&std::fs::read_to_string(&file)?, &file)?;
         let [Document::Testnet(testnet)] = &documents[..] else { bail!("{file} is not one testnet") };
         Ok(Self(netsplit_builtin::load_wallet(&netsplit_plan::plan_testnet(testnet))?))
     }
 }
 
-impl Contender for Builtin {
+impl ComparedChain for Builtin {
     const NAME: &str = "the built-in chain";
     const COUNTER: &str = "netsplit_chain_transactions_total";
     type Request = SubmitTransactionsRequest;
     type Connection = NodeClient<Channel>;
 
-    fn launch<'a>(&self, lab: &'a Lab) -> Result<Testnet<'a>> {
-        lab.launch(CONSENSUS, &group(), "")
+    fn launch<'a>(&self, harness: &'a Harness) -> Result<Testnet<'a>> {
+        harness.launch(CONSENSUS, &group(), "")
     }
 
     /// An account keeps to one node, so that its nonces arrive in order.

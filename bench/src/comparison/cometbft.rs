@@ -7,9 +7,9 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-use super::{BATCH, CONSENSUS, Contender, NODES};
+use super::{BATCH, CONSENSUS, ComparedChain, NODES};
 use crate::cometbft::{Change, CometBft};
-use crate::lab::{Lab, Testnet};
+use crate::harness::{Harness, Testnet};
 
 /// These changes to the bundled Chain raise CometBFT's throughput.
 pub(super) const CHANGES: [Change; 3] = [
@@ -24,14 +24,14 @@ const KEYS: usize = 1_000;
 /// With its key, a transaction is about as long as a transfer.
 const VALUE_BYTES: usize = 180;
 
-impl Contender for CometBft {
+impl ComparedChain for CometBft {
     const NAME: &str = "CometBFT";
     const COUNTER: &str = "cometbft_consensus_total_txs{chain_id=\"bench\"}";
     type Request = String;
     type Connection = SendRequest<String>;
 
-    fn launch<'a>(&self, lab: &'a Lab) -> Result<Testnet<'a>> {
-        self.start(lab, CONSENSUS, NODES)
+    fn launch<'a>(&self, harness: &'a Harness) -> Result<Testnet<'a>> {
+        self.start(harness, CONSENSUS, NODES)
     }
 
     fn prepare(&self, node: usize, requests: usize) -> Vec<String> {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use self::builtin::Builtin;
 use crate::cometbft::CometBft;
-use crate::lab::{Lab, Testnet, read};
+use crate::harness::{Harness, Testnet, read};
 use crate::report::{Goal, Row, progress, quantile};
 
 const NODES: usize = 4;
@@ -30,14 +30,14 @@ const STEPS_TO_DOUBLE: u32 = 4;
 const FIRST_STEP: u32 = 3 * STEPS_TO_DOUBLE;
 
 /// A chain as the generator sees it.
-trait Contender {
+trait ComparedChain {
     const NAME: &str;
     /// The series that counts final transactions.
     const COUNTER: &str;
     type Request;
     type Connection;
 
-    fn launch<'a>(&self, lab: &'a Lab) -> Result<Testnet<'a>>;
+    fn launch<'a>(&self, harness: &'a Harness) -> Result<Testnet<'a>>;
 
     /// The requests for one node, each with [`BATCH`] transactions.
     fn prepare(&self, node: usize, requests: usize) -> Vec<Self::Request>;
@@ -60,11 +60,11 @@ fn rate_of(step: u32) -> f64 {
     (LOWEST_RATE * (f64::from(step) / f64::from(STEPS_TO_DOUBLE)).exp2()).round()
 }
 
-pub async fn rows(lab: &Lab, rounds: usize, lasts: Duration) -> Vec<Row> {
+pub async fn rows(harness: &Harness, rounds: usize, lasts: Duration) -> Vec<Row> {
     let name = |what: &str| format!("{what}, 4 validators (baseline: CometBFT's best)");
     let rate = Row::new(&name("highest sustained rate"), "/s", Goal::AtLeast, 0.0);
     let cost = Row::new(&name("processor time of a transaction there"), "us", Goal::AtMost, 0.0);
-    let [ours, theirs] = match in_turns(lab, rounds, lasts).await {
+    let [ours, theirs] = match run_alternately(harness, rounds, lasts).await {
         Ok(both) => both,
         Err(error) => return vec![rate.failed(&error), cost.failed(&error)],
     };
@@ -85,14 +85,14 @@ pub async fn rows(lab: &Lab, rounds: usize, lasts: Duration) -> Vec<Row> {
     ]
 }
 
-async fn in_turns(lab: &Lab, rounds: usize, lasts: Duration) -> Result<[Vec<Sustained>; 2]> {
-    let builtin = Builtin::new(lab)?;
+async fn run_alternately(harness: &Harness, rounds: usize, lasts: Duration) -> Result<[Vec<Sustained>; 2]> {
+    let builtin = Builtin::new(harness)?;
     let cometbft = CometBft::build(&cometbft::CHANGES)?;
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
     for _ in 0..rounds {
-        ours.push(highest(ours.last(), async |step| offer(lab, &builtin, step, lasts).await).await?);
-        theirs.push(highest(theirs.last(), async |step| offer(lab, &cometbft, step, lasts).await).await?);
+        ours.push(highest(ours.last(), async |step| offer(harness, &builtin, step, lasts).await).await?);
+        theirs.push(highest(theirs.last(), async |step| offer(harness, &cometbft, step, lasts).await).await?);
     }
     Ok([ours, theirs])
 }
@@ -120,18 +120,23 @@ async fn highest(
     }
 }
 
-async fn offer<C: Contender>(lab: &Lab, chain: &C, step: u32, lasts: Duration) -> Result<Option<Sustained>> {
+async fn offer<C: ComparedChain>(
+    harness: &Harness,
+    chain: &C,
+    step: u32,
+    lasts: Duration,
+) -> Result<Option<Sustained>> {
     let rate = rate_of(step);
     let pause = Duration::from_secs_f64((NODES * BATCH) as f64 / rate);
     let requests = lasts.div_duration_f64(pause) as usize;
     let prepared: Vec<_> = (0..NODES).map(|node| chain.prepare(node, requests)).collect();
-    let testnet = chain.launch(lab)?;
+    let testnet = chain.launch(harness)?;
     let metrics = testnet.metrics_addresses()?;
     let connections =
         try_join_all(testnet.api_addresses()?.iter().map(|address| C::connect(address))).await?;
     let used_before = testnet.processor_seconds()?;
     let began = Instant::now();
-    let lanes = connections.into_iter().zip(prepared).map(async |(mut connection, requests)| {
+    let senders = connections.into_iter().zip(prepared).map(async |(mut connection, requests)| {
         for (number, request) in (0..).zip(requests) {
             sleep_until(began + pause * number).await;
             C::send(&mut connection, request).await?;
@@ -140,7 +145,7 @@ async fn offer<C: Contender>(lab: &Lab, chain: &C, step: u32, lasts: Duration) -
     });
     let deadline = began + lasts + SETTLE;
     // What a node has not taken by then is missing in the count.
-    if let Ok(Err(error)) = timeout_at(deadline, try_join_all(lanes)).await {
+    if let Ok(Err(error)) = timeout_at(deadline, try_join_all(senders)).await {
         eprintln!("{} takes no more requests: {error:#}", C::NAME);
     }
     sleep_until(deadline).await;

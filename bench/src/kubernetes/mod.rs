@@ -1,20 +1,20 @@
 //! The rows about Kubernetes, measured on a real cluster that is started for them.
 
-mod crossing;
-mod site;
+mod cross_traffic;
+mod installation;
 
 use std::{collections::BTreeMap, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 
 use self::{
-    crossing::{Arrival, Crossing},
-    site::{Follower, Site, Testnet, bring_up, finish},
+    cross_traffic::{Arrival, CrossTraffic},
+    installation::{FaultWatcher, Installation, Testnet, bring_up, checked_output},
 };
 use crate::{
-    lab::unix_ms,
+    harness::unix_ms,
+    idle_nodes::NodeLocation,
     report::{Goal, Row, progress},
-    sleepers::Place,
 };
 
 const SMALL: usize = 4;
@@ -24,7 +24,7 @@ const REST: Duration = Duration::from_mins(2);
 /// The longest wait for a heal.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long datagrams are observed before a fault, and after its proof.
-const LOOK: Duration = Duration::from_millis(500);
+const OBSERVATION_TIME: Duration = Duration::from_millis(500);
 /// Chaos Mesh 2.8.3 with the same partition, in seconds, the median of three: its default chart with one
 /// controller, on Kubernetes 1.36.3 and two cores, a datagram over each crossing pair every 50 ms.
 const CHAOS_MESH: ChaosMesh = ChaosMesh { all_cut: 4.10, window: 3.50, proven: 7.61, healed: 2.14 };
@@ -62,10 +62,10 @@ struct Split {
 pub async fn rows(plan: &Plan) -> Vec<Row> {
     let mut rows = vec![cluster_up(plan)];
     progress("installing the operator on a cluster");
-    match Site::new() {
-        Ok(site) => {
-            rows.extend(small(&site, plan).await);
-            rows.extend(large(&site, plan).await);
+    match Installation::new() {
+        Ok(installation) => {
+            rows.extend(small(&installation, plan).await);
+            rows.extend(large(&installation, plan).await);
         }
         Err(error) => rows.push(Row::new("testnets on Kubernetes", "s", Goal::AtMost, 0.0).failed(&error)),
     }
@@ -93,8 +93,8 @@ fn first_final(nodes: usize, seconds: f64) -> Row {
     Row::new(&name, "s", Goal::AtMost, seconds)
 }
 
-async fn start(site: &Site, nodes: usize) -> Result<(Testnet<'_>, f64)> {
-    let testnet = site.testnet(nodes)?;
+async fn start(installation: &Installation, nodes: usize) -> Result<(Testnet<'_>, f64)> {
+    let testnet = installation.testnet(nodes)?;
     let first = testnet.first_final_ms().await?;
     ensure!(
         first >= testnet.applied_ms,
@@ -104,11 +104,11 @@ async fn start(site: &Site, nodes: usize) -> Result<(Testnet<'_>, f64)> {
     Ok((testnet, took))
 }
 
-async fn small(site: &Site, plan: &Plan) -> [Row; 1] {
+async fn small(installation: &Installation, plan: &Plan) -> [Row; 1] {
     let row = first_final(SMALL, 6.0);
     let mut samples = Vec::new();
     for _ in 0..plan.starts {
-        match start(site, SMALL).await {
+        match start(installation, SMALL).await {
             Ok((_, took)) => samples.push(took),
             Err(error) => return [row.failed(&error)],
         }
@@ -117,20 +117,20 @@ async fn small(site: &Site, plan: &Plan) -> [Row; 1] {
 }
 
 /// Everything that is measured on the large testnet, while it runs.
-async fn large(site: &Site, plan: &Plan) -> Vec<Row> {
+async fn large(installation: &Installation, plan: &Plan) -> Vec<Row> {
     let first = first_final(LARGE, 20.0);
     let starting =
         Row::new("Kubernetes: API requests of a node at the start, 30 nodes", "", Goal::AtMost, 10.0);
     let resting =
         Row::new("Kubernetes: API requests of a node in a minute at rest, no leases", "", Goal::AtMost, 0.2);
-    match requests(site, plan).await {
+    match requests(installation, plan).await {
         Ok((testnet, seen)) => {
             let mut rows = vec![
                 first.median_of(vec![seen.first]),
                 starting.median_of(vec![seen.at_start]),
                 resting.median_of(vec![seen.at_rest]),
             ];
-            rows.extend(partitions(site, plan, &testnet));
+            rows.extend(partitions(installation, plan, &testnet));
             rows
         }
         Err(error) => [first, starting, resting].map(|row| row.failed(&error)).into(),
@@ -146,13 +146,13 @@ struct Requests {
     at_rest: f64,
 }
 
-async fn requests<'a>(site: &'a Site, plan: &Plan) -> Result<(Testnet<'a>, Requests)> {
-    let (_, before) = site.requests(0)?;
-    let (testnet, first) = start(site, LARGE).await?;
-    let (at_start, after) = site.requests(before)?;
+async fn requests<'a>(installation: &'a Installation, plan: &Plan) -> Result<(Testnet<'a>, Requests)> {
+    let (_, before) = installation.requests(0)?;
+    let (testnet, first) = start(installation, LARGE).await?;
+    let (at_start, after) = installation.requests(before)?;
     progress("Kubernetes: API requests at rest");
     tokio::time::sleep(plan.rest).await;
-    let (at_rest, _) = site.requests(after)?;
+    let (at_rest, _) = installation.requests(after)?;
     let minutes = plan.rest.as_secs_f64() / 60.0;
     let requests = Requests {
         first,
@@ -162,7 +162,7 @@ async fn requests<'a>(site: &'a Site, plan: &Plan) -> Result<(Testnet<'a>, Reque
     Ok((testnet, requests))
 }
 
-fn partitions(site: &Site, plan: &Plan, testnet: &Testnet<'_>) -> Vec<Row> {
+fn partitions(installation: &Installation, plan: &Plan, testnet: &Testnet<'_>) -> Vec<Row> {
     progress(&format!("Kubernetes: {} partitions of 15 pods against 15", plan.faults));
     let against = |what: &str, goal, chaos_mesh| {
         let name = format!("Kubernetes: 15 pods against 15, {what} (baseline: Chaos Mesh)");
@@ -178,7 +178,8 @@ fn partitions(site: &Site, plan: &Plan, testnet: &Testnet<'_>) -> Vec<Row> {
         let ends = testnet.ends()?;
         ensure!(ends.len() == LARGE, "{} pods run, not {LARGE}", ends.len());
         let before = objects_in(&ends)?;
-        let splits = (0..plan.faults).map(|n| split(site, testnet, &ends, n)).collect::<Result<_>>()?;
+        let splits =
+            (0..plan.faults).map(|n| split(installation, testnet, &ends, n)).collect::<Result<_>>()?;
         Ok((splits, objects_in(&ends)?.saturating_sub(before)))
     };
     match measure() {
@@ -197,27 +198,32 @@ fn partitions(site: &Site, plan: &Plan, testnet: &Testnet<'_>) -> Vec<Row> {
 }
 
 /// Splits the pods in two halves, waits until the status says that this is proven, and heals.
-fn split(site: &Site, testnet: &Testnet<'_>, ends: &[(String, Place)], number: usize) -> Result<Split> {
+fn split(
+    installation: &Installation,
+    testnet: &Testnet<'_>,
+    ends: &[(String, NodeLocation)],
+    number: usize,
+) -> Result<Split> {
     let names: Vec<String> = ends.iter().map(|(name, _)| name.clone()).collect();
     let name = format!("split-{number}");
     let object = testnet.partition(&name, names.split_at(names.len() / 2));
-    let places: Vec<Place> = ends.iter().map(|(_, end)| *end).collect();
-    let follower = Follower::start(site)?;
-    let crossing = Crossing::start(&places)?;
-    std::thread::sleep(LOOK);
+    let locations: Vec<NodeLocation> = ends.iter().map(|(_, end)| *end).collect();
+    let watcher = FaultWatcher::start(installation)?;
+    let cross_traffic = CrossTraffic::start(&locations)?;
+    std::thread::sleep(OBSERVATION_TIME);
     let applied_ms = unix_ms();
-    site.kubectl(&["apply", "-f", "-"], Some(&object))?;
-    let proven_ms = follower.wait_for(&name, "proven")?;
-    std::thread::sleep(LOOK);
-    let cut = crossing.end()?;
+    installation.kubectl(&["apply", "-f", "-"], Some(&object))?;
+    let proven_ms = watcher.wait_for(&name, "proven")?;
+    std::thread::sleep(OBSERVATION_TIME);
+    let cut = cross_traffic.end()?;
 
-    let crossing = Crossing::start(&places)?;
-    std::thread::sleep(LOOK);
+    let cross_traffic = CrossTraffic::start(&locations)?;
+    std::thread::sleep(OBSERVATION_TIME);
     let deleted_ms = unix_ms();
-    site.kubectl(&["delete", "experiment", &name], None)?;
-    let pairs = places.len() * places.len() / 2;
-    let all_open = crossing.until_open(pairs, TIMEOUT);
-    let open = crossing.end()?;
+    installation.kubectl(&["delete", "experiment", &name], None)?;
+    let pairs = locations.len() * locations.len() / 2;
+    let all_open = cross_traffic.until_open(pairs, TIMEOUT);
+    let open = cross_traffic.end()?;
     ensure!(all_open, "not all pairs were open {} s after the heal", TIMEOUT.as_secs());
 
     let last = by_pair(&cut, f64::max);
@@ -255,12 +261,12 @@ fn by_pair(arrivals: &[Arrival], choose: fn(f64, f64) -> f64) -> BTreeMap<(u8, u
 }
 
 /// Chains, sets and rules that nf_tables holds in these pods.
-fn objects_in(ends: &[(String, Place)]) -> Result<usize> {
+fn objects_in(ends: &[(String, NodeLocation)]) -> Result<usize> {
     let mut count = 0;
     for (name, end) in ends {
         let mut nft = Command::new("nsenter");
         nft.arg(format!("--net=/proc/{}/ns/net", end.pid)).args(["nft", "--json", "list", "ruleset"]);
-        let printed = finish(nft, None).with_context(|| format!("the rules of {name}"))?;
+        let printed = checked_output(nft, None).with_context(|| format!("the rules of {name}"))?;
         let all: serde_json::Value =
             serde_json::from_str(&printed).context("cannot parse the output of nft")?;
         let kinds = ["chain", "set", "rule"];

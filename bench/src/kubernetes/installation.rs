@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 
-use crate::{lab::unix_ms, sleepers::Place};
+use crate::{harness::unix_ms, idle_nodes::NodeLocation};
 
 /// Selects one of this machine's clusters; tests use another one.
 pub const SLOT: u8 = 9;
@@ -28,32 +28,32 @@ const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// A cluster with the operator installed.
 #[derive(Debug)]
-pub struct Site {
+pub struct Installation {
     pub cluster: Cluster,
 }
 
 /// A testnet on it; deleted when dropped.
 #[derive(Debug)]
 pub struct Testnet<'a> {
-    site: &'a Site,
+    installation: &'a Installation,
     name: String,
     /// When `kubectl apply` was started, in Unix milliseconds.
     pub applied_ms: u64,
 }
 
-impl Site {
+impl Installation {
     pub fn new() -> Result<Self> {
-        let site = Self { cluster: bring_up()?.0 };
-        site.kubectl(&["create", "namespace", NAMESPACE], None)?;
-        finish(site.cluster.helm_chart("install", NAMESPACE, &[]), None)?;
-        Ok(site)
+        let installation = Self { cluster: bring_up()?.0 };
+        installation.kubectl(&["create", "namespace", NAMESPACE], None)?;
+        checked_output(installation.cluster.helm_chart("install", NAMESPACE, &[]), None)?;
+        Ok(installation)
     }
 
     /// Runs `kubectl` in the operator's namespace and returns its output.
     pub fn kubectl(&self, arguments: &[&str], input: Option<&str>) -> Result<String> {
         let mut command = self.cluster.kubectl(&["--namespace", NAMESPACE]);
         command.args(arguments);
-        finish(command, input)
+        checked_output(command, input)
     }
 
     /// Applies a testnet of 4 validators and as many full nodes as are left, and waits until it is ready.
@@ -69,7 +69,7 @@ impl Site {
             "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  \
              consensus: {{bft: {{blockTime: 1s}}}}\n  nodes:\n    - {{name: validator, role: validator, count: 4}}{full}\n"
         );
-        let testnet = Testnet { site: self, name, applied_ms: unix_ms() };
+        let testnet = Testnet { installation: self, name, applied_ms: unix_ms() };
         self.kubectl(&["apply", "-f", "-"], Some(&text))?;
         let object = format!("testnet/{}", testnet.name);
         self.kubectl(&["wait", "--for=condition=Ready", &object, "--timeout=180s"], None)?;
@@ -120,8 +120,9 @@ impl Testnet<'_> {
     fn pods(&self) -> Result<Vec<(String, IpAddr, String)>> {
         let path = "{range .items[*]}{.metadata.name} {.status.podIP} {.metadata.uid}{\"\\n\"}{end}";
         let selector = format!("--selector=netsplit.dev/testnet={}", self.name);
-        let printed =
-            self.site.kubectl(&["get", "pods", &selector, &format!("--output=jsonpath={path}")], None)?;
+        let printed = self
+            .installation
+            .kubectl(&["get", "pods", &selector, &format!("--output=jsonpath={path}")], None)?;
         let line = |line: &str| -> Result<_> {
             let words: Vec<&str> = line.split(' ').collect();
             let [name, address, uid] = words.as_slice() else { bail!("a pod without address: {line:?}") };
@@ -130,14 +131,14 @@ impl Testnet<'_> {
         printed.lines().map(line).collect()
     }
 
-    /// The nodes and their pods' places, in the order of their names.
-    pub fn ends(&self) -> Result<Vec<(String, Place)>> {
+    /// The nodes and their pods' locations, in the order of their names.
+    pub fn ends(&self) -> Result<Vec<(String, NodeLocation)>> {
         let prefix = format!("{}-", self.name);
         let pods = self.pods()?.into_iter();
         pods.map(|(name, address, uid)| {
             let pid =
                 process_of_pod(&uid, "netsplit-node").with_context(|| format!("{name} does not run"))?;
-            Ok((name.strip_prefix(&prefix).unwrap_or(&name).to_owned(), Place { pid, address }))
+            Ok((name.strip_prefix(&prefix).unwrap_or(&name).to_owned(), NodeLocation { pid, address }))
         })
         .collect()
     }
@@ -157,13 +158,13 @@ impl Testnet<'_> {
 impl Drop for Testnet<'_> {
     fn drop(&mut self) {
         let delete = ["delete", "testnet", &self.name, "--cascade=foreground"];
-        if let Err(error) = self.site.kubectl(&delete, None) {
+        if let Err(error) = self.installation.kubectl(&delete, None) {
             eprintln!("cannot delete {}: {error:#}", self.name);
         }
         // The next testnet may have the same name: these pods must not be taken for its own.
         let selector = format!("--selector=netsplit.dev/testnet={}", self.name);
         let gone = ["wait", "--for=delete", "pods", &selector, "--timeout=60s"];
-        if let Err(error) = self.site.kubectl(&gone, None) {
+        if let Err(error) = self.installation.kubectl(&gone, None) {
             eprintln!("the pods of {} are still there: {error:#}", self.name);
         }
     }
@@ -171,15 +172,15 @@ impl Drop for Testnet<'_> {
 
 /// Follows the states of the faults of all experiments from now on.
 #[derive(Debug)]
-pub struct Follower {
+pub struct FaultWatcher {
     kubectl: Child,
     lines: Receiver<(u64, String)>,
 }
 
-impl Follower {
-    pub fn start(site: &Site) -> Result<Self> {
+impl FaultWatcher {
+    pub fn start(installation: &Installation) -> Result<Self> {
         let path = "{.metadata.name} {.status.faults[*].state}{\"\\n\"}";
-        let mut kubectl = site
+        let mut kubectl = installation
             .cluster
             .kubectl(&["--namespace", NAMESPACE, "get", "experiments", "--watch"])
             .arg(format!("--output=jsonpath={path}"))
@@ -213,7 +214,7 @@ impl Follower {
     }
 }
 
-impl Drop for Follower {
+impl Drop for FaultWatcher {
     fn drop(&mut self) {
         let ended = self.kubectl.kill().and_then(|()| self.kubectl.wait());
         if let Err(error) = ended {
@@ -223,7 +224,7 @@ impl Drop for Follower {
 }
 
 /// Runs a command that must succeed, and returns its output.
-pub fn finish(mut command: Command, input: Option<&str>) -> Result<String> {
+pub fn checked_output(mut command: Command, input: Option<&str>) -> Result<String> {
     let what = format!("{:?}", command.get_args().collect::<Vec<_>>());
     let stdin = if input.is_some() { Stdio::piped() } else { Stdio::null() };
     let mut child = command

@@ -1,4 +1,7 @@
-//! A testnet under measurement, driven through the command line like a user's.
+//! Runs the testnets under measurement through the command line, as a user does.
+//!
+//! The scenarios' [`netsplit_e2e::Lab`] does not suit this purpose: it panics on an error, which here must fail only one
+//! row, and it polls for the end of a command, which would distort the measured times.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -22,7 +25,7 @@ const NAME: &str = "bench";
 
 /// Runs testnets with a state folder of their own, apart from the user's testnets.
 #[derive(Debug)]
-pub struct Lab {
+pub struct Harness {
     folder: TempDir,
     netsplit: PathBuf,
 }
@@ -30,7 +33,7 @@ pub struct Lab {
 /// One running testnet; taken down when dropped.
 #[derive(Debug)]
 pub struct Testnet<'a> {
-    lab: &'a Lab,
+    harness: &'a Harness,
     name: String,
     /// From the start of `netsplit up` to its end: the first block is final then.
     pub up: Duration,
@@ -71,7 +74,7 @@ pub struct Saturated {
     pub micros: f64,
 }
 
-impl Lab {
+impl Harness {
     /// `programs` holds `netsplit` and `netsplit-node`.
     pub fn new(programs: &Path) -> Result<Self> {
         let netsplit = programs.join("netsplit");
@@ -114,7 +117,7 @@ impl Lab {
     pub fn launch(&self, consensus: &str, nodes: &str, rest: &str) -> Result<Testnet<'_>> {
         let file = self.write_testnet(consensus, nodes, rest)?;
         let started = Instant::now();
-        let mut testnet = Testnet { lab: self, name: NAME.to_owned(), up: Duration::ZERO };
+        let mut testnet = Testnet { harness: self, name: NAME.to_owned(), up: Duration::ZERO };
         self.run(&["up", "-f", &file, "--detach"])?;
         testnet.up = started.elapsed();
         Ok(testnet)
@@ -155,7 +158,7 @@ impl Lab {
 impl Testnet<'_> {
     pub fn run(&self, arguments: &[&str]) -> Result<Output> {
         let all = [arguments, &["-t", &self.name]].concat();
-        self.lab.run(&all)
+        self.harness.run(&all)
     }
 
     /// Runs an experiment with these fields, which has to pass.
@@ -164,9 +167,11 @@ impl Testnet<'_> {
             "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: bench}}\nspec: {{testnet: {}, {fields}}}\n",
             self.name
         );
-        let file = self.lab.folder.path().join("experiment.yaml");
+        let file = self.harness.folder.path().join("experiment.yaml");
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
-        self.lab.run(&["run", file.to_str().context("the temporary folder's name is not UTF-8")?]).map(drop)
+        self.harness
+            .run(&["run", file.to_str().context("the temporary folder's name is not UTF-8")?])
+            .map(drop)
     }
 
     fn nodes(&self) -> Result<Vec<Node>> {
@@ -177,7 +182,7 @@ impl Testnet<'_> {
 
     /// Returns the folder in which netsplit keeps the testnet's state.
     fn folder(&self) -> PathBuf {
-        self.lab.folder.path().join("state").join(&self.name)
+        self.harness.folder.path().join("state").join(&self.name)
     }
 
     /// Returns the working directory of a node.

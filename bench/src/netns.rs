@@ -19,7 +19,10 @@ use nix::{
 };
 
 /// Runs `work` in the network namespace of a process, on a thread of its own.
-pub fn inside<T: Send + 'static>(pid: u32, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+pub fn run_in_namespace<T: Send + 'static>(
+    pid: u32,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let thread = thread::spawn(move || {
         let path = format!("/proc/{pid}/ns/net");
         let namespace = File::open(&path).with_context(|| format!("cannot open {path}"))?;
@@ -31,7 +34,7 @@ pub fn inside<T: Send + 'static>(pid: u32, work: impl FnOnce() -> Result<T> + Se
 
 /// A non-blocking socket in the network of a process, which timestamps the datagrams that it receives.
 pub fn udp_at(pid: u32, address: SocketAddr) -> Result<UdpSocket> {
-    inside(pid, move || {
+    run_in_namespace(pid, move || {
         let socket = UdpSocket::bind(address).with_context(|| format!("cannot listen at {address}"))?;
         socket.set_nonblocking(true)?;
         setsockopt(&socket, sockopt::ReceiveTimestampns, &true)?;

@@ -1,21 +1,22 @@
-//! How blocks reach nodes: as they are made, and afterwards. One run each.
+//! Measures how quickly new blocks propagate, and how quickly a node syncs those that it missed. Each figure comes
+//! from one run.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::lab::{Lab, Testnet, read, wait_until};
+use crate::harness::{Harness, Testnet, read, wait_until};
 use crate::report::{Goal, Row, progress};
 
 const NODES: usize = 50;
 const DEGREE: usize = 8;
 const HEIGHT: &str = "netsplit_chain_height";
 
-pub fn rows(lab: &Lab) -> Vec<Row> {
+pub fn rows(harness: &Harness) -> Vec<Row> {
     let row = Row::once;
     let (spread, blocks, snapshot, headers) =
-        (spread(lab), sync(lab, ""), sync(lab, "snapshotLag: 20"), headers(lab));
+        (spread(harness), sync(harness, ""), sync(harness, "snapshotLag: 20"), headers(harness));
     vec![
         row(
             "50 nodes, 20 ms links: have a block after 120 ms",
@@ -44,10 +45,10 @@ pub fn rows(lab: &Lab) -> Vec<Row> {
 }
 
 /// Flooding is computed: each node sends the whole block, and no vote, to all neighbours but one.
-fn spread(lab: &Lab) -> Result<(f64, f64)> {
+fn spread(harness: &Harness) -> Result<(f64, f64)> {
     progress("blocks of 50 transfers to 50 nodes");
     let spec = format!("topology: {{regular: {{degree: {DEGREE}}}}}\n  links: {{latency: 20ms}}");
-    let testnet = lab.up_with(4, NODES - 4, "2s", &spec)?;
+    let testnet = harness.up_with(4, NODES - 4, "2s", &spec)?;
     let series = [
         "netsplit_chain_block_propagation_seconds_bucket{le=\"0.12\"}",
         "netsplit_chain_block_propagation_seconds_count",
@@ -64,17 +65,17 @@ fn spread(lab: &Lab) -> Result<(f64, f64)> {
     Ok((100.0 * in_time / arrived, 100.0 * sent / (block_bytes * (DEGREE - 1) as f64)))
 }
 
-fn sync(lab: &Lab, spec: &str) -> Result<f64> {
+fn sync(harness: &Harness, spec: &str) -> Result<f64> {
     progress("a node that has missed 200,000 transfers");
-    let testnet = lab.up_with(1, 1, "200ms", spec)?;
+    let testnet = harness.up_with(1, 1, "200ms", spec)?;
     testnet.run(&["kill", "full"])?;
     let transfers = testnet.load(5000, 40)?.committed;
     Ok(transfers as f64 / 1000.0 / catch_up(&testnet)?.1)
 }
 
-fn headers(lab: &Lab) -> Result<f64> {
+fn headers(harness: &Harness) -> Result<f64> {
     progress("a light node that has missed a minute");
-    let testnet = lab.up_with_role(4, (1, "light"), "10ms", "")?;
+    let testnet = harness.up_with_role(4, (1, "light"), "10ms", "")?;
     testnet.run(&["kill", "full"])?;
     let [left_at] = read(&testnet.metrics_addresses()?[..1], [HEIGHT])?;
     sleep(Duration::from_mins(1));

@@ -1,4 +1,4 @@
-//! Nodes that only sleep, so that only their links are measured.
+//! Starts nodes that only run `sleep`, so that a measurement shows the cost of their links alone.
 
 use std::net::IpAddr;
 
@@ -8,21 +8,21 @@ use netsplit_backend_local::{LocalBackend, LocalConfig};
 use tempfile::TempDir;
 
 #[derive(Debug)]
-pub struct Sleepers {
+pub struct IdleNodes {
     pub backend: LocalBackend,
     /// `n0`, `n1`, ...
     pub names: Vec<String>,
     _folder: TempDir,
 }
 
-/// Where a node is.
+/// The process of a node, which identifies its network namespace, and its address there.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct NodeLocation {
     pub pid: u32,
     pub address: IpAddr,
 }
 
-impl Sleepers {
+impl IdleNodes {
     pub async fn start(nodes: usize) -> Result<Self> {
         let folder = tempfile::tempdir().context("cannot make a folder for the nodes")?;
         let names: Vec<String> = (0..nodes).map(|index| format!("n{index}")).collect();
@@ -39,12 +39,12 @@ impl Sleepers {
         Ok(Self { backend, names, _folder: folder })
     }
 
-    pub async fn places(&self) -> Result<Vec<Place>> {
+    pub async fn locations(&self) -> Result<Vec<NodeLocation>> {
         let nodes = self.backend.nodes().await?;
-        let place = |node: netsplit_backend::NodeStatus| {
+        let location = |node: netsplit_backend::NodeStatus| {
             let pid = node.pid.with_context(|| format!("{} does not run", node.name))?;
-            Ok(Place { pid, address: node.address })
+            Ok(NodeLocation { pid, address: node.address })
         };
-        nodes.into_iter().map(place).collect()
+        nodes.into_iter().map(location).collect()
     }
 }

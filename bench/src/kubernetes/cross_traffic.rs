@@ -16,8 +16,8 @@ use std::{
 use anyhow::{Context as _, Result, anyhow};
 
 use crate::{
-    inside::{receive, udp_at},
-    sleepers::Place,
+    idle_nodes::NodeLocation,
+    netns::{receive, udp_at},
 };
 
 /// A port that the agents shape and cut; no node uses it with UDP yet.
@@ -41,7 +41,7 @@ pub struct Arrival {
 
 /// Sends on every pair between the halves until it is ended.
 #[derive(Debug)]
-pub struct Crossing {
+pub struct CrossTraffic {
     stop: Arc<AtomicBool>,
     /// Number of pairs on which a datagram has arrived.
     open: Arc<AtomicUsize>,
@@ -49,9 +49,9 @@ pub struct Crossing {
     receiver: JoinHandle<Vec<Arrival>>,
 }
 
-impl Crossing {
+impl CrossTraffic {
     /// The first half of `ends` against the rest.
-    pub fn start(ends: &[Place]) -> Result<Self> {
+    pub fn start(ends: &[NodeLocation]) -> Result<Self> {
         let sockets: Vec<UdpSocket> = ends
             .iter()
             .map(|end| udp_at(end.pid, SocketAddr::new(end.address, PEER_PORT)))
