@@ -1,5 +1,8 @@
-//! What a person types: the commands here, their arguments in the modules.
+//! The definition of the command line. This file lists the commands, and its modules define their arguments.
+//!
+//! The doc comments of commands and arguments are their help texts.
 
+mod after_help;
 mod documents;
 mod faults;
 mod lifecycle;
@@ -18,10 +21,8 @@ pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*, sear
 #[command(
     name = "netsplit",
     version = netsplit_version::TEXT,
-    about = "Launch a blockchain test network, break its links on purpose, get a verdict",
-    after_help = "Exit codes: 0 passed or done, 1 the chain failed, 2 a mistake or something missing, found before \
-                  anything was started, 3 invalid, aborted or not done.\n\n\
-                  Start here:\n  netsplit init\n  netsplit run split-brain.yaml"
+    about = "Start a blockchain test network, inject faults into it, and get a verdict",
+    after_help = after_help::NETSPLIT
 )]
 pub struct Cli {
     #[command(flatten)]
@@ -33,10 +34,10 @@ pub struct Cli {
 /// Where testnets run.
 #[derive(Clone, Debug, Args)]
 pub struct PlaceArgs {
-    /// Where testnets run: on this machine, or in the cluster of the kubeconfig's current context
+    /// Where to run testnets: on this machine, or in the cluster of the kubeconfig's current context
     #[arg(long, global = true, value_name = "PLACE", default_value = "machine")]
     pub on: Place,
-    /// The namespace, instead of the kubeconfig's
+    /// The namespace to use with `--on kubernetes` [default: the one in the kubeconfig]
     #[arg(long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
 }
@@ -49,36 +50,41 @@ pub enum Place {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write a commented quickstart.yaml and split-brain.yaml, and their schema for editors
+    /// Write a testnet and an experiment to start from
+    ///
+    /// The command writes quickstart.yaml and split-brain.yaml, both with comments, and their JSON Schema for
+    /// editors.
     Init(InitArgs),
-    /// List the examples, or write some into a folder
+    /// List the examples, or write them to a directory
     #[command(
         after_help = "Examples:\n  netsplit examples\n  netsplit examples crashes counter\n  netsplit examples --all --dir examples"
     )]
     Examples(ExamplesArgs),
-    /// List the chains that come with netsplit, print one, or try your own
+    /// List or print the bundled chains, or check your own Chain
     #[command(
         subcommand,
         after_help = "Examples:\n  netsplit chain list\n  netsplit chain show etcd > mine.yaml\n  netsplit chain check mine.yaml"
     )]
     Chain(ChainCommand),
-    /// Check files for mistakes, and start nothing
+    /// Check files for errors without starting anything
     ///
-    /// An experiment is also checked against its testnet: that of the same file, of another one that is given,
-    /// or of a file beside it.
-    #[command(
-        after_help = "Exit codes: 0 all are valid, 2 not.\n\nExample:\n  netsplit validate quickstart.yaml split-brain.yaml"
-    )]
+    /// Each experiment is also checked against its testnet. The testnet can be defined in the same file, in
+    /// another file that you pass, or in a file in the same directory.
+    #[command(after_help = after_help::VALIDATE)]
     Validate(ValidateArgs),
-    /// Print the JSON Schema of testnets, experiments and chains, for editors
+    /// Print the JSON Schema of Testnet, Experiment and Chain documents, for editors
     #[command(after_help = "Example:\n  netsplit schema > netsplit.schema.json")]
     Schema,
-    /// Check that testnets can run here; say what to enable where they cannot
+    /// Check that testnets can run here, and explain how to fix any problem
     Doctor(JsonArgs),
-    /// Launch a testnet: in the foreground until Ctrl-C, or detached
+    /// Start a testnet, or apply changes to a running one
     ///
-    /// A stopped testnet resumes with its chain. A running one gets the links and the load of the file. For
-    /// other differences netsplit restarts it with its data, or prints the command that applies them.
+    /// The testnet runs in the foreground until you press Ctrl-C, unless you pass `--detach`. If the testnet
+    /// was stopped earlier, it resumes with its existing chain.
+    ///
+    /// If the testnet is already running, netsplit applies changes to its links and its load immediately. For
+    /// other changes, netsplit either restarts the testnet with its data, or prints the command that applies
+    /// them.
     #[command(
         after_help = "Examples:\n  netsplit up quickstart.yaml --detach\n  netsplit up --detach --observe"
     )]
@@ -86,74 +92,50 @@ pub enum Command {
     /// Stop a testnet and keep its data
     #[command(after_help = "Example:\n  netsplit stop quickstart")]
     Stop(StopArgs),
-    /// Resume a stopped testnet: the same chain, keys, addresses and ports
+    /// Resume a stopped testnet with the same chain, keys, addresses and ports
     #[command(after_help = "Example:\n  netsplit start quickstart")]
     Start(StartArgs),
-    /// List the testnets, running or stopped
+    /// List the running and stopped testnets
     #[command(after_help = "Example:\n  netsplit list --json")]
     List(JsonArgs),
     /// Show a testnet's nodes and active faults
     Status(StatusArgs),
-    /// Watch a testnet in the terminal: nodes, heights, peers, CPU, memory, faults, events
+    /// Watch a testnet in the terminal
     ///
-    /// Without a terminal it prints once.
+    /// The display shows each node's height, peers, CPU and memory use, as well as the active faults and
+    /// recent events. If the output is not a terminal, the command prints the display once and exits.
     #[command(after_help = "Examples:\n  netsplit top\n  netsplit top --sort cpu --filter validator | head")]
     Top(TopArgs),
     /// Print the addresses of a testnet's live page, Prometheus and Grafana
     #[command(after_help = "Example:\n  netsplit page quickstart")]
     Page(StatusArgs),
-    /// Run an experiment, or a suite of them, and return the verdict
+    /// Run an experiment or a suite of experiments, and print the verdict
     ///
-    /// A folder, several files, a file with several experiments, or --repeat make a suite. All its files are
-    /// checked first. It fails if any run does, and passes only if all do.
-    #[command(
-        after_help = "Exit codes: 0 passed, 1 the chain failed, 2 a mistake or something missing, found before \
-                            anything was started, 3 invalid (the run proves nothing) or aborted.\n\n\
-                            Ctrl-C or SIGTERM heals, reports and takes down; a second Ctrl-C ends at once.\n\n\
-                            Examples:\n  netsplit run split-brain.yaml --json > verdict.json\n  \
-                            netsplit run split-brain.yaml --report out\n  netsplit run split-brain.yaml --dry-run\n  \
-                            netsplit run experiments --repeat 5 --report out\n  \
-                            netsplit run split-brain.yaml --set spec.links.latency=83ms --set 'spec.faults[0].for=30s'"
-    )]
+    /// The command runs a suite if you pass a directory, several files, a file with several experiments, or
+    /// `--repeat`. It validates all files of a suite before it starts the first run. A suite fails if any run
+    /// fails, and passes only if every run passes.
+    #[command(after_help = after_help::RUN)]
     Run(RunArgs),
-    /// Draw experiments at random to find failures, and shrink each one
+    /// Search for failures with random experiments, and shrink each failure
     ///
-    /// Each run has a new testnet, and expects no fork, no crash, nothing final lost, recovery after the last
-    /// heal, and the `log`, `metric`, `query` and `script` checks of the experiments in the file.
-    #[command(
-        after_help = "Exit codes: 0 nothing was found, 1 a finding, 2 a mistake or something missing, 3 most runs \
-                      were invalid, or it was ended early.\n\n\
-                      Ctrl-C keeps all that was found, and the same command goes on.\n\n\
-                      Examples:\n  netsplit explore quickstart.yaml --for 30m --report out\n  \
-                      netsplit explore quickstart.yaml --kinds kill,halves --lengths 2s..10s --recover 30s\n  \
-                      netsplit explore quickstart.yaml --dry-run"
-    )]
+    /// Each run starts a fresh copy of the testnet. The run expects that the chain does not fork or lose
+    /// final blocks, that no node crashes, and that the chain recovers after the last heal. It also applies
+    /// the `log`, `metric`, `query` and `script` checks of the experiments in the file.
+    #[command(after_help = after_help::EXPLORE)]
     Explore(ExploreArgs),
-    /// Repeat a failing experiment, and find a smaller one that fails in the same way
-    #[command(
-        after_help = "Exit codes: 0 it passed five times, 1 it fails, 2 a mistake or something missing, 3 most runs \
-                      were invalid, or it was ended early.\n\n\
-                      Example:\n  netsplit shrink failing.yaml --report out"
-    )]
+    /// Reduce a failing experiment to a smaller one that fails in the same way
+    #[command(after_help = after_help::SHRINK)]
     Shrink(ShrinkArgs),
-    /// Find the value of a field at which the verdict of an experiment turns
-    #[command(
-        after_help = "Exit codes: 0 it has an answer, also if that is no single edge; 2 a mistake or something \
-                      missing, 3 some values had no verdict, or it was ended early.\n\n\
-                      Example:\n  netsplit sweep split-brain.yaml --vary spec.links.latency=10ms..2s --report out"
-    )]
+    /// Vary one field to find the value at which an experiment's verdict changes
+    #[command(after_help = after_help::SWEEP)]
     Sweep(SweepArgs),
-    /// Put two reports side by side: verdicts, recovery, latency, throughput, memory
+    /// Compare the verdicts, recovery, latency, throughput and memory of two reports
     ///
-    /// It takes three runs on each side to tell a change from chance: `netsplit run --repeat`.
-    #[command(
-        after_help = "Exit codes: 0 compared, 2 a report cannot be read. With --gate also 1 a regression, 3 the runs are \
-                      too few to tell, or NEW lacks an experiment or a figure of OLD.\n\n\
-                      Examples:\n  netsplit compare old new\n  \
-                      netsplit compare old new --gate 10% --gate recovery=50% --markdown"
-    )]
+    /// To distinguish a real change from noise, each report needs at least three runs. Use `netsplit run
+    /// --repeat` to produce them.
+    #[command(after_help = after_help::COMPARE)]
     Compare(CompareArgs),
-    /// Split the network into groups that cannot reach each other
+    /// Partition the network into sides that cannot reach each other
     #[command(
         after_help = "Example:\n  netsplit split validator-0,validator-1,full-0 validator-2,validator-3,full-1 --for 20s"
     )]
@@ -161,134 +143,132 @@ pub enum Command {
     /// Cut the links between nodes
     #[command(after_help = "Example:\n  netsplit cut validator-0 validator-1,full-0 --one-way --for 20s")]
     Cut(CutArgs),
-    /// Change what the links between nodes do to packets
+    /// Degrade the links between nodes, for example with latency or packet loss
     #[command(
         after_help = "Examples:\n  netsplit link validator-0 validator-1,full-0 --latency 80ms --loss 2% --for 30s\n  \
                             netsplit heal validator-0 validator-1,full-0"
     )]
     Link(LinkArgs),
-    /// Stop the processes of nodes, as if they hung
+    /// Pause the processes of nodes, to simulate a hang
     #[command(after_help = "Examples:\n  netsplit pause validator-0 --for 20s\n  netsplit heal validator-0")]
     Pause(HoldArgs),
-    /// Kill nodes and keep them down; they start again with their data when healed
+    /// Kill nodes, and restart them with their data when the fault is healed
     #[command(
         after_help = "Examples:\n  netsplit kill validator-0,full-1 --for 20s\n  netsplit heal validator-0,full-1"
     )]
     Kill(HoldArgs),
-    /// Show what each directed link is configured to do, and what was measured
+    /// Show the configured and the measured quality of each link
     #[command(after_help = "Example:\n  netsplit links --json")]
     Links(StatusArgs),
-    /// End faults: all of them, or the one made with the same arguments
+    /// End one manual fault, or all of them
     #[command(after_help = "Examples:\n  netsplit heal\n  netsplit heal validator-0 validator-1")]
     Heal(HealArgs),
-    /// Send signed transfers at a set rate
+    /// Send transfers to a testnet's nodes at a fixed rate
     #[command(after_help = "Example:\n  netsplit load --rate 500/s --for 10s")]
     Load(LoadArgs),
-    /// Run a command in a node's network
-    #[command(
-        after_help = "Example:\n  netsplit exec full-0 -- ip address\n\nOn Kubernetes it is a program of the \
-                            node's image: netsplit's own holds /netsplit-node and no shell."
-    )]
+    /// Run a command in a node's network namespace
+    #[command(after_help = after_help::EXEC)]
     Exec(ExecArgs),
-    /// End a node if it runs, and start it again with its data
+    /// Restart a node with its data, or start it if it is not running
     #[command(after_help = "Example:\n  netsplit restart validator-2 --kill")]
     Restart(RestartArgs),
-    /// Change the number of full or light nodes of a running testnet
+    /// Change the number of full or light nodes in a running testnet
     ///
-    /// With `discovery` the other nodes keep running. With a topology, those that get other neighbours restart.
+    /// If the testnet uses `discovery`, the other nodes keep running. If it uses a topology, netsplit
+    /// restarts the nodes whose neighbours change.
     #[command(
         after_help = "Examples:\n  netsplit scale full=10\n  netsplit scale east=0 west=6 -t discovery"
     )]
     Scale(ScaleArgs),
-    /// Show the stakes of a testnet with `dpos`, or change one
+    /// Show or change the stakes in a testnet that uses `dpos` consensus
     #[command(
         after_help = "Examples:\n  netsplit stake\n  netsplit stake bond spare-0 2000000 --delegator\n  netsplit stake unbond validator-1 500000"
     )]
     Stake(StakeArgs),
-    /// Use the chain: accounts, transfers, tokens, contracts, the market, swaps
+    /// Use accounts, tokens, contracts, the market and swaps on the built-in chain
     Wallet(Box<crate::commands::wallet::WalletArgs>),
-    /// Share files between the nodes
+    /// Share files between the nodes of the built-in chain
     Files(crate::commands::files::FilesArgs),
-    /// Print the log of a node, or those of several, merged by time
+    /// Print the logs of one or more nodes, merged by time
     #[command(
         after_help = "Examples:\n  netsplit logs validator-0\n  netsplit logs validator full-0 -n 20 --follow"
     )]
     Logs(LogsArgs),
-    /// Stop a testnet and remove what it left
+    /// Stop a testnet and delete its data
     Down(DownArgs),
-    /// Print the script with which a shell completes commands and options
+    /// Print a tab completion script for a shell
     #[command(after_help = "Examples:\n  source <(netsplit completions bash)     # in ~/.bashrc\n  \
                             source <(netsplit completions zsh)      # in ~/.zshrc, after compinit\n  \
                             netsplit completions fish | source      # in ~/.config/fish/config.fish")]
     Completions(CompletionsArgs),
-    /// Run testnets and experiments that are objects of a Kubernetes cluster (the chart starts it there)
+    /// Run the Kubernetes operator, which the Helm chart normally starts for you
     Operator(OperatorArgs),
-    /// The supervisor: the process that holds a testnet (started by `up` and `run`)
+    /// Run the supervisor of a testnet (started by `up` and `run`)
     #[command(name = "__outer", hide = true)]
     Supervisor { dir: PathBuf },
-    /// The sandbox: the process that holds a testnet's namespaces (started by `__outer`)
+    /// Run the sandbox, which owns a testnet's namespaces (started by `__outer`)
     #[command(name = "__inner", hide = true)]
     Sandbox,
-    /// The link agent (started by `__inner`)
+    /// Run the link agent (started by `__inner`)
     #[command(hide = true)]
     Agent,
-    /// Resumes paused nodes when the sandbox hangs (started by `__inner`)
+    /// Resume paused nodes if the sandbox hangs (started by `__inner`)
     #[command(name = netsplit_backend_local::WATCHDOG_COMMAND, hide = true)]
     Watchdog,
-    /// Ends what the nodes have left when the sandbox is gone (started by `__inner`)
+    /// Kill the processes that nodes leave behind when the sandbox exits (started by `__inner`)
     #[command(name = netsplit_backend_local::ORPHAN_KILLER_COMMAND, hide = true)]
     OrphanKiller,
-    /// Runs a user's script, and ends all its processes (started by `__outer`)
+    /// Run a user's script, and then kill its remaining processes (started by `__outer`)
     #[command(name = netsplit_backend_local::SCRIPT_COMMAND, hide = true)]
     Script {
         #[arg(last = true)]
         words: Vec<String>,
     },
-    /// Writes a node's files, runs its `init` and supervises its processes (started by `__inner`)
+    /// Write a node's files, run its `init` and supervise its processes (started by `__inner`)
     #[command(name = netsplit_backend_local::LAUNCH_COMMAND, hide = true)]
     Launch {
         #[arg(last = true)]
         words: Vec<String>,
     },
-    /// Runs a command of `setup` without a network (started by `__outer`)
+    /// Run a `setup` command without network access (started by `__outer`)
     #[command(name = netsplit_backend_local::ISOLATED_COMMAND, hide = true)]
     Isolated {
         #[arg(last = true)]
         words: Vec<String>,
     },
-    /// Copies the launcher into a pod without a link agent (started by Kubernetes)
+    /// Copy the launcher into a pod that has no link agent (started by Kubernetes)
     #[command(name = netsplit_backend_kubernetes::INSTALL_COMMAND, hide = true)]
     InstallShim { folder: PathBuf },
-    /// The link agent of a pod (started by Kubernetes)
+    /// Run the link agent of a pod (started by Kubernetes)
     #[command(name = netsplit_backend_kubernetes::agent::COMMAND, hide = true)]
     PodAgent(crate::pod_agent::PodAgentArgs),
-    /// Echoes UDP at a pod's address, or asks for the echo of another pod (started by `doctor`)
+    /// Echo UDP packets at a pod's address, or request an echo from another pod (started by `doctor`)
     #[command(name = netsplit_backend_kubernetes::echo::COMMAND, hide = true)]
     PodEcho {
         address: std::net::IpAddr,
         #[arg(long)]
         ask: bool,
     },
-    /// Joins the files of a pod that come in parts (started by Kubernetes)
+    /// Reassemble the files that a pod receives in parts (started by Kubernetes)
     #[command(name = netsplit_backend_kubernetes::parts::COMMAND, hide = true)]
     JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },
 }
 
-/// Which testnet is meant.
+/// Selects a running testnet.
 #[derive(Clone, Debug, Args)]
 pub struct TestnetArg {
-    /// Name of the testnet; not needed when one runs
+    /// The name of the testnet, which you can omit if only one is running
     #[arg(short = 't', long = "testnet", value_name = "NAME")]
     pub testnet: Option<String>,
 }
 
-/// Which testnet is meant, for a command without other positional arguments.
+/// Selects a testnet, for a command that has no other positional arguments.
 #[derive(Clone, Debug, Args)]
 pub struct NameArg {
-    /// Name of the testnet; not needed when there is one
+    /// The name of the testnet, which you can omit if there is only one
     #[arg(value_name = "NAME")]
     name: Option<String>,
-    /// The same, as other commands take it
+    /// The name of the testnet, as an alternative to the NAME argument
     #[arg(short = 't', long = "testnet", value_name = "NAME", conflicts_with = "name")]
     testnet: Option<String>,
 }
@@ -307,7 +287,7 @@ impl From<TestnetArg> for NameArg {
 
 #[derive(Debug, Args)]
 pub struct JsonArgs {
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }

@@ -10,7 +10,8 @@ use netsplit_spec::{Override, Overrides};
 /// Fields that are set from the command line.
 #[derive(Debug, Args)]
 pub struct SetArgs {
-    /// Set a field in each document whose kind has it: `spec.links.latency=83ms`, `spec.nodes[full].count=9`
+    /// Override a field in every document whose kind has that field, for example `spec.links.latency=83ms` or
+    /// `spec.nodes[full].count=9`
     #[arg(long, value_name = "PATH=VALUE")]
     set: Vec<Override>,
 }
@@ -20,7 +21,7 @@ impl SetArgs {
         self.set.iter().cloned().collect()
     }
 
-    /// With one more, which comes last.
+    /// Returns the overrides, followed by `further`.
     pub fn and(&self, further: Override) -> Overrides {
         self.set.iter().cloned().chain([further]).collect()
     }
@@ -28,13 +29,13 @@ impl SetArgs {
 
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Where to write the files
+    /// The directory to write the files to
     #[arg(default_value = ".")]
     pub dir: PathBuf,
-    /// Write a crate for a contract instead, named like the folder
+    /// Write a Rust crate for a smart contract instead, named after the directory
     #[arg(long)]
     pub contract: bool,
-    /// Overwrite files that are there
+    /// Overwrite existing files
     #[arg(long)]
     pub force: bool,
 }
@@ -42,16 +43,17 @@ pub struct InitArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("written").args(["names", "all"]))]
 pub struct ExamplesArgs {
-    /// The examples to write, each with the files that it needs; without any, all are listed
+    /// The examples to write, each with the files that it needs. If you name none, the command lists all
+    /// examples
     #[arg(value_name = "NAME")]
     pub names: Vec<String>,
-    /// Write all of them
+    /// Write all examples
     #[arg(long)]
     pub all: bool,
-    /// Where to write the files
+    /// The directory to write the files to
     #[arg(long, default_value = ".", requires = "written")]
     pub dir: PathBuf,
-    /// Overwrite the named examples where they were edited
+    /// Overwrite the named examples even if you have edited them
     #[arg(long, requires = "written")]
     pub force: bool,
     /// Print the list as JSON
@@ -61,65 +63,70 @@ pub struct ExamplesArgs {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum ChainCommand {
-    /// List the chains that come with netsplit
+    /// List the bundled chains
     List(super::JsonArgs),
-    /// Print one of them, to be copied and edited
-    Show { name: String },
-    /// Start a chain's nodes, show each command, request and value, and say what is wrong
+    /// Print a bundled chain, so that you can copy and edit it
+    Show {
+        /// The name of the chain, as `netsplit chain list` prints it
+        name: String,
+    },
+    /// Start the nodes of a Chain, and report any problems with its definition
     ///
-    /// It starts the testnet of the file, or four validators if the file has none.
-    #[command(
-        after_help = "Exit codes: 0 the chain works, 1 it does not, 2 a mistake that was found before the start.\n\n\
-                      Examples:\n  netsplit chain check mine.yaml\n  netsplit chain check etcd"
-    )]
+    /// The command starts the testnet that the file defines, or four validators if the file has no testnet.
+    /// It shows each command that it runs, each request that it sends, and each value that it reads.
+    #[command(after_help = super::after_help::CHAIN_CHECK)]
     Check(ChainCheckArgs),
 }
 
 #[derive(Debug, Args)]
 pub struct ChainCheckArgs {
-    /// A file with a Chain, or the name of a chain that comes with netsplit
+    /// A file that contains a Chain, or the name of a bundled chain
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// How long to wait for final blocks
+    /// How long to wait for final blocks [default: 1m, or 5m on Kubernetes; longer for a chain with slow
+    /// finality]
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<crate::units::Duration>,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct ValidateArgs {
-    /// Files of testnets, experiments and chains, or folders of them; `-` reads standard input
+    /// Files with Testnet, Experiment or Chain documents, or directories of such files. Use `-` for standard
+    /// input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     #[command(flatten)]
     pub set: SetArgs,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct CompareArgs {
-    /// The folder that `netsplit run --report` wrote before the change, or a folder of such folders
+    /// The report from before the change: a directory that `netsplit run --report` wrote, or a directory of
+    /// such reports
     pub old: PathBuf,
-    /// The same after the change
+    /// The report from after the change, in the same form as OLD
     pub new: PathBuf,
-    /// Fail on a new failure, and on a figure that is worse by more than this: `10%` for all, or for one of
-    /// recovery, latency, throughput and memory, such as `recovery=50%`
+    /// Fail if NEW has a new failure, or if a figure is worse by more than this percentage. `10%` applies to
+    /// all figures, and `recovery=50%` to one of them. The figures are `recovery`, `latency`, `throughput`
+    /// and `memory`
     #[arg(long, value_name = "[FIGURE=]PERCENT")]
     pub gate: Vec<Threshold>,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
-    /// Print Markdown, for a pull request
+    /// Print the result as Markdown, for example for a pull request
     #[arg(long, conflicts_with = "json")]
     pub markdown: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct CompletionsArgs {
-    /// The shell
+    /// The shell to print the script for
     pub shell: Shell,
 }

@@ -1,4 +1,4 @@
-//! The arguments of the commands that make and heal faults by hand.
+//! The arguments of the commands that inject and heal manual faults.
 
 use clap::Args;
 
@@ -7,102 +7,107 @@ use crate::units::{Bits, Duration, Share};
 
 #[derive(Debug, Args)]
 pub struct SplitArgs {
-    /// Two or more sides: comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// Two or more sides of the partition. Each side is a comma-separated list of node names, group names,
+    /// `role:ROLE`, `region:REGION` or `GROUP/random:N`
     #[arg(required = true, num_args = 2.., value_name = "GROUP")]
     pub groups: Vec<String>,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Heal by itself after this time; without it until `heal`
+    /// Heal the fault after this time. By default, the fault lasts until you run `netsplit heal`
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub struct CutArgs {
-    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// The nodes at one end of the links, as a comma-separated list of node names, group names, `role:ROLE`,
+    /// `region:REGION` or `GROUP/random:N`
     pub from: String,
-    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// The nodes at the other end of the links, in the same form as FROM
     pub to: String,
-    /// Cut only what FROM sends to TO. TCP then stops both ways, since its acknowledgements are cut; UDP goes
-    /// on from TO to FROM
+    /// Drop only the packets that FROM sends to TO. TCP still stalls in both directions, because its
+    /// acknowledgements are dropped. UDP packets from TO still reach FROM
     #[arg(long)]
     pub one_way: bool,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Heal by itself after this time; without it until `heal`
+    /// Heal the fault after this time. By default, the fault lasts until you run `netsplit heal`
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub struct LinkArgs {
-    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// The nodes at one end of the links, as a comma-separated list of node names, group names, `role:ROLE`,
+    /// `region:REGION` or `GROUP/random:N`
     #[arg(requires = "QualityArgs")]
     pub from: String,
-    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// The nodes at the other end of the links, in the same form as FROM
     pub to: String,
     #[command(flatten)]
     pub quality: QualityArgs,
-    /// Change only what FROM sends to TO
+    /// Affect only the packets that FROM sends to TO
     #[arg(long)]
     pub one_way: bool,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Heal by itself after this time; without it until `heal`
+    /// Heal the fault after this time. By default, the fault lasts until you run `netsplit heal`
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub struct HoldArgs {
-    /// Comma-separated nodes, groups, role:R, region:R or GROUP/random:N
+    /// The nodes, as a comma-separated list of node names, group names, `role:ROLE`, `region:REGION` or
+    /// `GROUP/random:N`
     pub nodes: String,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Heal by itself after this time; without it until `heal`
+    /// Heal the fault after this time. By default, the fault lasts until you run `netsplit heal`
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Duration>,
 }
 
-/// What links do to packets; what is left out stays as the testnet has it.
+/// The quality of a link. Settings that are left out keep the testnet's values.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct QualityArgs {
-    /// One way, such as 80ms
+    /// The one-way delay, such as `80ms`
     #[arg(long, value_name = "DURATION")]
     pub latency: Option<Duration>,
-    /// Largest deviation from the latency, both ways
+    /// The largest deviation from the latency, up or down
     #[arg(long, value_name = "DURATION")]
     pub jitter: Option<Duration>,
-    /// Packets that are lost, such as 2%
+    /// The percentage of packets to drop, such as `2%`
     #[arg(long, value_name = "SHARE")]
     pub loss: Option<Share>,
-    /// Bits a second, such as 10mbit
+    /// The bandwidth limit in bits per second, such as `10mbit`
     #[arg(long, value_name = "RATE")]
     pub rate: Option<Bits>,
-    /// Packets that come twice
+    /// The percentage of packets to deliver twice
     #[arg(long, value_name = "SHARE")]
     pub duplicate: Option<Share>,
-    /// Packets that skip the latency
+    /// The percentage of packets that skip the latency, and so arrive out of order
     #[arg(long, value_name = "SHARE")]
     pub reorder: Option<Share>,
-    /// Packets in which a bit is flipped
+    /// The percentage of packets in which to flip a bit
     #[arg(long, value_name = "SHARE")]
     pub corrupt: Option<Share>,
 }
 
-/// So that a line can be repeated with `heal` in place of its verb.
-const MADE_WITH: &str = "Options of the fault that make no difference here";
+/// The heading of the options that `heal` accepts only so that it can replace the verb of a command line.
+const MADE_WITH: &str = "Options that are ignored, so that you can reuse the arguments of the fault";
 
 #[derive(Debug, Args)]
 pub struct HealArgs {
-    /// The arguments of the command that made the fault; without any, all faults made by hand
+    /// The nodes, as you passed them to the command that injected the fault. If you pass none, the command
+    /// heals all manual faults
     pub groups: Vec<String>,
-    /// The fault was made one-way
+    /// Heal a fault that was injected with `--one-way`
     #[arg(long)]
     pub one_way: bool,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Heal by itself after this time
+    /// The duration of the fault
     #[arg(long = "for", value_name = "DURATION", help_heading = MADE_WITH)]
     pub duration: Option<Duration>,
     #[command(flatten, next_help_heading = MADE_WITH)]

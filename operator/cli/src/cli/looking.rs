@@ -8,7 +8,7 @@ use super::{NameArg, TestnetArg};
 pub struct StatusArgs {
     #[command(flatten)]
     pub name: NameArg,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -17,13 +17,13 @@ pub struct StatusArgs {
 pub struct TopArgs {
     #[command(flatten)]
     pub name: NameArg,
-    /// The column to sort by, the worst node first
+    /// Sort the nodes by this column, with the worst node first
     #[arg(long, value_name = "COLUMN", default_value = "node")]
     pub sort: Sort,
-    /// Only nodes with this text in their name, role, region or state
+    /// Show only the nodes whose name, role, region or state contains this text
     #[arg(long, value_name = "TEXT")]
     pub filter: Option<String>,
-    /// Print everything once, as JSON
+    /// Print all data once as JSON, and exit
     #[arg(long, conflicts_with_all = ["sort", "filter"])]
     pub json: bool,
 }
@@ -40,14 +40,15 @@ pub enum Sort {
 
 #[derive(Debug, Args)]
 pub struct LogsArgs {
-    /// Nodes, groups, role:R or region:R, also comma-separated; without any, all nodes
+    /// Node names, group names, `role:ROLE` or `region:REGION`, separated by spaces or commas [default: all
+    /// nodes]
     pub nodes: Vec<String>,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Go on printing what is added
+    /// Keep printing new lines as the nodes log them
     #[arg(short, long)]
     pub follow: bool,
-    /// Only the last lines of each node
+    /// Print only the last N lines of each node's log
     #[arg(short = 'n', long, value_name = "N")]
     pub lines: Option<usize>,
 }

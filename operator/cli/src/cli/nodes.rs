@@ -7,10 +7,10 @@ use crate::units::{Duration, Rate};
 
 #[derive(Debug, Args)]
 pub struct LoadArgs {
-    /// Transfers a second, such as 500/s
+    /// The number of transfers to send per second, such as `500/s`
     #[arg(long, value_name = "RATE", default_value = "100/s")]
     pub rate: Rate,
-    /// How long
+    /// How long to send transfers
     #[arg(long = "for", value_name = "DURATION", default_value = "10s")]
     pub duration: Duration,
     #[command(flatten)]
@@ -22,20 +22,20 @@ pub struct LoadArgs {
 
 #[derive(Debug, Args)]
 pub struct ExecArgs {
-    /// The node whose network the command sees
+    /// The node in whose network namespace the command runs
     pub node: String,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// The command and its arguments
+    /// The command to run, and its arguments
     #[arg(last = true, required = true)]
     pub command: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct RestartArgs {
-    /// The node
+    /// The node to restart
     pub node: String,
-    /// End it as a crash would (SIGKILL), not in order
+    /// Kill the node with SIGKILL to simulate a crash, instead of shutting it down gracefully
     #[arg(long)]
     pub kill: bool,
     #[command(flatten)]
@@ -44,12 +44,12 @@ pub struct RestartArgs {
 
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
-    /// Groups of the testnet, each with its new count
+    /// The groups to scale, each with its new number of nodes
     #[arg(required = true, value_name = "GROUP=N", value_parser = crate::commands::scale::parse)]
     pub counts: Vec<(String, u32)>,
     #[command(flatten)]
     pub testnet: TestnetArg,
-    /// Stop waiting for the nodes to catch up after this time (1m; on Kubernetes 5m)
+    /// How long to wait for the nodes to catch up [default: 1m, or 5m on Kubernetes]
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<Duration>,
     /// Print the testnet's status as JSON
@@ -61,27 +61,40 @@ pub struct ScaleArgs {
 pub struct StakeArgs {
     #[command(subcommand)]
     pub change: Option<StakeChange>,
-    /// Act as the testnet's delegator, and not as the validator itself
+    /// Act as the testnet's delegator account instead of the validator's own account
     #[arg(long, global = true)]
     pub delegator: bool,
-    /// Name of the testnet; not needed when one runs
+    /// The name of the testnet, which you can omit if only one is running
     #[arg(short = 't', long, global = true, value_name = "NAME")]
     pub testnet: Option<String>,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum StakeChange {
-    /// Add 100 or more to a validator's stake. Its own bond also brings back one that was set aside
+    /// Add coins to a validator's stake
+    ///
+    /// A validator that was set aside for inactivity can be elected again after it bonds stake from its own
+    /// account.
     Bond {
+        /// The validator to bond the coins to
         node: String,
+        /// The number of coins, which must be at least 100
         #[arg(value_parser = clap::value_parser!(u64).range(100..))]
         amount: u64,
     },
-    /// Take stake back; it is free after the unbonding time
-    Unbond { node: String, amount: u64 },
-    /// Move what is free to the account
-    Withdraw { node: String },
+    /// Remove coins from a stake, so that they can be withdrawn after the unbonding time
+    Unbond {
+        /// The validator that the coins are bonded to
+        node: String,
+        /// The number of coins
+        amount: u64,
+    },
+    /// Move the coins that have finished unbonding back to the account
+    Withdraw {
+        /// The validator that the coins were bonded to
+        node: String,
+    },
 }

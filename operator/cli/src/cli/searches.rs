@@ -10,38 +10,43 @@ use crate::units::{Duration, Rate};
 
 #[derive(Debug, Args)]
 pub struct ExploreArgs {
-    /// The file that holds the testnet; `-` reads standard input
+    /// The file that defines the testnet. Use `-` for standard input
     #[arg(value_name = "TESTNET")]
     pub path: PathBuf,
-    /// The testnet of this name, if the file holds several
+    /// The testnet to explore, if the file defines several
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// The whole time; repeats and shrinking take at most half of it
+    /// The total time of the search. At most half of it is spent on repeating and shrinking findings
     #[arg(long = "for", value_name = "DURATION", default_value = "10m")]
     pub lasts: Duration,
-    /// Decides the experiments (default: the testnet's seed)
+    /// The seed from which the experiments are generated [default: the testnet's seed]
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
-    /// Only these faults: halves, minority, bridge, one-way, flap, loss, latency, kill, pause, restart, join,
-    /// clock, slow-disk, full-disk (default: all that the testnet allows)
+    /// Inject only these kinds of faults, separated by commas: `halves`, `minority`, `bridge`, `one-way`,
+    /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk` or `full-disk`
+    /// [default: all kinds that the testnet supports]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub kinds: Vec<Kind>,
-    /// How long a fault lasts, such as `2s..10s` (default: from two block times or 1s, to three times that)
+    /// The shortest and the longest duration of a fault, such as `2s..10s`. By default, the shortest is two
+    /// block times but at least 1s, and the longest is three times the shortest
     #[arg(long, value_name = "SHORTEST..LONGEST")]
     pub lengths: Option<Lengths>,
-    /// The time that each node has for a new block after the last heal (default: from the testnet, at least 10s)
+    /// How long each node may take to finalize a new block after the last heal [default: derived from the
+    /// testnet, and at least 10s]
     #[arg(long, value_name = "DURATION")]
     pub recover: Option<Duration>,
-    /// The load of storms, such as `2000/s` (default: the highest that the chain is measured to bear)
+    /// The load during storms, such as `2000/s`. A storm is a run that repeats one fault under high load. By
+    /// default, netsplit measures the highest load that the chain can sustain
     #[arg(long, value_name = "RATE")]
     pub load: Option<Rate>,
-    /// Run so many testnets at a time; fewer while the host is overloaded
+    /// Run up to N testnets in parallel. netsplit runs fewer while the host is overloaded
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..=64))]
     pub jobs: u8,
-    /// The folder for findings, index.html, explore.json and junit.xml
+    /// The directory for the findings, index.html, explore.json and junit.xml
     #[arg(long, value_name = "DIR", default_value = "explore-report")]
     pub report: PathBuf,
-    /// Print the first experiments as YAML, and start nothing
+    /// Print the first COUNT experiments as YAML, without starting anything. If you omit COUNT, ten are
+    /// printed
     #[arg(long, value_name = "COUNT", num_args = 0..=1, require_equals = true, default_missing_value = "10")]
     #[arg(conflicts_with = "json", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub dry_run: Option<u32>,
@@ -53,10 +58,10 @@ pub struct ExploreArgs {
 pub struct ShrinkArgs {
     #[command(flatten)]
     pub experiment: ExperimentArgs,
-    /// The most time
+    /// The maximum time to spend on shrinking
     #[arg(long = "for", value_name = "DURATION", default_value = "30m")]
     pub lasts: Duration,
-    /// The folder for the smallest experiment, index.html, explore.json and junit.xml
+    /// The directory for the smallest experiment, index.html, explore.json and junit.xml
     #[arg(long, value_name = "DIR", default_value = "shrink-report")]
     pub report: PathBuf,
     #[command(flatten)]
@@ -67,29 +72,31 @@ pub struct ShrinkArgs {
 pub struct SweepArgs {
     #[command(flatten)]
     pub experiment: ExperimentArgs,
-    /// A field as for --set, and its lowest and highest value: numbers, durations, shares or rates
+    /// The field to vary, written as for `--set`, and its lowest and highest value. The values can be
+    /// integers, durations, percentages or rates
     #[arg(long, value_name = "PATH=LOW..HIGH")]
     pub vary: Range,
-    /// The runs on each side of the edge
+    /// The number of runs on each side of the value at which the verdict changes
     #[arg(long, value_name = "N", default_value = "3", value_parser = clap::value_parser!(u32).range(1..=20))]
     pub repeat: u32,
-    /// Write index.html with a plot, sweep.json, junit.xml and the report of each run into this folder
+    /// Write index.html with a plot, sweep.json, junit.xml and the report of each run to this directory
     #[arg(long, value_name = "DIR")]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub common: SearchArgs,
 }
 
-/// One experiment, for new testnets.
+/// Selects one experiment, which is run on fresh testnets.
 #[derive(Debug, Args)]
 pub struct ExperimentArgs {
-    /// The file that holds the experiment; `-` reads standard input
+    /// The file that contains the experiment. Use `-` for standard input
     #[arg(value_name = "EXPERIMENT")]
     pub path: PathBuf,
-    /// The file that holds its testnet, if it is neither in the same file nor beside it
+    /// The file that defines the testnet. You can omit it if the testnet is defined in the experiment's file
+    /// or directory
     #[arg(short, long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// The experiment of this name, if the file holds several
+    /// The experiment to run, if the file contains several
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
 }
@@ -98,15 +105,16 @@ pub struct ExperimentArgs {
 pub struct SearchArgs {
     #[command(flatten)]
     pub set: SetArgs,
-    /// Give a testnet up when it has no final block within this time (1m; on Kubernetes 5m)
+    /// How long to wait for each testnet's first final block [default: 1m, or 5m on Kubernetes; longer for a
+    /// chain with slow finality]
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<Duration>,
-    /// Print the result as JSON on standard output; progress is on standard error
+    /// Print the result as JSON on standard output, and progress on standard error
     #[arg(long)]
     pub json: bool,
 }
 
-/// `2s..10s`, or one length.
+/// A range of fault durations such as `2s..10s`, or a single duration.
 #[derive(Clone, Copy, Debug)]
 pub struct Lengths {
     pub shortest: Duration,

@@ -1,4 +1,4 @@
-//! What a person types after `netsplit files`.
+//! The subcommands and arguments of `netsplit files`.
 
 use std::path::PathBuf;
 
@@ -13,37 +13,45 @@ use crate::units::Duration;
 pub struct FilesArgs {
     #[command(subcommand)]
     pub command: Command,
-    /// Comma-separated nodes, groups, role:R or region:R [default: all that answer; for `get` the honest ones, for `add` the first]
+    /// The nodes to use, as a comma-separated list of node names, group names, `role:ROLE` or
+    /// `region:REGION`. By default, `add` uses the first honest node that responds, `get` uses all honest
+    /// nodes, and the other commands use all nodes that respond
     #[arg(long, alias = "node", global = true)]
     pub nodes: Option<String>,
-    /// Name of the testnet; not needed when one runs
+    /// The name of the testnet, which you can omit if only one is running
     #[arg(short = 't', long, global = true, value_name = "NAME")]
     pub testnet: Option<String>,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Copy a file to a node, and print its id: its BLAKE3 hash
+    /// Copy a file to a node, and print the file's ID, which is its BLAKE3 hash
     Add {
-        /// `-` reads standard input
+        /// The file to add. Use `-` for standard input
         file: PathBuf,
     },
-    /// Have nodes fetch a file from their peers. They go on after Ctrl-C and after a restart, until `rm`
+    /// Make nodes download a file from their peers
+    ///
+    /// The download continues after you press Ctrl-C, and after a node restarts. To cancel it, run `netsplit
+    /// files rm`.
     Get {
-        /// Its first digits will do
+        /// The file's ID, or its first digits
         id: String,
-        /// Also copy it to this new file; `-` is standard output
+        /// Also save a copy to this file, which must not exist yet. Use `-` for standard output
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
-        /// Stop waiting when nothing has arrived for this time
+        /// Stop waiting if no data has arrived for this long
         #[arg(long, value_name = "DURATION", default_value = "1m")]
         timeout: Duration,
     },
-    /// Show who has how much of which file
+    /// Show how much of each file each node has
     List,
-    /// Delete a file from nodes, or end its download
-    Rm { id: String },
+    /// Delete a file from nodes, or cancel its download
+    Rm {
+        /// The file's ID, or its first digits
+        id: String,
+    },
 }

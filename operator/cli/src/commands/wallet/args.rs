@@ -1,4 +1,4 @@
-//! What a person types after `netsplit wallet`.
+//! The subcommands and arguments of `netsplit wallet`.
 
 use std::path::PathBuf;
 
@@ -9,11 +9,18 @@ use netsplit_core::Hash;
 use super::accounts::READY;
 use crate::units::Duration;
 
-const HELP: &str =
-    "An amount is `100` coins, or `12.5GOLD`. An account is a name or an address. Each testnet funds the
-account `ready`. The others ask for their passphrase, or read NETSPLIT_PASSPHRASE.
+const HELP: &str = "\
+Write an amount as `100` for coins, or as `12.5GOLD` for a token. Refer to an account by its name or its \
+address.
 
-Exit codes: 0 final, 1 failed in its block, 2 refused and free of cost, 3 not known.
+Every testnet funds the account `ready`. To act as any other account, enter its passphrase at the prompt, or \
+set `NETSPLIT_PASSPHRASE`.
+
+Exit codes:
+  0  The transaction is final, and it succeeded.
+  1  The transaction was included in a block, but failed there.
+  2  The transaction was rejected, and cost nothing.
+  3  The outcome is unknown, and the transaction may still become final.
 
 Examples:
   netsplit wallet new alice
@@ -28,43 +35,46 @@ Examples:
 pub struct WalletArgs {
     #[command(subcommand)]
     pub command: Command,
-    /// The account that acts
+    /// The account to act as
     #[arg(long, global = true, value_name = "ACCOUNT", default_value = READY)]
     pub from: String,
-    /// The file of the keys [default: ~/.local/share/netsplit/wallet.json]
+    /// The file that stores the keys [default: ~/.local/share/netsplit/wallet.json]
     #[arg(long, global = true, value_name = "FILE", env = "NETSPLIT_WALLET", hide_env_values = true)]
     pub wallet: Option<PathBuf>,
-    /// Name of the testnet; not needed when one runs
+    /// The name of the testnet, which you can omit if only one is running
     #[arg(short = 't', long, global = true, value_name = "NAME")]
     pub testnet: Option<String>,
-    /// Ask this node, and not the one that is furthest ahead
+    /// Send requests to this node instead of the node that is furthest ahead
     #[arg(long, global = true)]
     pub node: Option<String>,
-    /// In place of the account's next one
+    /// Use this nonce instead of the account's next nonce
     #[arg(long, global = true, value_name = "N")]
     pub nonce: Option<u64>,
-    /// Send without a trial, with this limit of fuel
+    /// Send the transaction with this fuel limit, without simulating it first
     #[arg(long, global = true, value_name = "N")]
     pub fuel: Option<u64>,
-    /// Stop waiting after this time (1m; on Kubernetes 5m; never for a swap's end)
+    /// How long to wait for the result [default: 1m, or 5m on Kubernetes; no limit for `swap finish`]
     #[arg(long, global = true, value_name = "DURATION")]
     pub timeout: Option<Duration>,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make an account; it is the same on all testnets
-    New { name: String },
-    /// List the accounts of the file
+    /// Create an account, which you can use on every testnet
+    New {
+        /// The name of the new account
+        name: String,
+    },
+    /// List the accounts in the wallet file
     Accounts,
     #[command(flatten)]
     Read(Read),
     #[command(flatten)]
     Change(Change),
-    /// Trade with an account on another testnet, without trust
+    /// Make an atomic swap with an account on another testnet
     #[command(subcommand)]
     Swap(SwapStep),
 }
@@ -72,72 +82,110 @@ pub enum Command {
 #[derive(Debug, Subcommand)]
 pub enum Read {
     /// Show an account's coins and tokens
-    Balance { account: Option<String> },
-    /// Show a block, a transaction, an account, a contract and its events, a token, an offer or a lock
+    Balance {
+        /// The account to show [default: the account of `--from`]
+        account: Option<String>,
+    },
+    /// Show a block, transaction, account, contract with its events, token, offer or lock
     Show {
+        /// A block height, an ID, an account or a token symbol
         #[arg(value_name = "HEIGHT|ID|ACCOUNT|SYMBOL")]
         key: String,
     },
-    /// List the tokens
+    /// List all tokens
     Tokens,
-    /// List the offers; of each pair the cheapest first
+    /// List the offers on the market, with the cheapest first for each pair of tokens
     Offers,
-    /// List an account's locks, its offers, and its transactions that are not final
-    Locks { account: Option<String> },
-    /// Run a method without a transaction, and print its result
+    /// List an account's locks, offers and pending transactions
+    Locks {
+        /// The account to show [default: the account of `--from`]
+        account: Option<String>,
+    },
+    /// Run a contract's method without sending a transaction, and print the result
     Query(CallArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Change {
-    /// Send coins or tokens
-    Send { to: String, amount: Written },
-    /// Create a token, and get its supply
+    /// Send coins or tokens to an account
+    Send {
+        /// The account that receives the amount
+        to: String,
+        /// The amount to send, such as `100` or `12.5GOLD`
+        amount: Written,
+    },
+    /// Create a token, and credit its initial supply to your account
     Create {
-        /// With the new symbol, such as 1000GOLD
+        /// The initial supply and the new symbol, such as `1000GOLD`
         supply: Written,
-        /// For people [default: the symbol]
+        /// The token's display name [default: the symbol]
         #[arg(long)]
         name: Option<String>,
-        /// Digits after the point
+        /// The number of decimal places
         #[arg(long, default_value = "0", value_parser = clap::value_parser!(u8).range(..=18))]
         decimals: u8,
-        /// Who may make more of it [default: nobody]
+        /// The account that may mint more of the token [default: none]
         #[arg(long, value_name = "ACCOUNT")]
         minter: Option<String>,
     },
-    /// Make more of a token
-    Mint { to: String, amount: Written },
+    /// Mint more of a token
+    Mint {
+        /// The account that receives the new tokens
+        to: String,
+        /// The amount to mint, such as `12.5GOLD`
+        amount: Written,
+    },
     /// Destroy tokens
-    Burn { amount: Written },
-    /// Deploy a contract, and run its `init`
+    Burn {
+        /// The amount to destroy, such as `0.5GOLD`
+        amount: Written,
+    },
+    /// Deploy a contract, and run its `init` method
     Deploy {
-        /// WebAssembly; `-` reads standard input
+        /// The contract's WebAssembly file. Use `-` for standard input
         file: PathBuf,
         #[command(flatten)]
         with: Arguments,
     },
     /// Call a contract's method
     Call(CallArgs),
-    /// Offer one amount for another; the chain holds it meanwhile
+    /// Offer an amount for sale on the market, and place it in escrow
     Offer {
+        /// The amount to sell, such as `10GOLD`
         sells: Written,
+        /// The price of the whole amount, such as `500`
         wants: Written,
-        /// Until it expires
+        /// The time until the offer expires
         #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
         lasts: Duration,
     },
-    /// Buy a part of an offer, or all that is left
-    Buy { offer: Hash, amount: Option<Written> },
-    /// Return the rest of an offer to its seller
-    Cancel { offer: Hash },
-    /// Take back a swap's expired lock when the other testnet is gone; a maker repeats it 50 blocks later
-    Refund { lock: Hash },
+    /// Buy all or part of an offer
+    Buy {
+        /// The ID of the offer
+        offer: Hash,
+        /// The amount to buy [default: all that is left]
+        amount: Option<Written>,
+    },
+    /// Cancel an offer, and return the unsold amount to the seller
+    Cancel {
+        /// The ID of the offer
+        offer: Hash,
+    },
+    /// Refund the expired lock of a swap whose other testnet is gone permanently
+    ///
+    /// If you are the maker, the first call only gives notice of the refund. Run the command again 50 blocks
+    /// later to get the amount back.
+    Refund {
+        /// The ID of the lock
+        lock: Hash,
+    },
 }
 
 #[derive(Debug, Args)]
 pub struct CallArgs {
+    /// The contract's address
     pub contract: String,
+    /// The name of the method
     pub method: String,
     #[command(flatten)]
     pub with: Arguments,
@@ -145,36 +193,46 @@ pub struct CallArgs {
 
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Numbers, addresses, @ACCOUNT and texts; '"5"' is a text
+    /// The arguments for the method: numbers, addresses, `@ACCOUNT` or strings. To pass a number as a string,
+    /// write `'"5"'`
     pub values: Vec<String>,
-    /// Pay this to the contract
+    /// Pay this amount to the contract
     #[arg(long, value_name = "AMOUNT")]
     pub send: Option<Written>,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum SwapStep {
-    /// As the maker: lock FIRST on the testnet of -t, for SECOND on that of --with
+    /// Propose a swap as the maker, and lock FIRST on the testnet of `--testnet`
     Offer {
+        /// The account that may accept the swap
         taker: String,
+        /// The amount that the maker pays on the testnet of `--testnet`
         first: Written,
+        /// The amount that the taker pays on the testnet of `--with`
         second: Written,
-        /// Until it can be refunded
+        /// The time after which the lock can be refunded
         #[arg(long = "for", value_name = "DURATION", default_value = "10m")]
         lasts: Duration,
         #[command(flatten)]
         other: Other,
     },
-    /// As the taker: check the maker's lock, and lock SECOND
+    /// Accept a swap as the taker: check the maker's lock, and then lock SECOND
     Accept {
+        /// The ID of the swap, which `swap offer` printed
         id: Hash,
+        /// The amount that the maker pays on the testnet of `--testnet`
         first: Written,
+        /// The amount that the taker pays on the testnet of `--with`
         second: Written,
         #[command(flatten)]
         other: Other,
     },
-    /// As either: wait until the swap is done or refunded. It may be stopped and repeated
+    /// Complete a swap as either party, and wait until it is done or refunded
+    ///
+    /// You can interrupt this command and run it again at any time.
     Finish {
+        /// The ID of the swap, which `swap offer` printed
         id: Hash,
         #[command(flatten)]
         other: Other,
