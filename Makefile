@@ -145,11 +145,11 @@ workflows: ## check .github/workflows by actionlint
 	@scripts/setup.sh check
 	scripts/check-workflows.sh
 
-gen: ## write what is generated: custom resource definitions, the chart's README, dashboards, the list of metrics
+gen: ## write what is generated: custom resource definitions, the chart's README, dashboards, the references of metrics and commands
 	$(CARGO) run --locked --package netsplit-spec --example crds charts/netsplit/crds
 	scripts/chart-readme.py
 	scripts/dashboards.py
-	NETSPLIT_GENERATE=1 $(CARGO) test --locked --workspace --lib --quiet the_generated_docs
+	NETSPLIT_GENERATE=1 $(CARGO) test --locked --workspace --lib --bins --quiet the_generated_docs
 
 contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknown-unknown`
 	scripts/contracts.sh

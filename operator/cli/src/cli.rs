@@ -1,6 +1,7 @@
 //! The definition of the command line. This file lists the commands, and its modules define their arguments.
 //!
-//! The doc comments of commands and arguments are their help texts.
+//! The doc comments of commands and arguments are their help texts. After you change one, run `make gen` to
+//! update docs/reference/command-line.md.
 
 mod after_help;
 mod documents;
@@ -8,6 +9,8 @@ mod faults;
 mod lifecycle;
 mod looking;
 mod nodes;
+#[cfg(test)]
+mod reference;
 mod searches;
 
 use std::path::PathBuf;

@@ -2,6 +2,9 @@
 //!
 //! What needs no testnet is run. An experiment gets a dry run, and the file of `up` is validated. Any other
 //! command must pass the parser, and the examples that it names must be there.
+//!
+//! Only indented code blocks are typed. The generated reference of the command line puts its usage lines and
+//! examples into fenced blocks, and `src/cli/reference.rs` checks that the examples parse.
 
 use std::{
     fs,
