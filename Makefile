@@ -98,7 +98,7 @@ cluster-up: setup-cluster images ## bring up a real Kubernetes here, with the im
 cluster-down: ## take it down; nothing remains of it or of its data
 	@e2e/cluster/cluster.sh down
 
-check: fmt-check lint walls deny typos links chart scripts workflows ## all gates that run no test
+check: fmt-check lint doc walls deny typos links chart scripts workflows ## all gates that run no test
 
 fmt: ## format the code
 	$(CARGO) fmt --all
@@ -108,6 +108,11 @@ fmt-check:
 
 lint: setup
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+
+# This uses the profile of `lint` and sets only rustdoc's flags, so it reuses the dependencies that clippy has checked.
+# It selects no targets: cargo then skips a binary that is named like its library, whose pages it would overwrite.
+doc: setup ## build the documentation of all crates into target/doc, and refuse any warning
+	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --locked --workspace --no-deps --document-private-items --keep-going
 
 walls: ## refuse dependencies that cross a wall of ARCHITECTURE.md
 	scripts/check-walls.sh
@@ -206,4 +211,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint walls deny typos links chart gen test test-all test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-quick sim bench soak clean
