@@ -1,4 +1,4 @@
-//! What every kind of node says about itself.
+//! The status fields that both full and light nodes report.
 
 use std::time::{Duration, Instant};
 

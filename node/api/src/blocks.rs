@@ -1,4 +1,4 @@
-//! Final blocks for the API: from memory when they are new, from the chain when they are not.
+//! Reads final blocks for the API: recent blocks from memory, and older ones from the chain's store.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use tracing::error;
 
 use netsplit_node_runtime::feed::{Feed, FinalBlock, Own};
 
-/// Blocks that are read from the chain at a time, for all clients: each is in memory whole,
-/// and once more decoded.
+/// The maximum number of blocks that are read from the chain concurrently, across all clients. Each one is in
+/// memory twice: encoded and decoded.
 const READERS: usize = 4;
 
 pub(crate) struct Blocks<S> {
@@ -27,7 +27,8 @@ impl<S: Store + 'static> Blocks<S> {
         Self { chain, feed, readers: Arc::new(Semaphore::new(READERS)) }
     }
 
-    /// A final block, as followers receive it; `NOT_FOUND` above the head and below what is kept.
+    /// Returns a final block in the form in which followers receive it. Fails with `NOT_FOUND` if the height
+    /// is above the head or has been pruned.
     pub(crate) async fn get(&self, height: Height) -> Result<Arc<FinalBlock>, Status> {
         if let Some(block) = self.feed.get(height) {
             return Ok(block);
@@ -36,12 +37,12 @@ impl<S: Store + 'static> Blocks<S> {
         self.read(move |chain| load(chain, height, own)).await.map(Arc::new)
     }
 
-    /// A block's canonical bytes; `None` if it is not kept.
+    /// Returns the canonical encoding of a block, or `None` if the node does not store the block.
     pub(crate) async fn bytes(&self, height: Height) -> Result<Option<Bytes>, Status> {
         self.read(move |chain| Ok(stored(chain, height)?.map(|(bytes, _)| bytes))).await
     }
 
-    /// A transaction's canonical bytes, by its place.
+    /// Returns the canonical encoding of the transaction at `index` in the block at `height`.
     pub(crate) async fn transaction(&self, height: Height, index: u32) -> Result<Option<Bytes>, Status> {
         self.read(move |chain| {
             let Some((bytes, _)) = stored(chain, height)? else { return Ok(None) };
@@ -51,7 +52,8 @@ impl<S: Store + 'static> Blocks<S> {
         .await
     }
 
-    /// On a thread that may block: a block of thousands of transactions takes a while to read and to hash.
+    /// Runs `work` on a thread that may block, because reading and hashing a block with thousands of
+    /// transactions is slow.
     pub(crate) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Chain<S>) -> Result<T, Status> + Send + 'static,
@@ -59,7 +61,7 @@ impl<S: Store + 'static> Blocks<S> {
         let reader = self.readers.clone().acquire_owned().await.expect("the semaphore is never closed");
         let chain = self.chain.clone();
         let read = tokio::task::spawn_blocking(move || {
-            // Held until the work is done, also when the caller is gone.
+            // Keep the permit until the work is done, even if the caller has gone away.
             let _reader = reader;
             work(&chain)
         });
@@ -91,19 +93,20 @@ fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<Fina
     Ok(FinalBlock { failed, ..FinalBlock::new(&block.header, &commit, bytes.len(), ids, own) })
 }
 
-/// The details are for the operator's log, not for the user.
+/// Logs a store error and returns a generic status. The details belong in the node's log, not in the response
+/// to the user.
 pub(crate) fn store_error(error: &dyn std::error::Error) -> Status {
     error!(error = netsplit_node_runtime::chain_of(error), "the store failed under a request");
     Status::internal("the node's store failed; see its log")
 }
 
-/// Where a transaction is that has left the mempool.
+/// The location of a transaction that has left the mempool.
 pub(crate) enum Located {
     Final {
         height: Height,
         index: u32,
     },
-    /// In a block that may still be replaced.
+    /// The transaction is in a mined block that may still be replaced.
     Mined(Arc<SignedTransaction>),
 }
 
@@ -118,7 +121,7 @@ pub(crate) fn locate<S: Store>(chain: &Chain<S>, id: &Hash) -> Result<Option<Loc
     let mut mined = chain.unfinal_transactions().map_err(|error| store_error(&error))?;
     match mined.find(|transaction| transaction.id() == *id) {
         Some(transaction) => Ok(Some(Located::Mined(transaction))),
-        // Its block may have become final between the two reads.
+        // The transaction's block may have become final between the two reads.
         None => in_final_block(),
     }
 }

@@ -10,7 +10,7 @@ use tonic::Status;
 use netsplit_node_relay::admission::Refused;
 use netsplit_node_runtime::feed::FinalBlock;
 
-/// Transactions in one call.
+/// The maximum number of transactions in one call.
 const MAX_SUBMIT: usize = 1000;
 
 pub(crate) fn batch_of(request: wire::SubmitTransactionsRequest) -> Result<Vec<bytes::Bytes>, Status> {

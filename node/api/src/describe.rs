@@ -1,4 +1,4 @@
-//! The ledger's records and transactions, as its service shows them.
+//! Converts the ledger's records and transactions into the messages of the ledger service.
 
 use netsplit_core::ledger::{
     Amount, ContractAction, Event, FUEL_A_COIN, Lock, LockAction, LockState, MarketAction, Offer, Receipt,
@@ -10,7 +10,7 @@ use tonic::Result;
 
 use crate::blocks::store_error;
 
-/// The state has the decimals of tokens.
+/// Converts ledger values into API messages. It needs the state to look up how many decimals a token has.
 pub(crate) struct Describer<V>(pub V);
 
 impl<V: StateView> Describer<V> {
@@ -69,7 +69,8 @@ impl<V: StateView> Describer<V> {
         done: Option<Receipt>,
     ) -> Result<wire::Transaction> {
         let body = signed.decode_body().map_err(|error| store_error(&error))?;
-        // Other actions are in a block only if they have succeeded.
+        // An action that is not an operation is only included in a block if it succeeded, so it gets a
+        // default receipt.
         let done =
             done.or((height > 0 && !matches!(body.action, Action::Operation(_))).then(Receipt::default));
         let has_succeeded = done.as_ref().is_some_and(|done| done.failure.is_none());

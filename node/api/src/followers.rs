@@ -28,7 +28,8 @@ impl Followers {
         Self { places: Arc::new(Semaphore::new(MAX_FOLLOWERS)), head, stop }
     }
 
-    /// `first` is the oldest height that `read` finds.
+    /// Starts a stream of final blocks for a new follower. `first` is the oldest height that `read` can
+    /// return.
     pub(crate) fn add<F>(
         &self,
         request: wire::StreamBlocksRequest,
@@ -53,7 +54,7 @@ impl Followers {
             let read = read.clone();
             async move {
                 let (height, mut head, place) = state?;
-                // An error means that the feed has ended, and with it the node.
+                // An error means that the feed has closed because the node is stopping.
                 head.wait_for(|head| *head >= height).await.ok()?;
                 match read(height).await {
                     Ok(block) => {

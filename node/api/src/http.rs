@@ -1,4 +1,4 @@
-//! `/metrics`, `/live` and `/ready` over plain HTTP.
+//! Serves `/metrics`, `/live` and `/ready` over plain HTTP.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,23 +21,24 @@ use crate::scrape::{Disk, Reading};
 use netsplit_node_runtime::metrics::Metrics;
 
 const MAX_CONNECTIONS: usize = 64;
-/// A scraper reconnects.
+/// The maximum lifetime of a connection. Closing it is harmless, because a scraper reconnects.
 const CONNECTION_TIME: Duration = Duration::from_mins(1);
 
-/// A full or a light node, as probes and scrapes see it.
+/// The view that health probes and metric scrapes have of a full or a light node.
 #[tonic::async_trait]
 pub trait Watched: Send + Sync {
-    /// Whether a block is final here and no peer is far ahead; `None` while the node does not answer.
+    /// Returns whether the node has a final block and no peer is far ahead of it, or `None` if the node does
+    /// not respond.
     async fn is_ready(&self) -> Option<bool>;
 
-    /// The figures of its chain.
+    /// Returns the current values of the metrics that describe the node's chain.
     async fn reading(&self) -> Reading;
 }
 
-/// What the routes read.
+/// The state that the HTTP handlers read.
 pub struct HttpContext {
     pub about: Arc<About>,
-    /// The folder of the database and the log.
+    /// The folder that contains the database and the consensus log.
     pub data: PathBuf,
     pub process: Process,
     pub metrics: Arc<Metrics>,
@@ -45,7 +46,7 @@ pub struct HttpContext {
     pub ready: Arc<AtomicBool>,
 }
 
-/// Serves until `stop`.
+/// Serves HTTP requests until `stop` is cancelled.
 pub async fn serve(
     listener: TcpListener,
     context: Arc<HttpContext>,
@@ -70,7 +71,7 @@ pub async fn serve(
     Ok(())
 }
 
-/// Live: the engine answers.
+/// Handles the liveness probe. The node is live if its consensus engine responds.
 async fn live(State(context): State<Arc<HttpContext>>) -> Response {
     if context.node.is_ready().await.is_some() {
         (StatusCode::OK, "live\n").into_response()
@@ -79,7 +80,7 @@ async fn live(State(context): State<Arc<HttpContext>>) -> Response {
     }
 }
 
-/// Ready: a block is final here and no neighbour is far ahead.
+/// Handles the readiness probe. The node is ready if it has a final block and no peer is far ahead of it.
 async fn ready(State(context): State<Arc<HttpContext>>) -> Response {
     if context.ready.load(Ordering::Relaxed) {
         (StatusCode::OK, "ready\n").into_response()
@@ -93,7 +94,8 @@ async fn metrics(State(context): State<Arc<HttpContext>>) -> Response {
     context.scrape(&[]).await
 }
 
-/// For a Prometheus that finds nodes by annotations, and so cannot name them itself.
+/// Serves the metrics with `testnet` and `node` labels. This is for a Prometheus that discovers nodes by
+/// their annotations, and therefore cannot add these labels itself.
 async fn labelled_metrics(State(context): State<Arc<HttpContext>>) -> Response {
     context.scrape(&[("testnet", &context.about.chain_name), ("node", &context.about.name)]).await
 }

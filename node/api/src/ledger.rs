@@ -1,4 +1,4 @@
-//! The calls of the ledger service.
+//! The implementation of the `Ledger` gRPC service.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -17,7 +17,8 @@ use crate::describe::{self, Describer};
 use crate::unread::Turns;
 
 const PAGE: usize = 1000;
-/// Transactions of a block, and events of a contract.
+/// The number of transactions at which the description of a block is cut off, and the number of events after
+/// which a listing of a contract's events reads no further block.
 const SHOWN: usize = 100;
 
 type Node = ApiContext<RocksStore>;
@@ -131,7 +132,7 @@ impl Ledger for LedgerService {
     }
 }
 
-/// A field of a request; what cannot be read is an invalid argument.
+/// Parses a field of a request. A parse error becomes `INVALID_ARGUMENT`.
 pub fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T> {
     text.parse().map_err(|error: T::Err| Status::invalid_argument(error.to_string()))
 }
@@ -225,7 +226,7 @@ impl Node {
         )
     }
 
-    /// In the order of their nonces.
+    /// Returns the signer's transactions that are not final yet, ordered by nonce.
     fn waiting(&self, signer: &Address) -> Result<wire::Transactions> {
         let mut all = self.pool.get_many(&self.pool.ids(usize::MAX));
         all.extend(self.chain.unfinal_transactions().map_err(failed)?);

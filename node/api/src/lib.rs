@@ -1,5 +1,5 @@
-//! What a node serves to its users: the gRPC API with health and reflection, metrics and probes over HTTP, and the
-//! limits of all of them.
+//! The servers that a node runs for its users: the gRPC API with health checks and reflection, and the HTTP
+//! endpoints for metrics and probes. This crate also defines their resource limits.
 //!
 //! The API is defined in `proto/proto/netsplit/node`. Some metrics are in `scrape.rs`, and the others are in
 //! `node/runtime/src/metrics.rs`. Run `make gen` after you change one.
@@ -39,37 +39,41 @@ pub use service::{ApiContext, NodeService};
 
 use crate::limit::{Deadline, Limited};
 
-/// Requests that never end can hold 256 MiB at most: for each connection the active ones whole, the
-/// others one window each.
+/// The maximum number of API connections. With this limit, requests that never complete occupy at most
+/// 256 MiB: each connection buffers its active requests in full, and one stream window for each of its other
+/// requests.
 const MAX_CONNECTIONS: usize = 64;
-/// A client opens its first calls before it knows this limit, and those beyond are refused.
+/// The maximum number of concurrent streams on a connection. A client opens its first calls before it learns
+/// this limit, and the calls that exceed it are refused.
 const MAX_STREAMS: u32 = 64;
-/// Calls of one connection that are read and answered at a time; the others wait.
+/// The number of calls on one connection that are read and answered concurrently. Further calls wait.
 const MAX_CALLS: usize = 8;
-/// All of them together fit the connection's window, or waiting calls would block active ones.
+/// The flow-control window of one stream. The windows of all streams together must fit into the connection's
+/// window, or waiting calls would block active ones.
 const STREAM_WINDOW: u32 = 32 << 10;
-/// A batch of 1,000 transfers is 200 KiB.
+/// The maximum size of a request. It has room for a batch of 1,000 transfers, which takes 200 KiB.
 const MAX_REQUEST_BYTES: usize = 256 << 10;
-/// A request of health or reflection holds a service's name.
+/// The maximum size of a health or reflection request, which contains little more than a service's name.
 const MAX_QUESTION_BYTES: usize = 4 << 10;
-/// Of an answer: the largest block, 32 MiB, and its framing.
+/// The maximum size of a response. It has room for the largest block (32 MiB) and its framing.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
 const MAX_HEADER_BYTES: u32 = 8 << 10;
-/// From the first byte of a request to the first of its answer. A stream of blocks is answered when it
-/// begins.
+/// The time limit of a call, from the first byte of the request to the first byte of the response. A block
+/// stream counts as answered as soon as it starts.
 const CALL_TIME: Duration = Duration::from_secs(10);
-/// A client that does not begin to speak HTTP/2 is disconnected after this time, one that answers no
-/// ping after twice this.
+/// The timeout for silent clients. A client that does not send the HTTP/2 preface is disconnected after this
+/// time, and a client that does not answer pings after twice this time.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The services beside that of the node, which a light node lacks.
+/// The gRPC services that are served in addition to the node service. A light node has none.
 #[derive(Debug, Default)]
 pub struct Others {
     routes: Routes,
     names: Vec<&'static str>,
 }
 
-/// The descriptors also hold services that this port does not serve, such as those for peers.
+/// Configures reflection to list only the services on this port. The descriptors also contain others, such as
+/// the service for peers.
 fn reflection(others: &Others) -> Builder<'static> {
     let always = [
         node_server::SERVICE_NAME,
@@ -88,7 +92,7 @@ fn reflection(others: &Others) -> Builder<'static> {
         .register_encoded_file_descriptor_set(v1alpha::FILE_DESCRIPTOR_SET)
 }
 
-/// Serves until `stop`; open calls get a second to end.
+/// Serves the gRPC API until `stop` is cancelled. Open calls then get one second to finish.
 pub async fn serve(
     listener: TcpListener,
     service: impl Node,
@@ -103,7 +107,7 @@ pub async fn serve(
         health_server::HealthServer::new(tonic_health::server::HealthService::from_health_reporter(health))
             .max_decoding_message_size(MAX_QUESTION_BYTES);
     let reflection_v1 = reflection(&others).build_v1()?.max_decoding_message_size(MAX_QUESTION_BYTES);
-    // Python's client knows only this one.
+    // The Python client supports only this version of reflection.
     let reflection_v1alpha =
         reflection(&others).build_v1alpha()?.max_decoding_message_size(MAX_QUESTION_BYTES);
     let limited = Limited::new(listener, MAX_CONNECTIONS, Deadline::Http2(TIMEOUT));

@@ -1,4 +1,4 @@
-//! The calls of the node service, as a light node answers them.
+//! A light node's implementation of the `Node` gRPC service.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct LightService {
 }
 
 impl LightService {
-    /// Its streams end at `stop`.
+    /// Creates the service. Its block streams end when `stop` is cancelled.
     pub fn new(light: Arc<Light>, about: Arc<About>, stop: CancellationToken) -> Self {
         Self { followers: Followers::new(light.feed.head(), stop), light, about }
     }

@@ -1,4 +1,5 @@
-//! Listeners that hold a bounded number of connections, for the API, for HTTP and for the admin socket.
+//! Listeners that limit the number of open connections. The API, the HTTP server and the admin socket use
+//! them.
 
 use std::future::Future;
 use std::io;
@@ -17,20 +18,20 @@ use tracing::warn;
 
 use crate::unread::Turns;
 
-/// Bytes with which a client begins to speak HTTP/2. After them it gets pings, and is disconnected
-/// when it answers none.
+/// The length of the preface with which a client starts HTTP/2. After the preface, the server pings the
+/// client, and disconnects it if it does not answer.
 const PREFACE: usize = 24;
 
-/// When a connection is closed whatever it does.
+/// The deadline at which a connection is closed, even if it is active.
 #[derive(Clone, Copy, Debug)]
 pub enum Deadline {
-    /// After this time, unless it has begun to speak HTTP/2.
+    /// The connection is closed after this time, unless the client has sent the HTTP/2 preface.
     Http2(Duration),
-    /// After this time.
+    /// The connection is always closed after this time.
     Whole(Duration),
 }
 
-/// A listener of any kind.
+/// An abstraction over TCP and Unix socket listeners.
 pub trait Accept: Send + Sync {
     type Stream: AsyncRead + AsyncWrite + Unpin + Send;
     type Address;
@@ -60,14 +61,15 @@ impl Accept for UnixListener {
     }
 }
 
-/// Accepts while fewer than the most connections are open; others wait in the kernel's queue.
+/// A listener that accepts connections only while fewer than the maximum are open. Further connections wait
+/// in the kernel's queue.
 pub struct Limited<L> {
     listener: L,
     places: Arc<Semaphore>,
     deadline: Deadline,
 }
 
-/// A listener for a server of the node.
+/// Binds a TCP listener for one of the node's servers.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_reuseaddr(true)?;
@@ -76,12 +78,12 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 impl<L: Accept> Limited<L> {
-    /// One that has at most so many connections open.
+    /// Wraps `listener` so that at most `most` of its connections are open at a time.
     pub fn new(listener: L, most: usize, deadline: Deadline) -> Self {
         Self { listener, places: Arc::new(Semaphore::new(most)), deadline }
     }
 
-    /// The next connection.
+    /// Waits for a free slot, and then accepts the next connection.
     pub async fn next(&self) -> (LimitedIo<L::Stream>, L::Address) {
         loop {
             let place = self.places.clone().acquire_owned().await.expect("the semaphore is never closed");
@@ -122,11 +124,12 @@ impl axum::serve::Listener for Limited<TcpListener> {
     }
 }
 
-/// A connection that holds its slot until it is dropped, and ends at its deadline.
+/// A connection that occupies a slot until it is dropped, and that fails once its deadline has passed.
 pub struct LimitedIo<S> {
     stream: S,
     deadline: Option<Pin<Box<Sleep>>>,
-    /// Bytes to read until the deadline is lifted.
+    /// The number of bytes that still have to be read before the deadline is lifted, or `None` if it is never
+    /// lifted.
     awaited: Option<usize>,
     turns: Turns,
     _place: OwnedSemaphorePermit,

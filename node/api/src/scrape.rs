@@ -1,4 +1,4 @@
-//! The metrics that are read for a scrape, and cost nothing without one.
+//! The metrics that are computed on each scrape, and therefore cost nothing between scrapes.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,23 +10,23 @@ use netsplit_net::{Class, Direction, PeerStatus, Traffic};
 use nix::sys::statvfs::statvfs;
 use prometheus::Result;
 
-/// The node at the time of a scrape.
+/// The node's state at the time of a scrape.
 #[derive(Debug, Default)]
 pub struct Reading {
     pub height: Height,
     pub first_height: Height,
     pub validator: Option<Address>,
-    /// `None` while the engine is too busy to answer.
+    /// The state of the current consensus round, or `None` while the engine is too busy to answer.
     pub round: Option<RoundState>,
-    /// Transactions and bytes.
+    /// The number of transactions in the mempool, and their size in bytes.
     pub mempool: (usize, usize),
     pub peers: Vec<PeerStatus>,
-    /// By class.
+    /// The traffic with peers, indexed by traffic class.
     pub traffic: [Traffic; 3],
     pub disk: Option<Disk>,
 }
 
-/// Sizes in bytes.
+/// The node's disk usage. All sizes are in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk {
     database: u64,
@@ -37,7 +37,7 @@ pub struct Disk {
 
 impl Disk {
     pub(crate) fn read(data: &Path) -> io::Result<Self> {
-        // A file may be deleted while its folder is read.
+        // Ignore files that cannot be read, because a file may be deleted while its folder is listed.
         let used = |folder| -> io::Result<u64> {
             // A light node has neither folder.
             if !data.join(folder).exists() {

@@ -1,4 +1,4 @@
-//! The calls of the node service.
+//! A full node's implementation of the `Node` gRPC service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,11 +28,11 @@ use netsplit_node_relay::pool::Pool;
 use netsplit_node_runtime::engine::EngineHandle;
 use netsplit_node_runtime::feed::Feed;
 
-/// How long a submission may wait for its signatures to be verified: less than a call may last, so that the
-/// client gets the reason.
+/// How long a submission may wait for its signatures to be verified. This is shorter than the time limit of a
+/// call, so that the client learns the reason for the failure.
 const SUBMIT_TIME: Duration = Duration::from_secs(5);
 
-/// What the service needs to answer.
+/// The parts of the node that the service needs to answer requests.
 pub struct ApiContext<S> {
     pub chain: Arc<Chain<S>>,
     pub pool: Arc<Pool>,
@@ -51,7 +51,7 @@ pub struct NodeService<S> {
 }
 
 impl<S: Store + 'static> NodeService<S> {
-    /// Its streams end at `stop`.
+    /// Creates the service. Its block streams end when `stop` is cancelled.
     pub fn new(context: Arc<ApiContext<S>>, stop: CancellationToken) -> Self {
         let blocks = Arc::new(Blocks::new(context.chain.clone(), context.feed.clone()));
         Self { followers: Followers::new(context.feed.head(), stop), context, blocks }
@@ -59,7 +59,7 @@ impl<S: Store + 'static> NodeService<S> {
 }
 
 impl NodeService<RocksStore> {
-    /// What a full node serves beside this service.
+    /// Returns the other services of a full node: the ledger service and the files service.
     pub fn others(&self, files: impl Files) -> Others {
         let ledger = LedgerService { node: self.context.clone(), blocks: self.blocks.clone() };
         let routes = Routes::new(LedgerServer::new(ledger).max_decoding_message_size(MAX_REQUEST_BYTES))
@@ -147,7 +147,8 @@ impl<S: Store + 'static> Node for NodeService<S> {
     ) -> Result<Response<wire::Account>, Status> {
         let address = request.into_inner().address;
         let key = address_of(&address)?;
-        // The height first: the account is then as of this height or a later one, never an earlier one.
+        // Read the height first, so that the account is from this height or a later one, and never from an
+        // earlier one.
         let at_height = self.context.chain.height();
         let account = self.context.chain.account(&key).map_err(|error| store_error(&error))?;
         Ok(Response::new(convert::account(address, account, at_height)))
@@ -214,8 +215,8 @@ impl<S: Store> Watched for ApiContext<S> {
     }
 }
 
-/// Whether a neighbour has decided more than this node, beyond the block that is just arriving.
+/// Returns whether a peer is ahead of this node by more than the one block that may be in transit.
 fn is_behind(final_height: Height, best_peer_height: Height) -> bool {
-    // A peer that decides height h + 2 has h + 1 final; one step apart is the rule, not a lag.
+    // A peer that works on height h + 2 has finalized h + 1. Being one block behind it is normal.
     best_peer_height > final_height + 2
 }

@@ -1,4 +1,4 @@
-//! The candidates of a chain with stake.
+//! Reports the validator candidates of a proof-of-stake chain, and their stakes.
 
 use netsplit_chain::Chain;
 use netsplit_core::ledger::{Candidate, Delegation, Staking, Standing};
@@ -9,7 +9,8 @@ use tonic::Status;
 use crate::blocks::store_error;
 use crate::convert::address_of;
 
-/// Candidates that were pushed out of the list, among which an owner's delegations are looked for.
+/// The maximum number of stored candidates that are searched for an owner's delegations. The search finds
+/// delegations to candidates that were pushed out of the candidate list.
 const MAX_PUSHED_OUT: usize = 10_000;
 
 pub(crate) fn read<S: Store>(chain: &Chain<S>, owner: &str) -> Result<wire::Stakes, Status> {

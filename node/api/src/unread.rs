@@ -1,5 +1,5 @@
-//! Limits unread answers: the node holds what a client has not read yet, so each connection is sent one
-//! large answer at a time.
+//! Limits the memory that unread responses occupy. The node has to buffer whatever a client has not read yet,
+//! so it sends only one large response at a time on each connection.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::body::Body;
 use tonic::{Request, Response};
 
-/// Shared by the calls of one connection, whose large answers are sent in turns.
+/// A lock that the calls of one connection share, so that their large responses are sent one after another.
 #[derive(Clone, Debug)]
 pub struct Turns(Arc<Semaphore>);
 
@@ -24,14 +24,14 @@ impl Turns {
         request.extensions().get::<Self>().cloned().unwrap_or_default()
     }
 
-    /// Waits until the client has read the answer before.
+    /// Waits until the client has read the previous response, and returns the turn to send the next one.
     pub(crate) async fn next(&self) -> Turn {
         let permit = self.0.clone().acquire_owned().await.expect("the semaphore is never closed");
         Turn { _permit: Arc::new(permit) }
     }
 }
 
-/// Ends with its last clone.
+/// The permission to send one large response. It is released when its last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Turn {
     _permit: Arc<OwnedSemaphorePermit>,
@@ -45,7 +45,8 @@ impl Turn {
     }
 }
 
-/// Ties the turn of an answer to its bytes: it ends when the client has read them.
+/// Attaches a response's [`Turn`] to the bytes of its body, so that the turn is released when the client has
+/// read them.
 pub(crate) fn hold(mut answer: http::Response<Body>) -> http::Response<Body> {
     let Some(turn) = answer.extensions_mut().remove::<Turn>() else { return answer };
     let held = move |bytes| Bytes::from_owner(Held { bytes, _turn: turn.clone() });
