@@ -1,4 +1,5 @@
-//! Frames that are costly to answer and prove no guilt, and connections that never begin a session.
+//! The flood attack. It sends frames that are expensive to answer but do not prove misbehaviour, and opens
+//! connections that never start a session.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,8 +15,9 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::Attacker;
 use netsplit_node_relay::wire::announce;
 
-/// Each peer gets 1,500 frames and 50 connections a second. The attacker shares its processors with its victims,
-/// so without a limit it would test the machine.
+/// The interval between bursts, at which each peer gets 1,500 frames and 50 connections a second. The
+/// attacker shares its processors with its victims, so an unlimited flood would test the machine rather than
+/// the nodes.
 const EVERY: Duration = Duration::from_millis(20);
 const ROUNDS: usize = 10;
 const MAX_CONNECTIONS: usize = 512;
@@ -51,7 +53,7 @@ pub(crate) async fn run(attacker: &Attacker) {
     }
 }
 
-/// Until the peer closes it.
+/// Opens a connection, and keeps it open until the peer closes it.
 async fn hold(attacker: &Attacker, address: SocketAddr) -> std::io::Result<()> {
     let connection = TcpStream::connect(address).await?;
     attacker.count();

@@ -1,4 +1,5 @@
-//! What an attacker sends in place of a frame; `None` where it sends the frame itself.
+//! Builds the forged frames that an attacker sends in place of genuine ones. A result of `None` means that
+//! the original frame is sent unchanged.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ pub(crate) fn boast(height: Height) -> Bytes {
     Message::Status(Status::at(height + 1_000_000)).to_bytes()
 }
 
-/// An own vote or proposal and one for another block, in random order: peers count the first.
+/// Pairs this validator's own vote or proposal with a conflicting one for another block. The two are returned
+/// in random order, because peers count the one that arrives first.
 pub(crate) fn equivocate(frame: &Bytes, key: &SecretKey, chain_id: &Hash) -> Option<Vec<Bytes>> {
     let mut twin = Message::from_bytes(frame).ok()?;
     match &mut twin {
@@ -38,7 +40,7 @@ pub(crate) fn equivocate(frame: &Bytes, key: &SecretKey, chain_id: &Hash) -> Opt
     Some(both)
 }
 
-/// It announces and asks, and delivers nothing.
+/// Drops or empties the frames that would deliver data, so that the attacker only announces and requests.
 pub(crate) fn withhold(class: Class, frame: &[u8]) -> Option<Vec<Bytes>> {
     if class == Class::Relay {
         return matches!(
@@ -67,19 +69,20 @@ pub(crate) fn withhold(class: Class, frame: &[u8]) -> Option<Vec<Bytes>> {
     Some(vec![instead.to_bytes()])
 }
 
-/// It takes pieces of files and announces them, and gives none.
+/// Replaces each piece of a file with a refusal, so that the attacker downloads and announces pieces but
+/// never uploads one.
 pub(crate) fn leech(frame: &Bytes) -> Option<Bytes> {
     match files::Message::from_bytes(frame)? {
         files::Message { file, body: files::Body::Piece { piece, .. } } => {
             Some(files::Message { file, body: files::Body::Decline(piece) }.to_bytes())
         }
-        // Unchanged, but counted.
+        // A request is sent unchanged, but it counts as an action of the attack.
         files::Message { body: files::Body::Request(_), .. } => Some(frame.clone()),
         _ => None,
     }
 }
 
-/// Well-formed answers with wrong contents.
+/// Turns an answer into one that is well-formed but has the wrong contents.
 pub(crate) fn lie(frame: &[u8]) -> Option<Bytes> {
     if let Some(mut message) = files::Message::from_bytes(frame)
         && let files::Body::Piece { proven, .. } = &mut message.body
@@ -94,7 +97,8 @@ pub(crate) fn lie(frame: &[u8]) -> Option<Bytes> {
     let ProofMessage::Answer(number, mut answer) = ProofMessage::from_bytes(frame)? else { return None };
     match &mut answer {
         Answer::Headers(headers) => {
-            // The true ones win trust. The last is one that no honest peer has yet.
+            // The genuine headers gain the receiver's trust. The forged one at the end is for a height that
+            // no honest peer has reached yet.
             let mut next = headers.last().filter(|last| last.header.height.is_multiple_of(16))?.clone();
             (next.header.height, next.header.parent, next.header.state_root) =
                 (next.header.height + 1, next.commit.block, INVENTED);

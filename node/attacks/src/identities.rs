@@ -1,5 +1,5 @@
-//! Further nodes in the attacker's process, each with its own key and port. They take part in discovery, take
-//! their peers' slots, and relay nothing.
+//! Additional nodes that run in the attacker's process, each with its own key and port. They take part in
+//! discovery and occupy their peers' slots, but relay nothing.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use netsplit_node_runtime::metrics::Metrics;
 
 const FIRST_PORT: u16 = 26700;
 
-/// With a `victim`, they know no other node: all dial it, and none tells it of an honest one.
+/// Runs `count` additional nodes. If a `victim` is given, it is the only node that they know: all of them
+/// dial it, and none of them gives it the address of an honest node.
 pub(crate) async fn run(
     attacker: &Arc<Attacker>,
     mut config: NodeConfig,

@@ -1,6 +1,6 @@
-//! A node that attacks its own testnet (docs/built-in-chain/attacks.md). It is a correct node whose frames
-//! are intercepted, so only the strategies of miners are elsewhere. It aims only at nodes that have proven to
-//! run its chain.
+//! A node that attacks its own testnet (see `docs/built-in-chain/attacks.md`). The attacker is a correct node
+//! whose outgoing frames are intercepted, so only the mining strategies are implemented outside this crate.
+//! It attacks only nodes that have proven that they run the same chain.
 //!
 //! The operator counts an attacker's actions in `operator/engine/src/attacks.rs`, and scores spies in
 //! `operator/chains/builtin/src/spies.rs`.
@@ -27,21 +27,22 @@ use netsplit_node_runtime::feed::Feed;
 use netsplit_node_runtime::setup::Setup;
 use netsplit_node_runtime::tasks::Tasks;
 
-/// Just within what a peer waits for an answer of value sync.
+/// The delay that the `slow` attack adds to each frame. It is just below the time for which a peer waits for
+/// a value sync response.
 const DELAY: Duration = Duration::from_millis(900);
 const MAX_DELAYED: usize = 4096;
 const BOAST_EVERY: Duration = Duration::from_millis(500);
 
 type Delayed = (Instant, PeerId, Class, Bytes);
 
-/// Carries out the attack of the node's configuration.
+/// Carries out the attack that the node's configuration specifies.
 #[derive(Debug)]
 pub struct Attacker {
     spy: spy::Spy,
     attack: Attack,
     chain_id: Hash,
     validator: Option<SecretKey>,
-    /// Not intercepted.
+    /// A network handle that bypasses the interceptor.
     net: NetHandle,
     feed: Arc<Feed>,
     delayed: mpsc::Sender<Delayed>,
@@ -50,7 +51,7 @@ pub struct Attacker {
 }
 
 impl Attacker {
-    /// `None` for an honest node.
+    /// Starts the configured attack. Returns `None` if the node is honest.
     pub fn start(
         setup: &Setup,
         feed: &Arc<Feed>,
@@ -99,7 +100,8 @@ impl Attacker {
         Some(attacker)
     }
 
-    /// It is honest until it has a block that is younger than itself: a testnet is up when all its nodes have one.
+    /// Waits for a block that was made after this node started, and then enables the attack. The node is
+    /// honest until then, because a testnet is only up once all of its nodes have such a block.
     async fn begin(&self) -> anyhow::Result<()> {
         let started_ms = netsplit_node_runtime::clock::system_clock()();
         self.feed
@@ -111,12 +113,12 @@ impl Attacker {
         Ok(())
     }
 
-    /// How often it has attacked.
+    /// Returns the number of hostile actions so far.
     pub fn acts(&self) -> u64 {
         self.acts.load(Ordering::Relaxed)
     }
 
-    /// What a spy has heard since the last call.
+    /// Returns the sightings that a spy has recorded since the last call.
     pub fn take_sightings(&self) -> Vec<netsplit_proto::node::Sighting> {
         self.spy.take()
     }
@@ -136,7 +138,7 @@ impl Attacker {
         }
     }
 
-    /// Claims a height that makes peers ask this node for blocks.
+    /// Repeatedly claims a very large height, so that peers ask this node for blocks.
     async fn boast(&self) {
         loop {
             for peer in self.net.connected() {

@@ -1,4 +1,4 @@
-//! Notes from which peer each transaction is first heard of.
+//! The spy attack, which records the peer from which it first hears about each transaction.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
@@ -13,7 +13,7 @@ use crate::Attacker;
 use netsplit_node_relay::pool::Generations;
 use netsplit_node_relay::wire::RelayMessage;
 
-/// Sightings that wait to be taken; further ones are not noted.
+/// The maximum number of sightings that wait to be collected. Further ones are not recorded.
 const MAX_SIGHTINGS: usize = 16_384;
 
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl Spy {
     }
 }
 
-/// Reads the relay's frames on their way to it.
+/// Inspects the frames that are addressed to the relay, and forwards them to it.
 pub(crate) async fn listen(
     attacker: Arc<Attacker>,
     mut events: mpsc::Receiver<NetEvent>,
