@@ -1,4 +1,4 @@
-//! A node that checks and stores every block, from its start to its end.
+//! Starts, runs and stops a full node, which validates and stores every block.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -31,14 +31,14 @@ use netsplit_node_runtime::feed::Feed;
 use netsplit_node_runtime::setup::Setup;
 use netsplit_node_sync as proofs;
 
-/// Batches of accepted transactions that may wait for the relay.
+/// The maximum number of batches of accepted transactions that wait for the relay.
 const MAX_ACCEPTED: usize = 1024;
 
 pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
     let config = &setup.config;
     let data = &setup.config.data_dir;
     let cannot_open = |what| format!("cannot open the {what} in {}", data.display());
-    // First, since its lock keeps a second node out of the folder.
+    // Open the database first, because its lock keeps a second node out of the folder.
     let store = RocksStore::open(&data.join("db")).with_context(|| cannot_open("database"))?;
     let chain = Arc::new(Chain::open(store, &setup.parts).with_context(|| cannot_open("chain"))?);
     let log = FileStorage::open(&data.join("wal")).with_context(|| cannot_open("consensus log"))?;
@@ -140,13 +140,14 @@ pub(crate) async fn run(setup: &Setup) -> anyhow::Result<()> {
 
     let ended = until_stop(setup, &mut services, engine).await;
     services.stop().await;
-    // Ends the threads that still read the chain, so that the database is closed.
+    // Stop the threads that still read the chain, so that the database is closed.
     drop((admission, context));
     chain.sync().context("the chain could not be made durable")?;
     ended
 }
 
-/// Waits until the node is to stop or a part of it fails, and then for the engine's thread.
+/// Waits until the node is asked to stop or one of its parts fails, and then waits for the engine's thread to
+/// exit.
 async fn until_stop(
     setup: &Setup,
     services: &mut Services<'_>,
@@ -168,7 +169,8 @@ async fn until_stop(
             ended = Err(anyhow::Error::new(fatal).context("the chain could not be made durable"));
         }
     }
-    // It has told its end, so this is short. A node without memory could start no thread to wait on.
+    // The thread has already reported its result, so joining it does not block for long. It is joined
+    // directly, because a node that is out of memory could not start another thread to wait on.
     if engine.thread.join().is_err() {
         error!("the consensus thread panicked");
     }

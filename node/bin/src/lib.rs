@@ -1,4 +1,4 @@
-//! One node: wiring of the parts that the other crates define.
+//! The node program, which wires together the parts that the other crates define.
 //!
 //! ```text
 //! peers --- net --- consensus, bulk ---> engine thread (Engine over Application over Chain; WAL) ---> net

@@ -1,4 +1,4 @@
-//! A node that verifies headers alone, from its start to its end.
+//! Starts, runs and stops a light node, which verifies only headers.
 
 use std::sync::Arc;
 

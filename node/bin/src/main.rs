@@ -25,14 +25,16 @@ struct Cli {
 
 #[derive(Debug, Args)]
 struct RunArgs {
-    /// The node's configuration (TOML). Relative paths in it start at its folder.
+    /// The node's configuration file (TOML). Relative paths in it are resolved from the folder that contains
+    /// the file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Makes a new key, writes it to FILE (mode 0600, never over an existing one) and prints the public key.
+    /// Generates a new key, writes it to FILE with mode 0600, and prints the public key. An existing file is
+    /// never overwritten.
     Keygen {
         #[arg(value_name = "FILE")]
         file: PathBuf,
@@ -87,8 +89,9 @@ fn node(file: &Path) -> anyhow::Result<()> {
     let genesis = Genesis::load(&config.genesis_file)?;
     let identity = Identity::load(&config)?;
     start_log(&config.log)?;
-    // One thread carries what a node does beside consensus and signatures, which have their own: a seventh of its work
-    // under full load. A second one would be woken for most packets, and find nothing to do.
+    // One worker thread is enough. Consensus and signature checks have their own threads, and the rest is
+    // only a seventh of a node's work under full load. A second worker would be woken for most packets, and
+    // find nothing to do.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .max_blocking_threads(4)
@@ -116,7 +119,7 @@ fn node(file: &Path) -> anyhow::Result<()> {
 }
 
 fn start_log(config: &LogConfig) -> anyhow::Result<()> {
-    // The consensus core reports each vote at level info; name its target in `log.level` to see them.
+    // The consensus core logs each vote at level info. To see these lines, name its target in `log.level`.
     let filter = EnvFilter::try_new(format!("arc_malachitebft=warn,{}", config.level))
         .context("log.level is no filter such as \"info\"")?;
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);

@@ -1,4 +1,4 @@
-//! One node from its configuration to its end.
+//! The entry point that runs a node from its configuration until it stops.
 
 use anyhow::{Context as _, anyhow};
 use netsplit_config::{Genesis, NodeConfig};
@@ -9,7 +9,7 @@ use crate::{full, light};
 use netsplit_node_runtime::clock::Clock;
 use netsplit_node_runtime::setup::{Identity, Setup};
 
-/// Runs a node until `stop` is cancelled, or until its store, log or consensus fails, which is an error.
+/// Runs a node until `stop` is cancelled. Returns an error if its store, its log or its consensus fails.
 pub async fn run(
     config: NodeConfig,
     genesis: Genesis,

@@ -1,4 +1,5 @@
-//! What full and light nodes both run: sessions, discovery, and the servers for users, probes and tests.
+//! The services that both full and light nodes run: peer sessions, discovery, and the servers for users,
+//! probes and tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +29,7 @@ use netsplit_node_runtime::metrics::Metrics;
 use netsplit_node_runtime::setup::Setup;
 use netsplit_node_runtime::tasks::Tasks;
 
-/// How often a node looks whether it has become ready, and whether it still is. Each look wakes the engine.
+/// How often a node checks its readiness, before and after it has become ready. Each check wakes the engine.
 const UNREADY_EVERY: Duration = Duration::from_millis(250);
 const READY_EVERY: Duration = Duration::from_secs(1);
 
@@ -40,11 +41,12 @@ pub(crate) struct Services<'a> {
     pub tasks: Tasks,
     setup: &'a Setup,
     net: Net,
-    /// They end by themselves when the node stops.
+    /// The server tasks, which exit by themselves when the node stops.
     servers: JoinSet<anyhow::Result<()>>,
 }
 
-/// Bound before the node signs anything, since a taken port stops it.
+/// The listeners for the API and for HTTP. They are bound before the node signs anything, because a port that
+/// is already in use stops the node.
 pub(crate) struct Listeners {
     api: TcpListener,
     http: TcpListener,
@@ -128,7 +130,7 @@ impl<'a> Services<'a> {
         self.servers.spawn(http::serve(listeners.http, context, stop.clone()));
     }
 
-    /// Returns when the node is to stop.
+    /// Waits until the node has to stop, either on request or because the network or a task has failed.
     pub(crate) async fn watch(&mut self) -> anyhow::Result<()> {
         let net_ended = self.net.stopping();
         tokio::select! {

@@ -1,4 +1,4 @@
-//! The chain as consensus sees it.
+//! The interface through which consensus uses the chain.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +21,14 @@ use netsplit_node_runtime::clock::Clock;
 use netsplit_node_runtime::feed::{Feed, FinalBlock, Own};
 use netsplit_node_runtime::metrics::Metrics;
 
-/// Checked blocks kept for their decision: one a round, and rounds are few.
+/// The maximum number of validated blocks that are cached until a decision. Each round adds one, and a height
+/// rarely needs many rounds.
 const MAX_CHECKED: usize = 4;
-/// Bytes of a block that are not transactions, at most: header, evidence, and a commit of 128 validators.
+/// An upper bound on the bytes of a block other than its transactions: the header, the evidence, and a commit
+/// of 128 validators.
 const OVERHEAD_BYTES: usize = 32 << 10;
 
-/// A valid block, and the uptime at which this node first had it.
+/// A validated block, and this node's uptime when it first had the block.
 pub(crate) struct Held {
     checked: CheckedBlock,
     since_ms: u64,
@@ -40,17 +42,19 @@ pub(crate) struct ChainApplication<S> {
     pub clock: Clock,
     pub started: Instant,
     pub pace: Pace,
-    /// Gets the fees of the blocks that this node proposes; a full node never proposes.
+    /// The address that receives the fees of the blocks that this node proposes. It is `None` for a full
+    /// node, which never proposes.
     pub proposer: Option<Address>,
     pub retention: Retention,
-    /// Blocks found valid on the current head.
+    /// The blocks that have been validated on top of the current head.
     pub checked: Vec<Held>,
-    /// One proof against each validator that has signed twice.
+    /// One proof of double signing for each validator that was caught.
     pub evidence: BTreeMap<Address, Evidence>,
 }
 
 impl<S: Store> ChainApplication<S> {
-    /// The block is checked once for the vote and not again for the decision.
+    /// Validates a block. The callers cache the result, so that a block is validated once for the vote and
+    /// not again for the decision.
     fn check_block(&self, block: &WholeBlock, now_ms: u64) -> Result<Result<CheckedBlock, String>, Fatal> {
         let height = block.header.height;
         let verified =
@@ -62,7 +66,7 @@ impl<S: Store> ChainApplication<S> {
         }
     }
 
-    /// A monotonic clock, which no fault sets.
+    /// Returns the node's uptime, measured on a monotonic clock that faults cannot change.
     pub(crate) fn uptime_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
     }
@@ -74,7 +78,7 @@ impl<S: Store> ChainApplication<S> {
         self.checked.push(Held { checked, since_ms: self.uptime_ms() });
     }
 
-    /// Stores a final block, and tells the mempool and the followers.
+    /// Stores a final block, and notifies the mempool and the followers.
     pub(crate) fn finalize(&mut self, checked: CheckedBlock, commit: &Commit) -> Result<(), StoreError> {
         for receipt in checked.receipts().values() {
             self.metrics.failed.inc_by(receipt.failure.is_some().into());
@@ -96,7 +100,7 @@ impl<S: Store> ChainApplication<S> {
         Ok(())
     }
 
-    /// Counts a final block.
+    /// Records a final block in the metrics.
     fn measure(&self, block: &Block, bytes: usize, commit: &Commit, parent_ms: u64, now_ms: u64) {
         let metrics = &self.metrics;
         let header = &block.header;
@@ -106,13 +110,13 @@ impl<S: Store> ChainApplication<S> {
         metrics.rounds.inc_by(u64::from(commit.round) + 1);
         metrics.proposed.inc_by((self.proposer == Some(header.proposer)).into());
         metrics.finality.observe(seconds_between(header.time_ms, now_ms));
-        // The time of the genesis says nothing about the chain's pace.
+        // Skip the first block, because the time since the genesis says nothing about the block interval.
         if commit.height > 1 {
             metrics.block_interval.observe(seconds_between(parent_ms, header.time_ms));
         }
     }
 
-    /// Returns the validators of the next height.
+    /// Replaces the chain's state with a snapshot, and returns the validators of the next height.
     pub(crate) fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<ValidatorSet, Fatal> {
         let (block, commit) = snapshot.last_block();
         let ids = block.transactions.iter().map(|transaction| transaction.id()).collect();
@@ -195,7 +199,8 @@ impl<S: Store> Application for ChainApplication<S> {
         self.pace.see(block.header.time_ms, held.as_ref().map_or(self.uptime_ms(), |held| held.since_ms));
         let checked = match held {
             Some(held) => held.checked,
-            // Only a vote depends on the clock; this block is decided.
+            // Skip the check against the clock. It only matters for a vote, and this block is already
+            // decided.
             None => self.check_block(block, u64::MAX)?.map_err(|reason| {
                 Fatal::application("decide", commit.height, format!("the decided block is invalid: {reason}"))
             })?,

@@ -1,4 +1,4 @@
-//! Validators, fixed or elected, that vote on each block.
+//! BFT consensus, in which a fixed or elected set of validators votes on each block.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::engine::application::ChainApplication;
 use crate::engine::inbox::Inbox;
 use netsplit_node_runtime::metrics::Metrics;
 
-/// Heights whose proposers a status names.
+/// The number of upcoming heights whose proposers are listed in the node's status.
 const FORESEEN: u64 = 64;
 
 pub(crate) struct Bft<S, L> {
@@ -25,9 +25,10 @@ pub(crate) struct Bft<S, L> {
     net: NetHandle,
     metrics: Arc<Metrics>,
     start: Instant,
-    /// When the round entered its current step.
+    /// The time at which the round entered its current step.
     step_entered: Instant,
-    /// The last message sent: most go to several neighbours.
+    /// The last message that was sent, with its encoding. It is cached because most messages go to several
+    /// peers.
     encoded: Option<(Message, Bytes)>,
     stalls: StallLog,
 }
@@ -98,7 +99,7 @@ impl<S: Store, L: LogStorage> Bft<S, L> {
 
     fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<Vec<Output>, Fatal> {
         let commit = snapshot.last_block().1.clone();
-        // Value sync may have been quicker.
+        // Value sync may have caught up while the snapshot was being fetched.
         if commit.height <= self.engine.app().height() + 1 {
             return Ok(Vec::new());
         }
@@ -178,7 +179,7 @@ impl<S: Store, L: LogStorage> Bft<S, L> {
                 }
             }
         }
-        // Do not hold a block's part in memory until the next message.
+        // Clear the cache, so that a block part does not stay in memory until the next message.
         self.encoded = None;
     }
 }

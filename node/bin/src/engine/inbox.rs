@@ -1,5 +1,5 @@
-//! The engine's queue and its order: control first, then timers that are due and arrived frames in turns,
-//! frames of consensus before those of bulk.
+//! The engine's input queue, which defines the order of events. Control requests come first. Due timers and
+//! received frames then alternate, and consensus frames take priority over bulk frames.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,7 +14,8 @@ use netsplit_node_runtime::engine::Control;
 use tokio::sync::mpsc;
 
 const TICK: Duration = Duration::from_secs(1);
-/// Consensus frames after which one of bulk is taken, if there is one: value sync must not starve.
+/// The number of consecutive consensus frames after which a waiting bulk frame is taken, so that value sync
+/// does not starve.
 const IN_A_ROW: u32 = 16;
 
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub(crate) enum Event {
     Bulk(NetEvent),
     Timer(TimerId),
     Tick,
-    /// The network, or the last handle to the engine, has ended.
+    /// The network has stopped, or the last handle to the engine has been dropped.
     Closed,
 }
 
@@ -35,15 +36,16 @@ pub(crate) struct Inbox {
     waker: Waker,
     timers: BinaryHeap<Reverse<(Instant, TimerId)>>,
     next_tick: Instant,
-    /// The last event was the clock's. An engine that continues at once, as while it applies blocks of value
-    /// sync, must not starve what arrives meanwhile.
+    /// Whether the last event was a timer or a tick. The engine may keep setting timers that are due
+    /// immediately, for example while it applies blocks from value sync, and these must not starve incoming
+    /// frames.
     clock_was_last: bool,
-    /// Consensus frames taken since the last one of bulk.
+    /// The number of consensus frames that have been taken since the last bulk frame.
     in_a_row: u32,
 }
 
 impl Inbox {
-    /// To be called on the thread that reads it.
+    /// Creates the inbox. This must be called on the thread that will read from it.
     pub(crate) fn new(
         controls: mpsc::Receiver<Control>,
         consensus: mpsc::Receiver<NetEvent>,
@@ -65,17 +67,17 @@ impl Inbox {
         self.timers.push(Reverse((Instant::now() + after, id)));
     }
 
-    /// Drops the other timers, so that they wake no thread.
+    /// Drops the timers for which `keep` returns false, so that they do not wake the thread.
     pub(crate) fn retain_timers(&mut self, keep: impl Fn(TimerId) -> bool) {
         self.timers.retain(|Reverse((_, id))| keep(*id));
     }
 
-    /// Whether frames of consensus wait to be read.
+    /// Returns whether any consensus frames are waiting to be read.
     pub(crate) fn has_frames(&self) -> bool {
         !self.consensus.is_empty()
     }
 
-    /// The next event. Blocks the thread until there is one.
+    /// Returns the next event, and blocks the thread until there is one.
     pub(crate) fn next(&mut self) -> Event {
         loop {
             if let Ok(control) = self.controls.try_recv() {
@@ -116,7 +118,8 @@ impl Inbox {
         self.bulk.try_recv().ok().map(Event::Bulk)
     }
 
-    /// An event that has arrived. Without one it sleeps until one does or a timer is due, and gives `None`.
+    /// Returns an event that has already arrived. If there is none, sleeps until an event arrives or a timer
+    /// is due, and returns `None`.
     fn wait(&mut self) -> Option<Event> {
         let deadline =
             self.timers.peek().map_or(self.next_tick, |Reverse((due, _))| self.next_tick.min(*due));
@@ -131,7 +134,8 @@ impl Inbox {
         if let Poll::Ready(event) = self.bulk.poll_recv(context) {
             return Some(event.map_or(Event::Closed, Event::Bulk));
         }
-        // A timer of the runtime would wake one of its threads to be set, and again when it ends.
+        // Park the thread directly. A Tokio timer would wake one of the runtime's threads when it is set, and
+        // again when it fires.
         thread::park_timeout(left);
         None
     }
@@ -169,7 +173,8 @@ mod tests {
         (inbox, Ends { controls, consensus, bulk })
     }
 
-    /// A step of value sync sets a timer that is due at once, as long as there are blocks.
+    /// Each step of value sync sets a timer that is due immediately, for as long as there are blocks to
+    /// apply.
     #[test]
     fn frames_get_their_turn_beside_a_timer_that_is_always_due() {
         let (mut inbox, ends) = inbox();

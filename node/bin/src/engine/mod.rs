@@ -1,7 +1,7 @@
-//! The thread that owns consensus, chain and log.
+//! The thread that owns the consensus engine, the chain and the consensus log.
 //!
-//! One input at a time, in the order that the inbox gives. The engine's clock is monotonic and starts with
-//! the thread.
+//! It handles one input at a time, in the order that the inbox defines. The engine's clock is monotonic and
+//! starts with the thread.
 
 pub(crate) mod application;
 pub(crate) mod bft;
@@ -26,37 +26,40 @@ use netsplit_node_runtime::engine::{Control, EngineHandle};
 use netsplit_node_runtime::metrics::Metrics;
 use netsplit_node_sync::wire::is_proof;
 
-/// A step that takes longer is logged: rounds are about to time out.
+/// The duration above which a step is logged as slow, because such steps bring rounds close to their
+/// timeouts.
 const SLOW_STEP: Duration = Duration::from_millis(500);
 
 /// The running thread.
 pub(crate) struct EngineThread {
     pub handle: EngineHandle,
-    /// Resolves when the thread ends: cleanly, or with what stopped it.
+    /// Resolves when the thread exits, either with `Ok` or with the error that stopped it.
     pub ended: oneshot::Receiver<Result<(), Fatal>>,
     pub thread: JoinHandle<()>,
 }
 
-/// What connects the engine's thread to the network and the metrics.
+/// The channels and handles that connect the engine's thread to the network and the metrics.
 pub(crate) struct Links {
     pub consensus: mpsc::Receiver<NetEvent>,
     pub bulk: mpsc::Receiver<NetEvent>,
-    /// For the frames of `bulk` that are not the engine's.
+    /// The channel to which frames from `bulk` are forwarded if they belong to the proof protocol and not to
+    /// the engine.
     pub proofs: mpsc::Sender<Frame>,
     pub net: NetHandle,
     pub metrics: Arc<Metrics>,
 }
 
-/// What decides the chain's blocks. Ledger, store, mempool, relay and API are the same for all.
+/// A consensus algorithm, which decides the chain's blocks. All algorithms share the ledger, the store, the
+/// mempool, the relay and the API.
 pub(crate) trait Consensus {
     fn handle(&mut self, event: Stimulus, inbox: &mut Inbox) -> Result<(), Fatal>;
 
     fn state(&self) -> RoundState;
 
-    /// Its part of the node's status, beside [`Self::state`].
+    /// Returns the algorithm's own fields of the node's status, in addition to those in [`Self::state`].
     fn details(&self) -> wire::Status;
 
-    /// The blocks by which a peer has proven to be ahead.
+    /// Returns the number of blocks by which a peer has proven to be ahead of this node.
     fn lag(&self) -> u64 {
         0
     }
@@ -66,12 +69,12 @@ pub(crate) enum Stimulus {
     Boot,
     Net(NetEvent),
     Timer(TimerId),
-    /// Once each second.
+    /// The tick that occurs once a second.
     Tick,
     Restore(Box<CheckedSnapshot>),
 }
 
-/// Boots the consensus on a thread of its own.
+/// Starts the consensus algorithm on a dedicated thread.
 pub(crate) fn spawn<C: Consensus>(
     make: impl FnOnce() -> Result<C, Fatal> + Send + 'static,
     links: Links,
@@ -86,7 +89,7 @@ pub(crate) fn spawn<C: Consensus>(
         if let Err(fatal) = &result {
             error!(error = %netsplit_node_runtime::chain_of(fatal), "consensus stopped");
         }
-        // Without a receiver the process is ending anyway.
+        // If the receiver is gone, the process is exiting anyway.
         end.send(result).ok();
     })?;
     Ok(EngineThread { handle, ended, thread })
@@ -107,7 +110,7 @@ impl Driver {
         info!(height = consensus.state().height - 1, boot_ms = start.elapsed().as_millis(), "consensus runs");
         loop {
             match self.inbox.next() {
-                // Peers come and go with their consensus connection, not with this one.
+                // Only the consensus connection determines whether a peer is up or down.
                 Event::Bulk(NetEvent::PeerUp(_) | NetEvent::PeerDown(_)) => {}
                 Event::Consensus(NetEvent::PeerUp(peer)) if self.net.kind(&peer) == Some(PeerKind::Light) => {
                 }

@@ -1,4 +1,5 @@
-//! Miners. Each hashes at its configured rate, so that many share a machine fairly.
+//! Proof-of-work consensus. Each miner hashes at its configured rate, so that many miners can share a machine
+//! fairly.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,17 +25,20 @@ use netsplit_node_runtime::chain_of;
 use netsplit_node_runtime::setup::Setup;
 
 const SLICE: Duration = Duration::from_millis(10);
-/// A miner that was paused does not make up for more.
+/// The longest period whose hashes are computed in one step. A miner that was paused for longer does not make
+/// up for the rest.
 const LONGEST_SLICE: Duration = Duration::from_millis(200);
-/// How long a miner waits until it has read all frames: a flood of them must not stop it.
+/// The longest time for which a miner postpones mining in order to read waiting frames. The limit keeps a
+/// flood of frames from stopping it.
 const FOR_FRAMES: Duration = Duration::from_secs(2);
-/// How long a miner without blocks waits for all its listed peers: the slowest may be the one that has the chain.
+/// How long a miner that has no blocks yet waits for all of its configured peers. The slowest peer may be the
+/// one that has the chain.
 const FOR_ALL_PEERS: Duration = Duration::from_secs(10);
 
 pub(crate) struct Host<S> {
     pub app: ChainApplication<S>,
     pub net: NetHandle,
-    /// To the relay.
+    /// The channel that hands transactions to the relay.
     pub accepted: mpsc::Sender<Accepted>,
 }
 
@@ -42,12 +46,13 @@ pub(crate) struct Pow<S> {
     engine: Engine<S, Host<S>>,
     miner: PublicKey,
     hashes_per_second: u32,
-    /// Mining begins with so many peers: a node that starts alone would make a chain of its own final.
+    /// The number of peers that are needed before mining starts. A node that started alone would finalize a
+    /// chain of its own.
     first_peers: usize,
     listed_peers: usize,
-    /// The budget until then is spent.
+    /// The time up to which the hashing budget has been spent.
     mined_until: Instant,
-    /// At the last tick.
+    /// Whether the node was far behind its peers at the last tick.
     was_behind: bool,
 }
 
@@ -64,7 +69,7 @@ impl<S: Store> Pow<S> {
             Some(Attack::Majority) => Strategy::Majority,
             _ => Strategy::Honest,
         };
-        // Headers carry the roots of states that are this old.
+        // Keep enough old states, because headers contain the roots of states that are this old.
         host.app.retention.states = host.app.retention.states.max(2 * rules.final_depth + 1);
         host.app.proposer = Some(miner);
         let config = Config { rules, block_time_ms: setup.genesis.consensus.block_time_ms, miner, strategy };
@@ -84,7 +89,8 @@ impl<S: Store> Pow<S> {
             return Ok(());
         };
         inbox.set_timer(TimerId(0), SLICE);
-        // They may hold a better tip. A slow miner that read one frame a slice would make its own branch final.
+        // Read waiting frames first, because they may announce a better tip. A slow miner that read only one
+        // frame in each slice would finalize its own branch.
         if inbox.has_frames() && self.mined_until.elapsed() < FOR_FRAMES {
             return Ok(());
         }
@@ -134,7 +140,7 @@ impl<S: Store> Consensus for Pow<S> {
                 self.receive(&frame.peer, &frame.bytes).map_err(fatal)?;
             }
             Stimulus::Tick => self.tick(),
-            // Without a lag no snapshot is fetched.
+            // Proof of work always reports a lag of 0, so it never fetches a snapshot.
             Stimulus::Restore(_) => {}
         }
         let metrics = &self.engine.host.app.metrics;
@@ -215,7 +221,7 @@ impl<S: Store> netsplit_pow::Host for Host<S> {
     }
 
     fn has_relayed(&self, id: &Hash) -> bool {
-        // A second request costs a miner more than some bytes do, so peers count as far.
+        // Assume a long round trip, because a second request costs a miner more than a few extra bytes do.
         self.app.has_relayed(id, Duration::from_millis(200))
     }
 

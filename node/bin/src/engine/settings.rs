@@ -1,4 +1,4 @@
-//! From genesis and configuration to the settings of consensus.
+//! Derives the settings of the BFT engine from the genesis and the node's configuration.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(crate) fn engine_config(
     config.max_block_bytes = max_block_bytes as usize;
     config.seed = rand::random();
     config.timeouts = Timeouts {
-        // The proposer waits for the block time first, so that it counts in addition to the timeout.
+        // The proposer first waits for the block time, so that time is added to the timeout.
         propose: ms(propose_timeout_ms + block_time_ms),
         propose_delta: ms(timeout_delta_ms),
         prevote: ms(prevote_timeout_ms),

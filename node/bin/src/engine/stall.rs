@@ -1,4 +1,4 @@
-//! Tells in the log why no block is decided.
+//! Logs why no block is being decided.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,13 +8,13 @@ use netsplit_config::Genesis;
 use netsplit_core::{Address, Height};
 use tracing::warn;
 
-/// A height that lasts this much longer than the block time is reported; then after twice as long each time, up
-/// to [`LONGEST_PAUSE`].
+/// The time by which a height must exceed the block time before it is logged. The interval between further
+/// log lines doubles each time, up to [`LONGEST_PAUSE`].
 const LATE: Duration = Duration::from_secs(3);
 const LONGEST_PAUSE: Duration = Duration::from_mins(1);
 
 pub(crate) struct StallLog {
-    /// Of the validators of the genesis; others are named by their address.
+    /// The names of the genesis validators. Other validators are identified by their address.
     names: BTreeMap<Address, String>,
     block_time: Duration,
     height: Height,
@@ -29,7 +29,8 @@ impl StallLog {
         Self { names: names.collect(), block_time, height: 0, since: now, due: now }
     }
 
-    /// To be called about once a second, with the height that is being decided.
+    /// Returns whether a stall should be logged now. Call this about once a second, with the height that is
+    /// being decided.
     pub(super) fn is_due(&mut self, height: Height, now: Instant) -> bool {
         if std::mem::replace(&mut self.height, height) != height {
             self.since = now;

@@ -1,5 +1,5 @@
-//! The admin socket: the node's test controls, apart from its user API. The file's mode
-//! decides who may use it.
+//! The admin socket, which serves the node's test controls separately from its user API. The socket file's
+//! permissions determine who may use it.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -26,17 +26,17 @@ use netsplit_node_api::limit::{Deadline, Limited};
 const MAX_CONNECTIONS: usize = 16;
 const MAX_STREAMS: u32 = 8;
 const MAX_REQUEST_BYTES: usize = 4 << 10;
-/// A client that does not begin to speak HTTP/2 is disconnected after this time, one that answers no
-/// ping after twice this.
+/// The timeout for silent clients. A client that does not send the HTTP/2 preface is disconnected after this
+/// time, and a client that does not answer pings after twice this time.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest lease: a client that is gone must not leave the clock off for longer.
+/// The longest allowed lease. It limits how long the clock stays shifted after the client has gone away.
 const MAX_LEASE: Duration = Duration::from_mins(10);
-/// A day: a larger offset is a mistake.
+/// The largest allowed clock offset, which is one day. A larger one is assumed to be an error.
 const MAX_OFFSET_MS: i64 = 86_400_000;
-/// Consensus waits for each write.
+/// The longest allowed write delay. It is limited because consensus waits for each write.
 const MAX_WRITE_DELAY_MS: u32 = 60_000;
 
-/// The socket. Its file is removed with it.
+/// The listening admin socket. Its file is removed when it is dropped.
 pub(crate) struct AdminSocket {
     listener: UnixListener,
     _file: SocketFile,
@@ -46,13 +46,14 @@ struct SocketFile(PathBuf);
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // The next start replaces it.
+        // A failure is harmless, because the next start replaces the file.
         fs::remove_file(&self.0).ok();
     }
 }
 
-/// Binds the socket for this user alone, or for its group, too, and replaces one that an earlier node left
-/// there. Only the owner of the data folder's lock may call this, or another node would lose its socket.
+/// Binds the socket so that only this user, and optionally its group, can open it. A socket that an earlier
+/// process left at the path is replaced. The caller must hold the lock on the data folder, or it could remove
+/// the socket of a running node.
 pub(crate) fn bind(config: &AdminConfig) -> anyhow::Result<AdminSocket> {
     let path = config.socket.as_path();
     match fs::symlink_metadata(path) {
@@ -73,17 +74,17 @@ pub(crate) fn bind(config: &AdminConfig) -> anyhow::Result<AdminSocket> {
 
 fn listen(path: &Path, group: bool) -> io::Result<UnixListener> {
     let socket = UnixSocket::new_stream()?;
-    // Before it has a name, so that no other user can ever open it.
+    // Restrict the permissions before binding, so that no other user can ever open the socket.
     File::from(socket.as_fd().try_clone_to_owned()?).set_permissions(Permissions::from_mode(0o600))?;
     socket.bind(path)?;
     if group {
-        // After it has a name, so that the process's umask does not apply.
+        // Set these permissions after binding, so that the process's umask does not apply to them.
         fs::set_permissions(path, Permissions::from_mode(0o660))?;
     }
     socket.listen(16)
 }
 
-/// Serves until `stop`.
+/// Serves the admin API until `stop` is cancelled.
 pub(crate) async fn serve(
     socket: AdminSocket,
     clock: Arc<Adjustable>,
@@ -106,7 +107,7 @@ pub(crate) async fn serve(
         .http2_keepalive_timeout(Some(TIMEOUT))
         .add_service(service)
         .serve_with_incoming(incoming);
-    // Calls are short: none is worth waiting for.
+    // Calls are short, so the server stops without waiting for them.
     tokio::select! {
         result = server => result?,
         () = clock.count_lease() => {}
@@ -117,7 +118,7 @@ pub(crate) async fn serve(
 
 struct AdminService {
     clock: Arc<Adjustable>,
-    /// `None` for a validator.
+    /// The handler for requests to delete the node's data. It is `None` for a validator.
     forget: Option<Forget>,
 }
 
@@ -176,7 +177,7 @@ fn to_wire(reading: Reading) -> wire::Clock {
     wire::Clock {
         time_ms: reading.time_ms,
         offset_ms: reading.setting.offset_ms,
-        // Rounded up: 0 means that the lease has ended.
+        // Round up, because 0 means that the lease has expired.
         lease_left_ms: reading.lease_left.as_micros().div_ceil(1_000) as u64,
         setting: Some(reading.setting),
         delayed_writes: reading.delayed_writes,

@@ -1,4 +1,5 @@
-//! What a test can set while the node runs, under a lease, and the clock that shows it.
+//! The fault settings that a test can apply to a running node under a lease, and the clock that applies their
+//! offset.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -6,13 +7,14 @@ use std::time::{Duration, Instant};
 use netsplit_node_runtime::clock::Clock;
 pub(crate) use netsplit_proto::admin::SetClockRequest as Setting;
 
-/// The most that the time between two readings takes from a lease. A paused process cannot be renewed, and has to
-/// resume with its setting, so a lease counts only the time in which the process runs.
+/// The maximum amount by which the time between two readings reduces a lease. The lease of a paused process
+/// cannot be renewed, yet the process must resume with its setting intact. A lease therefore counts only the
+/// time in which the process runs.
 const LONGEST_STEP: Duration = Duration::from_secs(1);
-/// How often a running process reads its setting, so that all of its time counts.
+/// How often a running process reads its setting, so that all of its running time counts against the lease.
 const TICK: Duration = Duration::from_millis(250);
 
-/// What a test sets in this node, and the clock that shows it.
+/// The node's current fault setting, and the clock that it shifts.
 pub(crate) struct Adjustable {
     right: Clock,
     set: Mutex<Option<Set>>,
@@ -20,15 +22,15 @@ pub(crate) struct Adjustable {
 
 #[derive(Clone, Copy)]
 struct Set {
-    /// With a lease of 0: `lease_left` counts.
+    /// The setting, with its `lease_ms` set to 0. The lease is tracked in `lease_left`.
     setting: Setting,
     lease_left: Duration,
-    /// On the monotonic clock, which no fault sets.
+    /// The time of the last reading, on the monotonic clock, which faults cannot change.
     read_at: Instant,
     delayed_writes: u64,
 }
 
-/// What is set now.
+/// A snapshot of the current time and fault setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reading {
     pub time_ms: u64,
@@ -42,13 +44,14 @@ impl Adjustable {
         Arc::new(Self { right, set: Mutex::new(None) })
     }
 
-    /// The clock that all other parts of the node read.
+    /// Returns the clock that all other parts of the node read.
     pub(crate) fn clock(self: &Arc<Self>) -> Clock {
         let adjustable = Arc::clone(self);
         Arc::new(move || adjustable.read().time_ms)
     }
 
-    /// Lets the lease run out even if nothing else reads the clock. Never returns.
+    /// Reads the setting periodically, so that the lease expires even if nothing else reads the clock. Never
+    /// returns.
     pub(crate) async fn count_lease(&self) {
         loop {
             tokio::time::sleep(TICK).await;
@@ -77,7 +80,8 @@ impl Adjustable {
         }
     }
 
-    /// Replaces what was set before, until the lease of the setting ends; the default unsets it.
+    /// Replaces the previous setting with `setting`, which lasts until its lease expires. The default setting
+    /// clears all faults.
     pub(crate) fn set(&self, setting: Setting) {
         let lease_left = Duration::from_millis(setting.lease_ms);
         let setting = Setting { lease_ms: 0, ..setting };
@@ -92,7 +96,7 @@ impl Adjustable {
         });
     }
 
-    /// Counts a write that `delay_ms` delays.
+    /// Counts a delayed write, provided that `delay_ms` is still the configured delay.
     pub(crate) fn count_delayed(&self, delay_ms: u32) {
         if let Some(set) = self.lock().as_mut().filter(|set| set.setting.write_delay_ms == delay_ms) {
             set.delayed_writes += 1;
@@ -117,7 +121,7 @@ mod tests {
         set(2_000, 60_000);
         assert_eq!((clock(), adjustable.read().setting.offset_ms), (3_000, 2_000));
         assert!(adjustable.read().lease_left > Duration::from_secs(50));
-        // Before 1970 there is no time.
+        // The clock does not go back beyond 1970.
         set(-2_000, 60_000);
         assert_eq!(clock(), 0);
         set(0, 60_000);

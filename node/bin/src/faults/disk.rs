@@ -1,4 +1,5 @@
-//! The log's storage, measured, on a disk that a test may slow down or fill.
+//! A wrapper around the consensus log's storage, which records metrics and lets a test simulate a slow or
+//! full disk.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use netsplit_bft::LogStorage;
 use crate::faults::clock::{Adjustable, Setting};
 use netsplit_node_runtime::metrics::Metrics;
 
-/// How often a delayed write looks whether the delay is still set.
+/// How often a delayed write checks whether the delay is still set.
 const POLL: Duration = Duration::from_millis(50);
 
 pub(crate) struct Measured<L> {
@@ -19,7 +20,7 @@ pub(crate) struct Measured<L> {
 }
 
 impl<L> Measured<L> {
-    /// Does what a test has set to each write.
+    /// Applies the current disk fault to a write, by either failing or delaying it.
     fn disturb(&self) -> io::Result<()> {
         let Setting { write_delay_ms, disk_full, .. } = self.adjustable.read().setting;
         if disk_full {
@@ -32,7 +33,8 @@ impl<L> Measured<L> {
     }
 }
 
-/// Ends early when the delay is removed, or the node would stay blocked after the heal, while its time to recover runs.
+/// Sleeps for the write delay, but returns early if the delay is removed. Otherwise the node would stay
+/// blocked after the heal, while its time to recover is already being measured.
 fn delay_write(adjustable: &Adjustable, delay_ms: u32) {
     let began = Instant::now();
     adjustable.count_delayed(delay_ms);

@@ -1,4 +1,4 @@
-//! The fault `join`: a node stops, and starts again as a newcomer.
+//! The `join` fault, in which a node stops and then restarts as a new node without its data.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,10 +8,11 @@ use anyhow::Context as _;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-/// Its data is deleted at the next start, when nothing has it open, and the mark last.
+/// The name of the marker file that requests the deletion. The data is deleted at the next start, when
+/// nothing has it open, and the marker is deleted last.
 const MARK: &str = "forget";
 const DATA: [&str; 6] = ["db", "files", "wal", "peers", "header", MARK];
-/// For the answer to the call that has asked for it.
+/// The delay before the node stops, which leaves time to respond to the call that requested the deletion.
 const LINGER: Duration = Duration::from_millis(200);
 
 pub(crate) struct Forget {

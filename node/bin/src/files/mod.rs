@@ -1,4 +1,5 @@
-//! The thread that owns the shared files. It yields to consensus, and no frame of it passes through the engine.
+//! The thread that owns the shared files. It has a lower priority than consensus, and its frames never pass
+//! through the engine.
 
 mod service;
 
@@ -21,7 +22,7 @@ const MAX_WAITING: usize = 1024;
 
 type Job = Box<dyn FnOnce(&mut Swarm<Host>) -> Result<(), FileError> + Send>;
 
-/// The thread ends with the last of these.
+/// A handle to the thread for shared files. The thread exits when the last handle is dropped.
 #[derive(Clone)]
 pub(crate) struct Files(SyncSender<Job>);
 
@@ -72,7 +73,7 @@ impl Files {
         let (files, jobs) = sync_channel(MAX_WAITING);
         let (end, ended) = oneshot::channel();
         let (onward, rest) = mpsc::channel(MAX_WAITING);
-        // Without a receiver the node is stopping.
+        // If the receiver is gone, the node is stopping.
         std::thread::Builder::new()
             .name("files".into())
             .spawn(move || end.send(run(config, host, &jobs)).ok())?;
@@ -84,7 +85,7 @@ impl Files {
         Ok(Self(files))
     }
 
-    /// `None` if the thread is too busy, or has ended.
+    /// Runs `work` on the thread and returns its result, or `None` if the thread is too busy or has exited.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Swarm<Host>) -> T + Send + 'static,
@@ -112,7 +113,8 @@ impl Files {
         while let Some(event) = events.recv().await {
             match event {
                 NetEvent::Frame(frame) if Message::is_in(&frame.bytes) => self.post(move |swarm| {
-                    // All of it, since it counts against the inbound bytes until it is dropped.
+                    // Move the whole frame into the job, so that it counts against the limit on inbound bytes
+                    // until it has been handled.
                     let frame = frame;
                     let message = Message::from_bytes(&frame.bytes);
                     swarm.host.metrics.malformed.inc_by(message.is_none().into());
@@ -122,7 +124,7 @@ impl Files {
                     swarm.peer_down(&peer);
                     Ok(())
                 }),
-                // The engine reports its own end.
+                // If the engine has stopped, it reports that itself.
                 other => {
                     if engine.send(other).await.is_err() {
                         break;

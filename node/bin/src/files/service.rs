@@ -1,4 +1,4 @@
-//! The calls of the files service.
+//! The implementation of the `Files` gRPC service.
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use netsplit_files::{FileError, Progress, Swarm};

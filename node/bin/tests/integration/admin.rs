@@ -1,4 +1,4 @@
-//! The admin socket: its mode, its clock offsets, and that no input harms the node.
+//! Tests the admin socket: its file mode, its clock offsets, and that no input harms the node.
 
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -16,14 +16,14 @@ async fn pair() -> Network {
     network
 }
 
-/// By how much the time that a node reports is ahead of the test's.
+/// Returns how far a time that a node has reported is ahead of the test's clock.
 fn lead_ms(reported_ms: u64) -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_millis();
     reported_ms as i64 - now as i64
 }
 
 fn is_near(lead_ms: i64, wanted_ms: i64) -> bool {
-    // A report is a little old when it arrives, on a busy machine more.
+    // A reported time is slightly out of date when it arrives, and more so on a busy machine.
     (wanted_ms - 1_000..=wanted_ms + 50).contains(&lead_ms)
 }
 
@@ -43,14 +43,14 @@ async fn a_clock_is_off_until_its_lease_ends() {
         is_near(lead_ms(clock.time_ms), 5_000) && (50_000..=60_000).contains(&clock.lease_left_ms),
         "{clock:?}"
     );
-    // Every time that the node reports has the offset: in its status and of its blocks.
+    // Every time that the node reports includes the offset, both in its status and in its blocks.
     assert!(is_near(lead_ms(node.status().await.time_ms), 5_000));
     let next = node.status().await.final_height + 2;
     node.reach(next).await;
     let block = node.block(next).await.block.unwrap();
     assert!(is_near(lead_ms(block.final_at_ms), 5_000), "{block:?}");
 
-    // A new offset replaces the one before, and ends with its lease.
+    // A new offset replaces the previous one, and ends when its lease expires.
     let clock = admin.set_clock(set(-5_000, 800)).await.unwrap().into_inner();
     assert_eq!(clock.offset_ms, -5_000);
     assert!(is_near(lead_ms(clock.time_ms), -5_000), "{clock:?}");
@@ -80,7 +80,7 @@ async fn a_slow_disk_holds_up_the_log_and_a_full_one_stops_the_node_until_it_is_
     assert_eq!(admin.set_clock(too_slow).await.unwrap_err().code(), Code::InvalidArgument);
 
     let full = SetClockRequest { lease_ms: 60_000, disk_full: true, ..SetClockRequest::default() };
-    // It may be gone before it has answered.
+    // The node may exit before it has responded.
     admin.set_clock(full).await.ok();
     assert_eq!(network.nodes[0].wait().code(), Some(1));
     assert!(network.nodes[0].log().contains("the disk is full"), "{}", network.nodes[0].log());
@@ -89,8 +89,8 @@ async fn a_slow_disk_holds_up_the_log_and_a_full_one_stops_the_node_until_it_is_
     network.agree_at(goal + 2).await;
 }
 
-/// By more than a proposal may be ahead: first one node is behind, then all others are ahead, then all are
-/// right again.
+/// Shifts clocks by more than a proposal may be ahead. First one node is behind, then all the others are
+/// ahead, and finally all clocks are correct again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clock_that_is_far_off_stops_no_node_and_no_chain() {
     let mut network = Network::new(4, 0, 1, 50);
@@ -106,7 +106,7 @@ async fn a_clock_that_is_far_off_stops_no_node_and_no_chain() {
         network.all_reach(goal).await;
         network.agree_at(goal).await;
     }
-    // It also accepts blocks ahead of its clock from its log and from peers.
+    // The node also accepts blocks that are ahead of its clock if they come from its log or from peers.
     network.nodes[0].kill();
     let missed = network.nodes[1].status().await.final_height + 5;
     network.nodes[1].reach(missed).await;
@@ -130,7 +130,7 @@ async fn nonsense_over_the_socket_is_refused_and_the_node_goes_on() {
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff",
     ] {
         let mut stream = UnixStream::connect(node.admin_socket()).await.unwrap();
-        // It may have closed the connection before all was written.
+        // The node may close the connection before everything has been written.
         stream.write_all(bytes).await.ok();
         let mut answer = Vec::new();
         tokio::time::timeout(support::TIMEOUT, stream.read_to_end(&mut answer)).await.unwrap().ok();

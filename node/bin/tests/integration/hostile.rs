@@ -1,4 +1,4 @@
-//! Users who mean no good: a node refuses them with the right code, and goes on.
+//! Tests that a node refuses hostile requests with the correct status code, and keeps running.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -50,7 +50,7 @@ async fn wrong_requests_get_their_codes() {
     assert_eq!(code(client.submit_transactions(too_many).await.map(|_| ())), Code::InvalidArgument);
     let too_large = wire::SubmitTransactionsRequest { transactions: vec![Bytes::from(vec![0; 5 << 20])] };
     assert_eq!(code(client.submit_transactions(too_large).await.map(|_| ())), Code::OutOfRange);
-    // A stream far above the head waits, and can be given up.
+    // A stream that starts far above the head waits, and the client can cancel it.
     let far = wire::StreamBlocksRequest { from_height: u64::MAX, include_transactions: true };
     let mut blocks = client.stream_blocks(far).await.unwrap().into_inner();
     assert!(tokio::time::timeout(Duration::from_millis(300), blocks.message()).await.is_err());
@@ -103,7 +103,7 @@ async fn wrong_transactions_are_refused_one_by_one_with_a_sentence() {
             other => panic!("{other:?}"),
         }
     }
-    // The same again, once it is final.
+    // Submit the same transaction again once it is final.
     let height = node.status().await.final_height;
     node.reach(height + 2).await;
     let stale = node.submit(&[network.transfer(0, &to, 0, 1)]).await;
@@ -118,7 +118,7 @@ async fn a_sender_cannot_fill_more_than_its_share_of_the_pool() {
     let network = single().await;
     let node = &network.nodes[0];
     let to = key("receiver", 1).public();
-    // Nonce 0 is missing, so that none of them can be in a block.
+    // Nonce 0 is missing, so none of these transactions can be included in a block.
     let mut refused = 0;
     for start in (1..10_500).step_by(500) {
         let batch: Vec<SignedTransaction> =
@@ -162,7 +162,7 @@ async fn an_unfinished_greeting_holds_a_connection_for_seconds_only() {
     let network = single().await;
     let node = &network.nodes[0];
     let mut places = Vec::new();
-    // More than the node accepts.
+    // Open more connections than the node accepts.
     for _ in 0..100 {
         let mut place = TcpStream::connect(node.api_address()).await.unwrap();
         place.write_all(b"PRI * HTTP/2.0").await.unwrap();
@@ -173,12 +173,13 @@ async fn an_unfinished_greeting_holds_a_connection_for_seconds_only() {
     drop(places);
 }
 
-/// Connections that are kept busy; the node takes a few more, for honest users.
+/// The number of connections that the tests keep busy. The node accepts a few more, which remain for honest
+/// users.
 const CLIENTS: usize = 56;
-/// Calls that each of them has open at a time.
+/// The number of calls that each of these connections has open at a time.
 const CALLS: usize = 64;
 
-/// A call whose request is whatever `body` is.
+/// Makes a gRPC call with `body` as its raw request body.
 async fn call(mut channel: Channel, method: &str, body: Body) -> Result<Answer, tonic::transport::Error> {
     let request = http::Request::post(format!("/netsplit.node.v1.Node/{method}"))
         .header("content-type", "application/grpc")
@@ -191,13 +192,14 @@ async fn call(mut channel: Channel, method: &str, body: Body) -> Result<Answer, 
 
 type Answer = http::Response<tonic::body::Body>;
 
-/// The next answer to those calls. None is refused, though all are opened before the client knows the limit.
+/// Returns the next response to one of `calls`. No call may be refused, even though all of them are opened
+/// before the client knows the limit.
 async fn next_answer(calls: &mut JoinSet<Result<Answer, tonic::transport::Error>>) -> Answer {
     let ended = tokio::time::timeout(TIMEOUT, calls.join_next()).await.expect("no call is answered");
     ended.expect("some call is left").expect("no call panics").expect("the call is taken up")
 }
 
-/// As it is on the wire.
+/// Encodes a message with gRPC's framing, as it is sent on the wire.
 fn framed(message: &impl Message) -> Bytes {
     let length = u32::try_from(message.encoded_len()).expect("a short message");
     let mut bytes = [&[0][..], &length.to_be_bytes()].concat();
@@ -217,7 +219,7 @@ async fn requests_that_never_end_hold_a_bounded_memory_for_a_bounded_time() {
     let whole = framed(&batch);
     let idle = node.memory_mib();
 
-    // All but the last byte, and no end.
+    // Each call sends all but the last byte of its request, and never finishes it.
     let sent = Arc::new(AtomicUsize::new(0));
     let mut calls = JoinSet::new();
     for _ in 0..CLIENTS {
@@ -239,7 +241,7 @@ async fn requests_that_never_end_hold_a_bounded_memory_for_a_bounded_time() {
         let held = node.memory_mib().saturating_sub(idle);
         assert!(held < MOST_MIB, "{held} MiB are held");
         let now = sent.load(Ordering::Relaxed);
-        // The node takes no more.
+        // The node has stopped reading.
         if now == before && now > CLIENTS * whole.len() {
             break;
         }
@@ -259,7 +261,8 @@ async fn requests_that_never_end_hold_a_bounded_memory_for_a_bounded_time() {
 async fn unread_blocks_are_held_once_for_each_client() {
     const MOST_MIB: u64 = 128;
     let mut network = Network::new(2, 0, 4, 1000);
-    // One of two validators makes no block, so all transfers are in its pool when the other one starts.
+    // One of two validators cannot make a block alone, so all transfers are in its pool when the other one
+    // starts.
     network.nodes[0].start();
     network.nodes[0].status().await;
     let to = key("receiver", 1).public();
@@ -289,7 +292,7 @@ async fn unread_blocks_are_held_once_for_each_client() {
             calls.spawn(call(channel.clone(), "GetBlock", Body::from(question.clone())));
         }
     }
-    // Answers have begun, of which no more is read than their headers.
+    // Start to receive the responses, but read only their headers.
     let mut answers = Vec::new();
     while answers.len() < CLIENTS {
         answers.push(next_answer(&mut calls).await);
@@ -299,7 +302,7 @@ async fn unread_blocks_are_held_once_for_each_client() {
         let held = node.memory_mib().saturating_sub(idle);
         assert!(held < MOST_MIB, "{held} MiB are held");
     }
-    // A client that reads gets one after the other.
+    // A client that does read its responses gets them one after another.
     let mut client = node.client().await;
     for _ in 0..3 {
         let answer = client.get_block(wire::GetBlockRequest { height }).await.unwrap().into_inner();

@@ -1,4 +1,4 @@
-//! Networks of real processes: agreement, kills, restarts, refusals.
+//! Tests networks of real node processes: agreement, kills, restarts and refusals.
 
 use std::process::Command;
 
@@ -20,7 +20,7 @@ async fn a_transfer_at_one_node_is_final_at_all_and_a_killed_node_comes_back() {
     network.start_all();
     network.all_reach(2).await;
 
-    // Through the full node, so that it must travel.
+    // Submit through the full node, so that the transfers have to be relayed.
     let to = key("receiver", 0).public();
     let transfers: Vec<_> = (0..10).map(|from| network.transfer(from, &to, 0, 5)).collect();
     let outcomes = network.nodes[4].submit(&transfers).await;
@@ -59,7 +59,7 @@ async fn a_transfer_at_one_node_is_final_at_all_and_a_killed_node_comes_back() {
     let after = network.nodes[1].reach(missed).await;
     assert_eq!((&after.node_key, &after.validator_address), (&before.node_key, &before.validator_address));
     network.agree_at(missed).await;
-    // It takes part again: heights go on with it, and it follows.
+    // The validator takes part again, and keeps up as the chain grows.
     network.all_reach(missed + 5).await;
 
     // A stop by SIGTERM is clean and loses nothing.
@@ -85,7 +85,7 @@ async fn a_block_stream_has_every_height_once_and_resumes() {
                 let block =
                     tokio::time::timeout(support::TIMEOUT, blocks.next()).await.unwrap().unwrap().unwrap();
                 assert_eq!(block.height, next);
-                // The state root that it computed is the one in the next header.
+                // The state root that the node computed is the one in the next header.
                 assert!(root.is_none_or(|root| root == block.state_root), "after block {}", next - 1);
                 assert_eq!(block.executed_root.len(), 32);
                 root = Some(block.executed_root);
@@ -100,13 +100,13 @@ async fn a_block_stream_has_every_height_once_and_resumes() {
     assert!(blocks.next().await.unwrap().unwrap().height > head);
 }
 
-/// The requests of a load balancer, a kubelet and `grpcurl`.
+/// Sends the requests that a load balancer, a kubelet and `grpcurl` would send.
 #[tokio::test]
 async fn liveness_readiness_and_reflection_are_served() {
     const SERVICE: &str = "netsplit.node.v1.Node";
     let mut network = Network::new(2, 0, 1, 50);
     network.nodes[0].start();
-    // Alone it makes no block.
+    // One of two validators cannot make a block alone.
     assert_eq!(network.nodes[0].status().await.final_height, 0);
     assert!(network.nodes[0].get("/live").await.starts_with("HTTP/1.1 200"));
     assert!(network.nodes[0].get("/ready").await.starts_with("HTTP/1.1 503"));
@@ -173,8 +173,8 @@ async fn a_node_of_another_genesis_is_refused_and_both_logs_say_why() {
 async fn a_failed_write_stops_the_node_with_code_1() {
     let mut network = Network::new(2, 0, 1, 20);
     let mut command = Command::new("sh");
-    // No file may grow beyond 64 blocks of 512 bytes; the signal that comes with it is ignored, the error
-    // stays.
+    // No file may grow beyond 64 blocks of 512 bytes. The signal that this limit raises is ignored, so the
+    // write fails with an error.
     let script = "trap '' XFSZ; ulimit -f 64; exec \"$@\"";
     command.args(["-c", script, "sh", env!("CARGO_BIN_EXE_netsplit-node")]);
     network.nodes[0].start_with(command);

@@ -1,10 +1,10 @@
-//! Light nodes and snapshots, beside a full node that lies.
+//! Tests light nodes and snapshots in the presence of a full node that lies.
 
 use crate::support::{Network, Node, key, until};
 use netsplit_config::{Attack, Role};
 use netsplit_proto::node::GetAccountRequest;
 
-/// A validator and a liar that run, and a third node whose only peer is the liar.
+/// Starts a validator and a lying node, and configures a third node whose only peer is the liar.
 async fn beside_a_liar(block_time_ms: u64) -> Network {
     let mut network = Network::new(1, 2, 4000, block_time_ms);
     network.nodes[1].configure(|config| {

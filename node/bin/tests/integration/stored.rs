@@ -1,4 +1,5 @@
-//! A node's folder as an earlier release left it opens with all that it held, and the chain goes on.
+//! Tests that a node opens a data folder from an earlier release without losing anything, and continues the
+//! chain.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -7,23 +8,23 @@ use std::path::{Path, PathBuf};
 use crate::support::{Network, Node, key};
 use netsplit_config::NodeConfig;
 
-/// The commits that wrote each format's fixture. A new format gets a folder beside the others, and no
-/// fixture is written again.
+/// The storage formats that have a fixture. A new format gets its own folder, and an existing fixture is
+/// never rewritten. These commits wrote the fixtures:
 ///
 /// * `format-1`: the node of 4d9412f (store and log of schema 1).
 /// * `format-2`: store of schema 2, log of schema 1; docs/built-in-chain/node.md names the commit.
 const FORMATS: [&str; 2] = ["format-1", "format-2"];
-/// Where the stored node listened.
+/// The address on which the node in the fixtures listened.
 const STORED_IP: &str = "127.2.0.1";
 const HEIGHT: u64 = 5;
-/// The blocks that it held, as [`blocks`] writes them.
+/// The file that lists a fixture's blocks, in the format that [`blocks`] produces.
 const BLOCKS: &str = "blocks.txt";
 
 fn fixture(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(format)
 }
 
-/// Height, id and state root after it, of each stored block.
+/// Returns one line for each stored block, with its height, its id and the state root after it.
 async fn blocks(node: &Node) -> String {
     let mut text = String::new();
     let hex = |bytes: &[u8]| bytes.iter().fold(String::new(), |hex, byte| format!("{hex}{byte:02x}"));
@@ -69,7 +70,7 @@ async fn a_folder_of_each_format_opens_whole() {
     }
 }
 
-/// A new format has no fixture yet: it is made once, and committed.
+/// Writes the fixture for a new format. This happens once, and the result has to be committed.
 async fn write_fixture(network: &mut Network, fixture: &Path) {
     let transfer = network.transfer(0, &key("receiver", 0).public(), 0, 7);
     let node = &mut network.nodes[0];
@@ -83,13 +84,13 @@ async fn write_fixture(network: &mut Network, fixture: &Path) {
     fs::write(fixture.join(BLOCKS), held).unwrap();
     let config =
         NodeConfig::from_toml(&fs::read_to_string(node.folder.join("node.toml")).unwrap(), Path::new("x"));
-    // With every field that this release knows, as netsplit writes it.
+    // Write the configuration as netsplit does, with every field that this release knows.
     fs::write(fixture.join("node.toml"), config.unwrap().to_toml().replace(&node.ip, STORED_IP)).unwrap();
     for file in ["genesis.json", "node.key", "validator.key"] {
         fs::copy(node.folder.join(file), fixture.join(file)).unwrap();
     }
     copy(&node.folder.join("data"), &fixture.join("data"));
-    // Not data, and larger than it.
+    // Remove the database's auxiliary files, which contain no data and are larger than the data.
     for entry in fs::read_dir(fixture.join("data/db")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();

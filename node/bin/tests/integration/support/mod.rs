@@ -1,6 +1,6 @@
-//! Networks of real node processes on loopback addresses of their own, with the standard ports.
+//! Runs networks of real node processes, each on its own loopback address and with the standard ports.
 
-// Each test program uses its part of this.
+// Each test program uses only a part of this module.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -40,19 +40,19 @@ pub struct Node {
     starts: u32,
 }
 
-/// A key that every run of a test derives again.
+/// Derives a key that is the same in every run of a test.
 pub fn key(kind: &str, index: usize) -> SecretKey {
     SecretKey::from_seed(
         *Hash::of(netsplit_core::Domain::Seed, format!("{kind}/{index}").as_bytes()).as_bytes(),
     )
 }
 
-/// 127.x.y.z, different for each process of tests and each network in it.
+/// Returns a base address `127.x.y.z` that differs for each test process, and for each network within it.
 fn prefix() -> String {
     static NEXT: AtomicU8 = AtomicU8::new(1);
     let network = NEXT.fetch_add(1, Ordering::Relaxed);
     let pid = std::process::id();
-    // 127.0 and 127.1 are left to people.
+    // 127.0 and 127.1 are left free for other uses.
     format!(
         "127.{}.{}.{}",
         2 + (pid >> 8) % 250,
@@ -67,7 +67,8 @@ fn address(prefix: &str, index: usize) -> String {
 }
 
 impl Network {
-    /// Files for `validators` and `full` nodes in a full mesh, with `accounts` funded ones; nothing runs yet.
+    /// Writes the files for a full mesh of `validators` validators and `full` full nodes, with `accounts`
+    /// funded accounts. No node is started yet.
     pub fn new(validators: usize, full: usize, accounts: usize, block_time_ms: u64) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let genesis = Genesis {
@@ -167,7 +168,8 @@ impl Network {
         }
     }
 
-    /// Fails unless all nodes hold the same block at `height`; returns its parent's state root.
+    /// Asserts that all nodes have the same block at `height`, and returns the state root after that block's
+    /// parent.
     pub async fn agree_at(&self, height: u64) -> Vec<u8> {
         let mut first: Option<wire::FinalBlock> = None;
         for node in &self.nodes {
@@ -199,7 +201,7 @@ impl Node {
         self.start_with(Command::new(env!("CARGO_BIN_EXE_netsplit-node")));
     }
 
-    /// Starts through a wrapping command, to which `--config FILE` is appended.
+    /// Starts the node through a wrapper command, to which `--config FILE` is appended.
     pub fn start_with(&mut self, mut command: Command) {
         assert!(self.process.is_none(), "{} runs", self.name);
         self.starts += 1;
@@ -220,21 +222,21 @@ impl Node {
         self.process.as_ref().expect("the node runs").id()
     }
 
-    /// Its resident memory, in MiB.
+    /// Returns the node's resident memory, in MiB.
     pub fn memory_mib(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the node runs");
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
         resident.and_then(|kib| kib.trim().parse::<u64>().ok()).expect("the kernel reports it") / 1024
     }
 
-    /// SIGKILL.
+    /// Kills the node with SIGKILL.
     pub fn kill(&mut self) {
         let mut process = self.process.take().expect("the node runs");
         process.kill().expect("the node can be killed");
         process.wait().expect("the node ends");
     }
 
-    /// SIGTERM, and the end.
+    /// Sends SIGTERM to the node, and waits for it to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         let pid = self.pid().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill runs").success());
@@ -264,7 +266,7 @@ impl Node {
         format!("{}:{HTTP_PORT}", self.ip)
     }
 
-    /// The answer to an HTTP request, headers included.
+    /// Sends an HTTP GET request, and returns the response including its headers.
     pub async fn get(&self, path: &str) -> String {
         let mut http = TcpStream::connect(self.http_address()).await.expect("the node listens");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -359,7 +361,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
-            // It may have ended by itself.
+            // The process may already have exited.
             process.kill().ok();
             process.wait().ok();
         }
