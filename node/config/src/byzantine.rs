@@ -1,8 +1,8 @@
-//! A node that attacks its own testnet.
+//! The configuration of a node that attacks its own testnet.
 
 use serde::{Deserialize, Serialize};
 
-/// docs/built-in-chain/attacks.md describes each.
+/// The attack that a Byzantine node carries out. `docs/built-in-chain/attacks.md` describes each one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, tag = "attack", rename_all = "snake_case")]
 pub enum Attack {
@@ -14,7 +14,7 @@ pub enum Attack {
     Sybil {
         identities: u16,
     },
-    /// `victim` is `host:port`.
+    /// An eclipse attack on `victim`, which is given as `host:port`.
     Eclipse {
         identities: u16,
         victim: String,

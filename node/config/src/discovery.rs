@@ -1,4 +1,4 @@
-//! How a node finds peers beyond those that its configuration lists.
+//! The settings with which a node discovers peers other than those that its configuration lists.
 
 use std::net::SocketAddr;
 
@@ -10,25 +10,27 @@ use crate::problems::{Checks, is_host_port};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DiscoveryConfig {
-    /// Nodes to ask first, each as `host:port`.
+    /// The nodes to contact first, each as `host:port`.
     pub seeds: Vec<String>,
-    /// A name whose addresses are nodes with the same peer port as this one.
+    /// A DNS name that resolves to nodes with the same peer port as this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dns_seed: Option<String>,
-    /// The servers that are asked for `dns_seed`; without any, the system's.
+    /// The DNS servers to query for `dns_seed`. If the list is empty, the system's resolver is used.
     pub dns_servers: Vec<SocketAddr>,
-    /// Where this node answers for `dns_seed`, with nodes that it knows.
+    /// The address on which this node answers DNS queries for `dns_seed` with nodes that it knows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dns_listen: Option<SocketAddr>,
     /// Whether peers exchange the addresses of other nodes in their sessions.
     pub gossip: bool,
     /// Whether nodes ask each other for neighbours over UDP.
     pub find_node: bool,
-    /// Sessions that this node opens.
+    /// The number of outbound sessions that this node opens.
     pub outbound: usize,
-    /// Inbound sessions that it keeps. Others, up to `peer.limits.max_peers` in all, are served for a moment.
+    /// The number of inbound sessions that this node keeps. Further sessions, up to a total of
+    /// `peer.limits.max_peers`, are served only briefly.
     pub inbound: usize,
-    /// Addresses that share so many leading bits get one outbound session between them.
+    /// The length in bits of the address prefix that defines a netgroup. The node opens at most one outbound
+    /// session to each netgroup.
     pub netgroup_prefix: u8,
 }
 

@@ -13,50 +13,53 @@ use serde::{Deserialize, Serialize};
 
 use crate::problems::{Checks, ConfigError, Problem, read};
 
-/// Most accounts of a genesis.
+/// The maximum number of accounts in a genesis.
 const MAX_ACCOUNTS: usize = 1_000_000;
-/// Largest block; it is held in memory several times while it is decided.
+/// The upper limit on the size of a block. Several copies of a block are in memory while it is being decided.
 const MAX_BLOCK_BYTES: u64 = 32 << 20;
-/// Room that a block needs beside its transactions: header, commit and evidence.
+/// The space that a block needs in addition to its transactions, for its header, commit and evidence.
 const BLOCK_OVERHEAD_BYTES: u64 = 128 << 10;
 
-/// What a chain starts from. Its hash is the chain id: nodes with different genesis files refuse each other.
+/// The initial state and the parameters of a chain. Its hash is the chain id, so nodes with different genesis
+/// files refuse each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
-    /// Part of the hash, so that two chains that are otherwise equal differ.
+    /// The chain's name. It is part of the hash, so that two otherwise identical chains have different ids.
     pub chain_name: String,
-    /// Milliseconds since the Unix epoch; the first block is later.
+    /// The chain's start time, in milliseconds since the Unix epoch. The first block has a later time.
     pub genesis_time_ms: u64,
     /// The [revision](netsplit_core::ledger::Revision) of the rules.
     pub protocol_version: u32,
-    /// Part of every chain's id, and empty: no change of the rules begins at a height.
+    /// The heights at which changes to the rules take effect. There are no such changes, so the map must be
+    /// empty, but it is part of every chain's id.
     #[serde(default)]
     pub activation_heights: BTreeMap<String, u64>,
     #[serde(default)]
     pub consensus: ConsensusParams,
-    /// See [`Genesis::hash`].
+    /// The rules that determine who makes blocks. [`Genesis::hash`] adds them to the hash separately.
     #[serde(default, skip_serializing_if = "Rules::is_fixed")]
     #[borsh(skip)]
     pub rules: Rules,
-    /// With stake the candidates; with work none.
+    /// The initial validators. With proof of stake these are the candidates, and with proof of work the list
+    /// is empty.
     pub validators: Vec<GenesisValidator>,
     #[serde(default)]
     pub accounts: Vec<GenesisAccount>,
 }
 
-/// Durations in milliseconds, sizes in bytes.
+/// The parameters of consensus. Durations are in milliseconds, and sizes in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ConsensusParams {
-    /// The least time from one block to the next.
+    /// The minimum time from one block to the next.
     pub block_time_ms: u64,
-    /// How long a round waits for its proposal, and how much longer each next round waits.
+    /// How long the first round waits for its proposal. Each further round waits `timeout_delta_ms` longer.
     pub propose_timeout_ms: u64,
     pub prevote_timeout_ms: u64,
     pub precommit_timeout_ms: u64,
     pub timeout_delta_ms: u64,
-    /// Of a whole encoded block.
+    /// The maximum size of a whole encoded block.
     pub max_block_bytes: u64,
     pub max_block_transactions: u64,
     /// How far a block's time may be ahead of the clock of the validator that checks it.
@@ -81,10 +84,10 @@ impl Default for ConsensusParams {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
 #[serde(deny_unknown_fields)]
 pub struct GenesisValidator {
-    /// The public validator key.
+    /// The validator's public key.
     pub address: Address,
     pub power: u64,
-    /// For people; no rule depends on it.
+    /// A name to show to people. No rule depends on it.
     #[serde(default)]
     pub name: String,
 }
@@ -93,7 +96,7 @@ pub struct GenesisValidator {
 #[serde(deny_unknown_fields)]
 pub struct GenesisAccount {
     pub address: Address,
-    /// In the ledger's smallest unit.
+    /// The initial balance, in the ledger's smallest unit.
     pub balance: u64,
 }
 
@@ -103,7 +106,7 @@ impl Genesis {
         Self::from_json(&read(file)?, file)
     }
 
-    /// Reads and checks a genesis; `file` is named in errors.
+    /// Parses and validates a genesis. `file` is used only in error messages.
     pub fn from_json(text: &str, file: &Path) -> Result<Self, ConfigError> {
         let genesis: Self = serde_json::from_str(text)
             .map_err(|source| ConfigError::Json { file: file.to_owned(), source })?;
@@ -117,18 +120,20 @@ impl Genesis {
         text
     }
 
-    /// The chain id. Over the values and not over the text, so that layout and order of fields do not matter.
+    /// Returns the chain id. The hash covers the values rather than the JSON text, so the layout and the
+    /// order of the fields do not matter.
     pub fn hash(&self) -> Hash {
-        // Chains that are older than the field keep their ids.
+        // Fixed rules are left out of the hash, so that chains created before `rules` existed keep their ids.
         let bytes = if self.rules.is_fixed() { encode(self) } else { encode(&(self, self.rules)) };
         Hash::of(Domain::Genesis, &bytes)
     }
 
-    /// What the ledger and the store need. Errors as [`Genesis::validate`].
+    /// Returns the parts of the genesis that the ledger and the store need. Fails with the same problems as
+    /// [`Genesis::validate`].
     pub fn parts(&self) -> Result<GenesisParts, Vec<Problem>> {
         self.validate()?;
         let validators = self.validators.iter().map(|v| Validator { address: v.address, power: v.power });
-        // A set cannot be empty.
+        // A validator set cannot be empty, so a proof-of-work chain gets one unused validator.
         let unused = self
             .rules
             .is_work()
@@ -142,7 +147,8 @@ impl Genesis {
             time_ms: self.genesis_time_ms,
             protocol_version: self.protocol_version,
             limits: Limits {
-                // Both fit: validated against limits that fit 32 bits.
+                // Both casts are safe, because the values were validated against limits that fit into 32
+                // bits.
                 max_block_bytes: params.max_block_bytes as usize,
                 max_block_transactions: params.max_block_transactions as usize,
                 max_time_ahead_ms: params.max_time_ahead_ms,
@@ -152,7 +158,7 @@ impl Genesis {
         })
     }
 
-    /// Every rule that this genesis breaks.
+    /// Checks the genesis, and returns every rule that it breaks.
     pub fn validate(&self) -> Result<(), Vec<Problem>> {
         let mut checks = Checks::default();
         let name_fits = (1..=64).contains(&self.chain_name.len());
@@ -188,7 +194,7 @@ impl Genesis {
                 format!("is {value}, must be {least} to 3600000 (one hour)"),
             );
         }
-        // A block must have room for the largest transaction, or that could never be included.
+        // A block must have room for the largest transaction, or that transaction could never be included.
         let (least_bytes, most_bytes) = if self.rules.is_work() {
             (WorkRules::MAX_BLOCK_BYTES, WorkRules::MAX_BLOCK_BYTES)
         } else {
@@ -273,7 +279,8 @@ impl Genesis {
         let mut seen = BTreeSet::new();
         let mut supply = 0_u128;
         for (index, account) in self.accounts.iter().enumerate() {
-            // There are thousands, and an address is slow to write out.
+            // Format the message only on failure, because there are thousands of accounts and formatting an
+            // address is slow.
             if !seen.insert(account.address) {
                 let text = format!("{} is listed before", account.address);
                 checks.require(false, format!("accounts[{index}].address"), text);

@@ -18,15 +18,16 @@ pub use node::{
 };
 pub use problems::{ConfigError, Problem};
 
-/// With the value `1`, a full node takes all votes, as a validator does. It is a variable of the environment,
-/// since nodes of earlier releases refuse a configuration with a field that they do not know.
+/// The environment variable that makes a full node receive all votes, as a validator does, if its value is
+/// `1`. It is not a configuration field, because nodes of earlier releases refuse a configuration with an
+/// unknown field.
 pub const ALL_VOTES_VARIABLE: &str = "NETSPLIT_ALL_VOTES";
 
-/// TCP: sessions with peers. UDP: discovery.
+/// The default port for sessions with peers (TCP) and for discovery (UDP).
 pub const PEER_PORT: u16 = 26600;
-/// TCP: the node's gRPC API.
+/// The default TCP port of the node's gRPC API.
 pub const API_PORT: u16 = 26601;
-/// TCP: `/metrics`, `/live` and `/ready` over HTTP.
+/// The default TCP port that serves `/metrics`, `/live` and `/ready` over HTTP.
 pub const HTTP_PORT: u16 = 26602;
-/// UDP: a node that is a DNS seed.
+/// The UDP port of a node that acts as a DNS seed.
 pub const DNS_PORT: u16 = 26653;

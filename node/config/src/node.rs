@@ -13,39 +13,40 @@ use crate::{API_PORT, Attack, DiscoveryConfig, HTTP_PORT, PEER_PORT};
 
 const NAME_RULE: &str = "must have 1 to 63 characters a-z, 0-9 and -";
 
-/// What a node does. Roles combine.
+/// A role of a node. A node can have several roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Follows the chain, checks and stores every block.
+    /// A node that follows the chain, and validates and stores every block.
     Full,
-    /// Follows headers only.
+    /// A node that follows only the headers.
     Light,
-    /// Makes proof-of-work blocks.
+    /// A node that mines proof-of-work blocks.
     Miner,
-    /// Votes, and proposes in its turn.
+    /// A node that votes, and proposes blocks when it is its turn.
     Validator,
-    /// Serves many peers.
+    /// A node that serves many peers.
     SuperPeer,
 }
 
-/// Everything has a default but the name, the roles and the paths. Relative paths are relative to the file's
-/// folder.
+/// The configuration of one node. Every field has a default, except for the name, the roles and the paths.
+/// Relative paths are resolved from the folder that contains the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// For logs, metrics and people; peers identify each other by key.
+    /// The node's name in logs, metrics and other output. Peers identify each other by key, not by name.
     pub name: String,
     pub roles: Vec<Role>,
-    /// Holds the store and the write-ahead log; created when absent.
+    /// The folder for the store and the write-ahead log. It is created if it does not exist.
     pub data_dir: PathBuf,
     pub genesis_file: PathBuf,
-    /// Secret key of the node's sessions.
+    /// The file with the secret key that identifies the node in its sessions.
     pub node_key_file: PathBuf,
-    /// Secret key of its votes; present if and only if it is a validator.
+    /// The file with the secret key that signs the node's votes. It is present if and only if the node is a
+    /// validator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validator_key_file: Option<PathBuf>,
-    /// Of a miner. Its rewards go to its node key.
+    /// The hash rate of a miner. A miner's rewards go to its node key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hashes_per_second: Option<u32>,
     #[serde(default)]
@@ -60,7 +61,7 @@ pub struct NodeConfig {
     pub retention: RetentionConfig,
     #[serde(default)]
     pub log: LogConfig,
-    /// The node's test controls; absent: it has none.
+    /// The admin socket for the node's test controls. If it is absent, the node has no test controls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminConfig>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -69,11 +70,11 @@ pub struct NodeConfig {
     pub files: Option<FilesConfig>,
 }
 
-/// Limits of shared files.
+/// The limits on file sharing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FilesConfig {
-    /// 4 GiB without it.
+    /// The disk space that shared files may use. The default is 4 GiB.
     pub disk_bytes: Option<u64>,
     pub upload_bits_per_second: Option<u64>,
     pub download_bits_per_second: Option<u64>,
@@ -82,9 +83,9 @@ pub struct FilesConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AdminConfig {
-    /// Path of the Unix socket; an old socket there is replaced.
+    /// The path of the Unix socket. An old socket at this path is replaced.
     pub socket: PathBuf,
-    /// Its group may open it, too: mode 0660 instead of 0600.
+    /// Whether the socket's group may open it too, in which case its mode is 0660 instead of 0600.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub group: bool,
 }
@@ -96,10 +97,12 @@ pub struct PeerConfig {
     pub limits: PeerLimits,
     /// The nodes to keep sessions with.
     pub peers: Vec<PeerAddress>,
-    /// With it the node finds further peers, and accepts every node of its chain.
+    /// The discovery settings. If they are present, the node finds further peers, and accepts every node of
+    /// its chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoveryConfig>,
-    /// Transactions of users pass from peer to peer before they are announced, which hides their origin.
+    /// Whether to use Dandelion++, which hides the origin of users' transactions by passing them from peer to
+    /// peer before they are announced.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dandelion: bool,
 }
@@ -119,27 +122,30 @@ impl Default for PeerConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerAddress {
-    /// For logs.
+    /// The peer's name, which is used in logs.
     pub name: String,
-    /// The node key it must prove.
+    /// The node key that the peer must authenticate with.
     pub key: PublicKey,
-    /// `host:port`; the host is an address or a DNS name.
+    /// The peer's address as `host:port`, where the host is an IP address or a DNS name.
     pub address: String,
 }
 
-/// Durations in milliseconds, for peers close by: the node measures how far away each one is, and waits
-/// longer for a far one.
+/// The limits and timeouts of peer sessions. Durations are in milliseconds, and apply to nearby peers. The
+/// node measures the round trip to each peer, and waits longer for a distant one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PeerLimits {
-    /// Most inbound sessions at one time; outbound ones do not count.
+    /// The maximum number of concurrent inbound sessions. Outbound sessions do not count.
     pub max_peers: usize,
-    /// For the look-up of a name, and for each TCP connection until another one is tried beside it.
+    /// The timeout for a DNS lookup. It is also the time after which a second TCP connection is attempted
+    /// while the first is still pending.
     pub connect_timeout_ms: u64,
-    /// On the consensus connection only; its loss closes the whole session.
+    /// The idle time after which the consensus connection is probed. The other connections are not probed,
+    /// but losing the consensus connection closes the whole session.
     pub keepalive_interval_ms: u64,
     pub keepalive_timeout_ms: u64,
-    /// The wait before connecting again is a random time from the first to the second.
+    /// The minimum delay before reconnecting. The actual delay is chosen at random between this and
+    /// `reconnect_max_ms`.
     pub reconnect_min_ms: u64,
     pub reconnect_max_ms: u64,
 }
@@ -181,15 +187,16 @@ impl Default for HttpConfig {
     }
 }
 
-/// What is kept, counted back from the last decided height.
+/// How much history the node keeps, counted back from the last decided height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetentionConfig {
     pub blocks: u64,
-    /// A node that is further behind than this, or than `blocks`, fetches a snapshot and drops its own blocks.
+    /// The lag in blocks at which the node uses a snapshot. A node that is further behind than this, or than
+    /// `blocks`, fetches a snapshot and drops its own blocks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_lag: Option<u64>,
-    /// Versions of the state that proofs can be made for.
+    /// The number of recent versions of the state for which proofs can be made.
     pub states: u64,
 }
 
@@ -202,7 +209,7 @@ impl Default for RetentionConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LogConfig {
-    /// A filter as `tracing` reads it: `info`, or `warn,netsplit_bft=debug`.
+    /// A log filter in the syntax of `tracing`, such as `info` or `warn,netsplit_bft=debug`.
     pub level: String,
     pub format: LogFormat,
 }
@@ -221,7 +228,7 @@ pub enum LogFormat {
 }
 
 impl NodeConfig {
-    /// Reads and checks a configuration, and makes its paths relative to the file's folder.
+    /// Reads and validates a configuration file, and resolves its relative paths from the file's folder.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         let mut config = Self::from_toml(&read(file)?, file)?;
         let folder = file.parent().unwrap_or(Path::new(""));
@@ -235,7 +242,8 @@ impl NodeConfig {
         Ok(config)
     }
 
-    /// Reads and checks a configuration; paths stay as written, `file` is named in errors.
+    /// Parses and validates a configuration, and leaves its paths as written. `file` is used only in error
+    /// messages.
     pub fn from_toml(text: &str, file: &Path) -> Result<Self, ConfigError> {
         let config: Self = toml::from_str(text)
             .map_err(|source| ConfigError::Toml { file: file.to_owned(), source: Box::new(source) })?;
@@ -251,12 +259,12 @@ impl NodeConfig {
         self.roles.contains(&role)
     }
 
-    /// Any other role needs the blocks.
+    /// Returns whether `light` is the node's only role. A node with any other role needs full blocks.
     pub fn is_light(&self) -> bool {
         self.roles == [Role::Light]
     }
 
-    /// Every rule that this configuration breaks.
+    /// Checks the configuration, and returns every rule that it breaks.
     pub fn validate(&self) -> Result<(), Vec<Problem>> {
         let mut checks = Checks::default();
         let named = |name: &str| {

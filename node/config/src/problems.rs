@@ -1,4 +1,4 @@
-//! Problems of a file, reported by field.
+//! The problems that validation finds in a file, each reported with its field.
 
 use std::fmt;
 use std::io;
@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 /// One field that breaks a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// As in `consensus.block_time_ms` or `validators[2].power`.
+    /// The path of the field, such as `consensus.block_time_ms` or `validators[2].power`.
     pub field: String,
-    /// What is wrong and what would be right.
+    /// A message that says what is wrong, and what would be valid.
     pub text: String,
 }
 
@@ -19,7 +19,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A genesis or configuration file that cannot be used.
+/// The reason why a genesis or configuration file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error("{} cannot be read", .file.display())]
@@ -53,7 +53,7 @@ fn list(problems: &[Problem]) -> String {
 pub(crate) struct Checks(Vec<Problem>);
 
 impl Checks {
-    /// Notes `text` against `field` unless `holds`.
+    /// Records `text` as a problem of `field`, unless `holds` is true.
     pub(crate) fn require(&mut self, holds: bool, field: impl Into<String>, text: impl Into<String>) {
         if !holds {
             self.0.push(Problem { field: field.into(), text: text.into() });

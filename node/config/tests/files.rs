@@ -1,4 +1,4 @@
-//! Genesis and configuration files: what is read, and the error for each mistake.
+//! Tests how genesis and configuration files are read, and which error each invalid file produces.
 #![allow(clippy::unwrap_used, reason = "a test stops where something is wrong")]
 
 use std::path::Path;
@@ -109,7 +109,7 @@ fn an_unknown_field_is_an_error_that_names_it() {
     assert!(error.contains("g.json") && error.contains("weight") && error.contains("line"), "{error}");
 }
 
-/// The problems of `change` as `field: text`.
+/// Applies `change` to a valid configuration, and returns the resulting problems as `field: text`.
 fn node_problems(change: impl FnOnce(&mut NodeConfig)) -> Vec<String> {
     let mut node = node();
     change(&mut node);
