@@ -1,8 +1,9 @@
-//! The address book. Hearsay goes into the new table, where one source reaches a sixteenth of the buckets.
-//! What has answered goes into the tried table, where one netgroup reaches a sixteenth. The defences are those
-//! of Heilman et al., "Eclipse Attacks on Bitcoin's Peer-to-Peer Network" (2015).
+//! The address book. An address that another node has reported goes into the new table, in which one source
+//! can reach only a sixteenth of the buckets. A node that has answered moves to the tried table, in which one
+//! netgroup can reach only a sixteenth of the buckets. These defences come from Heilman et al., "Eclipse
+//! Attacks on Bitcoin's Peer-to-Peer Network" (2015).
 //!
-//! It holds 5,120 records at most, and most operations read all of them.
+//! The book contains at most 5,120 records, and most operations scan all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,7 +21,8 @@ const NEW_BUCKETS: u64 = 256;
 const NEW_BUCKETS_OF_A_SOURCE: u64 = 16;
 const TRIED_BUCKETS: u64 = 64;
 const TRIED_BUCKETS_OF_A_GROUP: u64 = 4;
-/// The pause after a first attempt. It doubles with each further one, four times.
+/// The delay after the first attempt to reach a node. It doubles with each further attempt, at most four
+/// times.
 const RETRY: Millis = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +38,8 @@ pub(crate) struct Entry {
     pub group: Netgroup,
     pub retry_at: Millis,
     bucket: Bucket,
-    /// Pings and lost calls since its last answer. The latest ping may still be on its way.
+    /// The number of pings and of failed or ended outbound sessions since the node last answered. The latest
+    /// ping may still be in flight.
     pub attempts: u32,
 }
 
@@ -82,7 +85,7 @@ impl Book {
         self.entries.retain(|_, entry| !entry.record.has_expired(now));
     }
 
-    /// Adds or renews a checked record; true if the book has gained an address.
+    /// Adds or renews a verified record. Returns true if the book has gained an address.
     pub(crate) fn add(&mut self, record: Record, source: IpAddr) -> bool {
         if let Some(entry) = self.entries.get_mut(&record.key)
             && entry.record.address == record.address
@@ -102,8 +105,9 @@ impl Book {
         has_room
     }
 
-    /// Moves a node that has answered to the tried table. If its bucket is full, it stays where it is, and the
-    /// member to test is returned: only one that stays silent is evicted.
+    /// Moves a node that has answered to the tried table. If its bucket there is full, the node stays where
+    /// it is, and a member of the bucket is returned for the caller to ping. A member is evicted only if it
+    /// stays silent.
     pub(crate) fn answered(&mut self, key: &PublicKey) -> Option<PublicKey> {
         let entry = self.entries.get_mut(key)?;
         entry.attempts = 0;
@@ -120,7 +124,8 @@ impl Book {
         to_test
     }
 
-    /// Evicts a silent member of a full bucket. Without one, the error is the most doubtful member.
+    /// Makes room in a full bucket by evicting a silent member. If no member is silent, the error names the
+    /// one that is most likely to be dead.
     fn make_room(&mut self, bucket: Bucket) -> Result<(), PublicKey> {
         let members = || self.entries().filter(|entry| entry.bucket == bucket);
         let doubtful = members().max_by_key(|entry| (entry.attempts, std::cmp::Reverse(entry.retry_at)));
@@ -137,7 +142,7 @@ impl Book {
         self.entries.entry(*key).and_modify(|entry| entry.retry_at = until);
     }
 
-    /// Counts an attempt, unless the one before may still be answered.
+    /// Counts an attempt to reach a node, unless the previous attempt may still be answered.
     pub(crate) fn attempted(&mut self, key: &PublicKey, now: Millis) {
         if let Some(entry) =
             self.entries.get_mut(key).filter(|entry| entry.attempts == 0 || entry.retry_at <= now)
@@ -147,7 +152,8 @@ impl Book {
         }
     }
 
-    /// Draws a table, then a netgroup, then a node: more keys in a netgroup win no more draws.
+    /// Picks a random node by choosing first a table, then a netgroup, and then a node. A netgroup therefore
+    /// gains no advantage from having more keys.
     pub(crate) fn draw(&self, random: &mut StdRng, fits: impl Fn(&Entry) -> bool) -> Option<PublicKey> {
         let (tried, new): (Vec<_>, Vec<_>) =
             self.entries().filter(|entry| fits(entry)).partition(|entry| entry.is_tried());
@@ -164,7 +170,7 @@ impl Book {
         recommend(entries, count)
     }
 
-    /// By the XOR distance of keys.
+    /// Returns up to `count` records whose keys are nearest to `target` by XOR distance.
     pub(crate) fn nearest(&self, count: usize, target: &[u8; 32]) -> Vec<Record> {
         let mut entries: Vec<_> = self.entries().collect();
         entries.sort_by_cached_key(|entry| -> [u8; 32] {
@@ -174,7 +180,7 @@ impl Book {
     }
 }
 
-/// The first that are not silent, one of each netgroup.
+/// Returns the records of the first `count` entries that are not silent, with at most one from each netgroup.
 fn recommend(entries: Vec<&Entry>, count: usize) -> Vec<Record> {
     let mut groups = BTreeSet::new();
     let fit = entries.into_iter().filter(|entry| !entry.is_silent() && groups.insert(entry.group));

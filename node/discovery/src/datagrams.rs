@@ -1,5 +1,6 @@
-//! Ping, pong, find-node, neighbours. The source of a datagram may be forged: until it has returned a token, it
-//! gets no more bytes than it sent, and nothing that it says is stored.
+//! The UDP protocol: ping, pong, find-node and neighbours. The source address of a datagram may be forged.
+//! Until a source has returned a token, it therefore receives no more bytes than it sent, and nothing that it
+//! says is stored.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,28 +13,30 @@ use crate::netgroup::keyed;
 use crate::wire::{self, Datagram, MAX_NEIGHBOURS};
 use crate::{Discovery, Millis, Output, Record};
 
-/// Above the round trip of the slowest link that a testnet can have.
+/// How long a request waits for its answer. This exceeds the round trip of the slowest link that a testnet
+/// can have.
 const LATEST_ANSWER: Millis = 25_000;
-/// A seed is not dialled until its neighbours had this time to fill the slots: if every newcomer dialled it, it
-/// would be too busy to answer the next.
+/// How long a new seed is not dialled, so that its neighbours can fill the slots first. If every newcomer
+/// dialled the seed, it would be too busy to answer the next one.
 const SPARE_SEED: Millis = 1_500;
 const MAX_OPEN_REQUESTS: usize = 2048;
-/// A token holds in the period in which it was made, and in the next.
+/// The length of a token period. A token is valid in the period in which it was issued, and in the next one.
 const TOKEN_PERIOD: Millis = 60_000;
-/// Requests are counted by a hash of their source, so that the counters take fixed room.
+/// The number of counters for rate limiting. Requests are counted by a hash of their source, so that the
+/// counters need a fixed amount of memory.
 const COUNTERS: usize = 256;
 pub(crate) const REQUESTS_A_SECOND: u8 = 32;
 
-/// Why a node is pinged.
+/// The reason for pinging a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To fill a free outbound slot.
+    /// The node is a candidate for a free outbound slot.
     Fill,
-    /// To ask it for its neighbours.
+    /// The node is to be asked for its neighbours.
     Search,
-    /// To see whether it lives.
+    /// The ping checks whether the node is still alive.
     Test,
-    /// To replace a peer while no block comes.
+    /// The node may replace a current peer, because no new blocks are arriving.
     Escape,
 }
 
@@ -41,16 +44,16 @@ pub(crate) enum Purpose {
 struct Request {
     to: SocketAddr,
     sent: Millis,
-    /// `None` for find-node.
+    /// The purpose of the ping, or `None` if this is a find-node request.
     ping: Option<Purpose>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Exchanges {
     secret: [u8; 32],
-    /// This node's requests, by nonce.
+    /// This node's unanswered requests, keyed by nonce.
     open: BTreeMap<u64, Request>,
-    /// Others' requests in `second`.
+    /// The number of requests received during `second`, indexed by a hash of their source.
     served: [u8; COUNTERS],
     second: u64,
 }
@@ -65,7 +68,7 @@ impl Exchanges {
         self.open.retain(|_, request| now < request.sent + LATEST_ANSWER);
     }
 
-    /// Where unanswered pings for free slots went after `since`.
+    /// Returns the addresses that were pinged for a free slot after `since`, and have not answered yet.
     pub(crate) fn filling(&self, since: Millis) -> impl Iterator<Item = SocketAddr> {
         let recent = self.open.values().filter(move |request| request.sent > since);
         recent.filter(|request| request.ping == Some(Purpose::Fill)).map(|request| request.to)
@@ -95,7 +98,8 @@ impl Exchanges {
 }
 
 impl Discovery {
-    /// What is malformed, unasked for or above the rate is dropped without an answer.
+    /// Handles a received datagram. If it is malformed, unsolicited or over the rate limit, it is dropped
+    /// without an answer.
     pub fn datagram(&mut self, from: SocketAddr, bytes: &[u8], now: Millis) {
         match wire::read(bytes) {
             Some(Datagram::Ping { nonce, .. })
@@ -176,7 +180,7 @@ impl Discovery {
         make: impl FnOnce(u64) -> Datagram,
     ) {
         if self.exchanges.open.len() >= MAX_OPEN_REQUESTS {
-            // Nonces are random, and so is the request that is given up.
+            // Nonces are random, so this abandons a random request.
             self.exchanges.open.pop_first();
         }
         let nonce = self.random.random();

@@ -1,16 +1,17 @@
-//! Records in sessions. A node pushes only its own; those of others are asked for.
+//! The exchange of records within sessions. A node pushes only its own record, and sends those of other nodes
+//! only on request.
 
 use netsplit_core::PublicKey;
 
 use crate::wire::{self, Gossip, MAX_GOSSIPED};
 use crate::{Discovery, Millis, Output};
 
-/// One record that was not asked for is taken from a peer in this time.
+/// The minimum interval between two unsolicited records that are accepted from one peer.
 const UNSOLICITED_EVERY: Millis = 10_000;
-/// One question of a peer is answered in this time.
+/// The minimum interval between two answers to one peer.
 const ANSWER_EVERY: Millis = 200;
 
-/// What a peer may still send.
+/// The rate limiting state of one peer, which determines what it may send next.
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
     is_asked: bool,
@@ -19,7 +20,7 @@ pub(crate) struct Allowance {
 }
 
 impl Discovery {
-    /// A frame of a session that [`Self::sessions`] has reported.
+    /// Handles a gossip frame from a peer whose session was reported through [`Self::sessions`].
     pub fn gossip(&mut self, from: &PublicKey, frame: &[u8], now: Millis) {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let (source, allowance) = (peer.session.address, &mut peer.allowance);

@@ -1,4 +1,4 @@
-//! Finds nodes and chooses peers among them, without input or output of its own: the host hands in time,
+//! Finds nodes and chooses peers among them. This crate performs no I/O: the host passes in the time,
 //! datagrams and sessions, and carries out each [`Output`].
 //!
 //! ```text
@@ -36,34 +36,35 @@ pub use self::sessions::Session;
 pub use self::stored::Stored;
 pub use self::wire::{MAX_DATAGRAM_BYTES, is_gossip};
 
-/// Milliseconds: a duration, or a time since 1970 that never goes back.
+/// A number of milliseconds: either a duration, or a time since 1970 that never goes backwards.
 pub type Millis = u64;
 
-/// How often [`Discovery::tick`] is to be called.
+/// How often the host has to call [`Discovery::tick`].
 pub const TICK: Millis = 250;
 
 #[derive(Clone, Debug)]
 pub struct Config {
     pub key: SecretKey,
     pub name: String,
-    /// Where other nodes reach this one, by TCP and UDP.
+    /// The address at which other nodes reach this one, over both TCP and UDP.
     pub address: SocketAddr,
     pub chain_id: Hash,
-    /// Whether others are to dial this node. One that relays nothing would waste their slots.
+    /// Whether other nodes should dial this one. A node that relays nothing would waste their slots.
     pub is_listed: bool,
     /// Whether records of other nodes are exchanged in sessions.
     pub gossip: bool,
-    /// Whether they are exchanged over UDP.
+    /// Whether records of other nodes are exchanged over UDP.
     pub find_node: bool,
-    /// Sessions that this node opens; at least 1.
+    /// The number of outbound sessions that this node opens, which is at least 1.
     pub outbound: usize,
-    /// Sessions that other nodes may keep with it.
+    /// The number of inbound sessions that this node keeps.
     pub inbound: usize,
-    /// The leading bits that the addresses of a netgroup share.
+    /// The number of leading bits that the addresses of a netgroup share.
     pub netgroup_prefix: u8,
-    /// Without a new block for so long, the node suspects that its peers are not the whole network.
+    /// The time without a new block after which the node suspects that it is cut off from part of the
+    /// network.
     pub stale_after: Millis,
-    /// Unpredictable: nonces follow from it.
+    /// The random seed. It must be unpredictable, because the nonces are derived from it.
     pub seed: [u8; 32],
 }
 
@@ -72,13 +73,14 @@ pub enum Output {
     Datagram(SocketAddr, Bytes),
     /// A frame for the session with this peer.
     Gossip(PublicKey, Bytes),
-    /// Open a session. [`Discovery::call_ended`] reports its failure or its end.
+    /// A request to open a session. The host reports its failure or its end through
+    /// [`Discovery::call_ended`].
     Dial {
         record: Record,
         round_trip: Millis,
     },
     Disconnect(PublicKey),
-    /// Look the seeds up, for [`Discovery::seeds_resolved`].
+    /// A request to resolve the seeds, and to pass the result to [`Discovery::seeds_resolved`].
     ResolveSeeds,
 }
 
@@ -88,12 +90,12 @@ pub struct Discovery {
     own: Record,
     book: book::Book,
     peers: BTreeMap<PublicKey, sessions::Peer>,
-    /// Outbound sessions, from the dial to their end.
+    /// The outbound sessions, from the moment they are dialled until they end.
     calls: BTreeMap<PublicKey, IpAddr>,
-    /// The oldest outbound peers. After a restart they are dialled first, so that crashing a node gives an
-    /// attacker no new draw of all its peers.
+    /// The oldest outbound peers. They are dialled first after a restart, so that an attacker cannot make a
+    /// node choose all of its peers again by crashing it.
     anchors: Vec<PublicKey>,
-    /// Netgroups whose nodes have delivered nothing, and until when that counts.
+    /// The netgroups whose nodes have delivered nothing, each with the time until which it is avoided.
     shunned: BTreeMap<netgroup::Netgroup, Millis>,
     exchanges: datagrams::Exchanges,
     schedule: selection::Schedule,
@@ -120,7 +122,7 @@ impl Discovery {
         discovery
     }
 
-    /// `height` is that of this node's last final block.
+    /// Performs the periodic work. `height` is the height of this node's last final block.
     pub fn tick(&mut self, height: u64, now: Millis) {
         if self.own.is_due(now) {
             self.own = Record::issue(&self.config, now);
@@ -129,31 +131,32 @@ impl Discovery {
         self.book.expire(now);
         self.exchanges.expire(now);
         self.evict(now);
-        // Before the first block there may be nothing to deliver.
+        // Before the first block, peers may have nothing to deliver.
         if height > 0 {
             self.replace_idle_peers(now);
         }
         self.select(height, now);
     }
 
-    /// What the calls so far ask of the host.
+    /// Returns the actions that earlier calls have queued for the host to carry out.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// The addresses of this node and of random others, `count` at most: what a DNS seed answers.
+    /// Returns up to `count` addresses for a DNS seed's answer: this node's own, and those of random other
+    /// nodes.
     pub fn some_addresses(&mut self, count: usize) -> Vec<IpAddr> {
         let others = self.book.sample(count.saturating_sub(1), &mut self.random);
         others.iter().chain([&self.own]).map(|record| record.address.ip()).collect()
     }
 
-    /// The records in the new and in the tried table.
+    /// Returns the number of records in the new table and in the tried table.
     pub fn known(&self) -> (usize, usize) {
         let tried = self.book.entries().filter(|entry| entry.is_tried()).count();
         (self.book.entries().count() - tried, tried)
     }
 
-    /// Takes a record that `source` has sent, if it is news and holds.
+    /// Stores a record that `source` has sent, if it is valid and newer than the known one.
     fn learn(&mut self, record: Record, source: IpAddr, now: Millis) {
         let known = self.book.get(&record.key).map(|entry| entry.record.issued);
         if known < Some(record.issued) && record.holds(&self.config, now) && self.book.add(record, source) {

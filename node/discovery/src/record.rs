@@ -12,11 +12,11 @@ pub(crate) const LIFETIME: Millis = 3_600_000;
 const MAX_SKEW: Millis = 600_000;
 pub(crate) const MAX_NAME_BYTES: usize = 63;
 
-/// Of two records of one key the later one counts.
+/// A signed record of a node's address. If two records have the same key, the later one applies.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Record {
     pub key: PublicKey,
-    /// For logs; any node may claim any name.
+    /// The node's name, which is used in logs. Any node may claim any name.
     pub name: String,
     pub address: SocketAddr,
     pub(crate) issued: Millis,
@@ -29,7 +29,8 @@ impl Record {
         Self { key: by.key.public(), name: by.name.clone(), address: by.address, issued: now, signature }
     }
 
-    /// Whether its node should replace it: early enough for the next one to spread.
+    /// Returns whether the record's node should issue a new one. This happens early enough for the new record
+    /// to spread before this one expires.
     pub(crate) fn is_due(&self, now: Millis) -> bool {
         now.saturating_sub(self.issued) >= LIFETIME / 3
     }
@@ -38,7 +39,7 @@ impl Record {
         now.saturating_sub(self.issued) >= LIFETIME
     }
 
-    /// Whether it is a current record of another node of `reader`'s chain.
+    /// Returns whether this is a valid, current record of another node on `reader`'s chain.
     pub(crate) fn holds(&self, reader: &Config, now: Millis) -> bool {
         self.key != reader.key.public()
             && is_of_another_node(self.address, reader.address)
@@ -56,7 +57,8 @@ fn signed(chain_id: &Hash, name: &str, address: SocketAddr, issued: Millis) -> V
     sign_bytes::record(chain_id, &encode(&(name, address, issued)))
 }
 
-/// A stranger must not point this node at its own loopback, nor at many hosts at once.
+/// Returns whether `address` can belong to another node. A stranger must not be able to direct this node to
+/// its own loopback interface, or to many hosts at once.
 pub(crate) fn is_of_another_node(address: SocketAddr, own: SocketAddr) -> bool {
     let ip = address.ip();
     address != own

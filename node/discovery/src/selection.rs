@@ -1,4 +1,4 @@
-//! Which nodes are pinged and dialled, and when.
+//! Decides which nodes are pinged and dialled, and when.
 
 use std::net::SocketAddr;
 
@@ -11,14 +11,17 @@ use crate::datagrams::Purpose;
 use crate::record::is_of_another_node;
 use crate::{Discovery, Millis, Output, TICK};
 
-/// A ping holds its outbound slot for so long, so that the draw decides and not the quickest answer.
+/// How long a ping reserves its outbound slot. The reservation ensures that the random choice decides who
+/// gets the slot, and not the quickest answer.
 const RESERVED: Millis = 500;
 const FEELER_EVERY: Millis = 5_000;
-/// The longest pauses between searches: of a node without peers or blocks, and of any other.
+/// The longest intervals between searches: the first for a node that has no peers or gets no blocks, and the
+/// second for any other node.
 const SEARCH_IN_NEED: Millis = 1_000;
 const SEARCH_AT_REST: Millis = 30_000;
 const SEEDS_A_SEARCH: usize = 4;
-/// While no block comes, one peer is replaced in this time even by a node that was never away.
+/// While no blocks arrive, one peer is replaced at this interval, even if its replacement was never
+/// unreachable.
 const ROTATE_EVERY: Millis = 10_000;
 
 #[derive(Debug)]
@@ -26,7 +29,7 @@ pub(crate) struct Schedule {
     height: u64,
     advanced: Millis,
     searched: Millis,
-    /// Doubles with each search that finds nothing.
+    /// The current interval between searches, which doubles with each search that finds nothing.
     search_pause: Millis,
     felt: Millis,
     rotated: Millis,
@@ -42,7 +45,7 @@ impl Schedule {
     }
 }
 
-/// True once in each `pause`.
+/// Returns true at most once in each `pause`, and then updates `last`.
 fn is_due(last: &mut Millis, pause: Millis, now: Millis) -> bool {
     let is_due = now >= *last + pause;
     if is_due {
@@ -52,7 +55,7 @@ fn is_due(last: &mut Millis, pause: Millis, now: Millis) -> bool {
 }
 
 impl Discovery {
-    /// An answer to [`Output::ResolveSeeds`]; there may be one for each source.
+    /// Handles a result of [`Output::ResolveSeeds`]. It may be called once for each source of seeds.
     pub fn seeds_resolved(&mut self, mut addresses: Vec<SocketAddr>, now: Millis) {
         addresses.retain(|address| is_of_another_node(*address, self.config.address));
         for address in addresses.sample(&mut self.random, SEEDS_A_SEARCH) {
@@ -102,7 +105,7 @@ impl Discovery {
         }
         schedule.search_pause = (2 * schedule.search_pause).min(SEARCH_AT_REST);
         self.outputs.push(Output::ResolveSeeds);
-        // Inbound peers chose this node, so they are asked only for want of others.
+        // Inbound peers chose this node themselves, so they are asked only if there is no outbound peer.
         let outbound = self.calls.keys().choose(&mut self.random);
         if let Some(peer) = outbound.or_else(|| self.peers.keys().choose(&mut self.random)).copied() {
             self.ask(&peer);
@@ -110,8 +113,8 @@ impl Discovery {
         }
     }
 
-    /// Each side of a partition fills its slots from its own nodes. Without this, they would stay apart after
-    /// the heal.
+    /// Pings a node that may replace a current peer. During a partition, each side fills its slots with its
+    /// own nodes, so without this the sides would stay apart after the heal.
     fn escape(&mut self, now: Millis) {
         let only_missed: bool = self.random.random();
         let fits = |entry: &Entry| {
@@ -122,7 +125,8 @@ impl Discovery {
         }
     }
 
-    /// A node without a session, in a netgroup that no outbound slot has or waits for.
+    /// Picks a node that has no session with this one, and whose netgroup neither occupies nor has reserved
+    /// an outbound slot.
     fn candidate(&mut self, now: Millis) -> Option<PublicKey> {
         let reserved = self.exchanges.filling(now.saturating_sub(RESERVED)).map(|address| address.ip());
         let taken: Vec<_> =
@@ -137,7 +141,8 @@ impl Discovery {
             .or_else(|| self.book.draw(&mut self.random, fits))
     }
 
-    /// Dials a node that has just answered, if there is a use for it. `is_back`: it was silent before.
+    /// Dials a node that has just answered a ping, if it is needed as a peer. `is_back` says whether the node
+    /// was silent before.
     pub(crate) fn consider(
         &mut self,
         key: &PublicKey,
@@ -156,7 +161,7 @@ impl Discovery {
             .find(|(_, address)| self.book.group(**address) == entry.group)
             .map(|(key, _)| *key);
         let has_room = rival.is_none() && self.calls.len() < self.config.outbound;
-        // One at a time, and only a session that is up can be ended.
+        // Replace only one peer at a time. A rival can only be disconnected once its session is up.
         let can_swap =
             self.calls.len() <= self.config.outbound && rival.is_none_or(|key| self.peers.contains_key(&key));
         let is_wanted = match purpose {

@@ -1,4 +1,4 @@
-//! The sessions that are up, and which of them end when there are too many.
+//! Tracks the established sessions, and decides which of them to close when there are too many.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,8 @@ use crate::gossip::Allowance;
 use crate::{Discovery, Millis, Output};
 
 const ANCHORS: usize = 2;
-/// A full node keeps a newcomer for so long, so that it can ask where else to go.
+/// How long a node whose inbound slots are full keeps a newcomer, so that the newcomer can ask for other
+/// nodes.
 const GRACE: Millis = 2_000;
 const SHUNNED_FOR: Millis = 60_000;
 
@@ -17,7 +18,7 @@ pub struct Session {
     pub key: PublicKey,
     pub address: IpAddr,
     pub is_outbound: bool,
-    /// The peer has delivered something valid.
+    /// Whether the peer has delivered something valid.
     pub has_served: bool,
 }
 
@@ -29,7 +30,8 @@ pub(crate) struct Peer {
 }
 
 impl Discovery {
-    /// All sessions that are up now, except those that the host keeps by its configuration.
+    /// Updates the set of established sessions. `up` lists all of them, except for those with peers from the
+    /// host's configuration.
     pub fn sessions(&mut self, up: &[Session], now: Millis) {
         self.peers.retain(|key, peer| {
             up.iter().any(|up| up.key == *key && up.is_outbound == peer.session.is_outbound)
@@ -48,17 +50,18 @@ impl Discovery {
         }
     }
 
-    /// The counterpart of [`Output::Dial`].
+    /// Records that a session requested by [`Output::Dial`] has failed or ended.
     pub fn call_ended(&mut self, key: &PublicKey, now: Millis) {
         if self.calls.remove(key).is_some() {
             self.book.attempted(key, now);
         }
     }
 
-    /// Chooses the same peers again until the host has ended their sessions.
+    /// Disconnects the peers that exceed the limits. It keeps choosing the same peers until the host has
+    /// closed their sessions.
     pub(crate) fn evict(&mut self, now: Millis) {
         let mut outbound = self.oldest_first(|peer| peer.session.is_outbound);
-        // The newest replaces the oldest that is no anchor.
+        // The newest session replaces the oldest one that is not an anchor.
         let anchors = ANCHORS.min(self.config.outbound.saturating_sub(1));
         while outbound.len() > self.config.outbound {
             let key = outbound.remove(anchors).key;
@@ -71,7 +74,8 @@ impl Discovery {
 
         let mut inbound = self.oldest_first(|peer| !peer.session.is_outbound && now >= peer.since + GRACE);
         while inbound.len() > self.config.inbound {
-            // The youngest of the largest netgroup: many sessions from one place displace only each other.
+            // Evict the youngest session of the largest netgroup, so that many sessions from one network
+            // displace only each other.
             let groups: Vec<_> = inbound.iter().map(|session| self.book.group(session.address)).collect();
             let size = |place: &usize| groups.iter().filter(|group| **group == groups[*place]).count();
             let place = (0..groups.len()).max_by_key(size).unwrap_or_default();
@@ -79,8 +83,9 @@ impl Discovery {
         }
     }
 
-    /// While no outbound peer has delivered anything, those that have had their time make room, and their
-    /// netgroups are drawn last. So addresses alone do not keep an attacker in a node's slots.
+    /// If no outbound peer has delivered anything, disconnects those that have been connected for at least
+    /// `stale_after`, and makes their netgroups the last choice. An attacker therefore cannot stay in a
+    /// node's slots merely by having many addresses.
     pub(crate) fn replace_idle_peers(&mut self, now: Millis) {
         self.shunned.retain(|_, until| *until > now);
         if self.peers.values().any(|peer| peer.session.is_outbound && peer.session.has_served)

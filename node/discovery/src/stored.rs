@@ -1,4 +1,4 @@
-//! What survives a restart: a line that names the format, then strict borsh.
+//! The state that survives a restart. It is stored as a line that names the format, followed by strict Borsh.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -54,7 +54,7 @@ impl Discovery {
     }
 
     pub(crate) fn restore(&mut self, Stored { mut nodes, anchors }: Stored, now: Millis) {
-        // Tried nodes pass through the new table, so they come while that has room.
+        // Tried nodes pass through the new table, so restore them first, while that table still has room.
         nodes.sort_by_key(|node| !node.is_tried);
         for Node { record, source, is_tried } in nodes {
             let key = record.key;

@@ -1,4 +1,5 @@
-//! Messages: one byte that names protocol and version, then strict borsh.
+//! The messages of discovery. Each is one byte that identifies the protocol and its version, followed by
+//! strict Borsh.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
@@ -6,14 +7,15 @@ use netsplit_core::{Signature, decode, encode};
 
 use crate::Record;
 
-/// Gossip shares a connection with the relay of transactions, whose versions count up from 1.
+/// The first byte of every message. Gossip shares a connection with the transaction relay, whose versions
+/// count up from 1.
 const VERSION: u8 = 0xD1;
-/// What every IPv6 link carries without fragments.
+/// The largest datagram that every IPv6 link carries without fragmentation.
 pub const MAX_DATAGRAM_BYTES: usize = 1232;
 const MAX_GOSSIP_BYTES: usize = 8 << 10;
 pub(crate) const MAX_NEIGHBOURS: usize = 6;
 pub(crate) const MAX_GOSSIPED: usize = 32;
-/// Makes a ping as long as the longest pong.
+/// The padding that makes a ping as long as the longest pong.
 const PADDING: usize = 264;
 
 #[derive(Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
@@ -22,7 +24,8 @@ pub(crate) enum Datagram {
         nonce: u64,
         padding: [u8; PADDING],
     },
-    /// `token` is for a later `FindNode`, and proves that its sender receives at its address.
+    /// The answer to a ping. The receiver includes `token` in a later `FindNode`, to prove that it receives
+    /// packets at its address.
     Pong {
         nonce: u64,
         signature: Signature,
@@ -54,7 +57,7 @@ pub(crate) enum Gossip {
     Answer(Vec<Record>),
 }
 
-/// Whether a frame of a session is for [`crate::Discovery::gossip`].
+/// Returns whether a frame of a session is meant for [`crate::Discovery::gossip`].
 pub fn is_gossip(frame: &[u8]) -> bool {
     frame.first() == Some(&VERSION) && frame.len() <= MAX_GOSSIP_BYTES
 }

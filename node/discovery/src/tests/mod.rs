@@ -1,4 +1,4 @@
-//! Networks under virtual time, and single nodes that are lied to.
+//! Tests whole networks under virtual time, and single nodes that receive hostile input.
 
 mod hostile;
 mod networks;
@@ -12,7 +12,7 @@ use crate::{Config, Millis};
 
 const START: Millis = 1_800_000_000_000;
 
-/// Each node has a netgroup of its own.
+/// Returns the configuration of a test node. Each node is in a netgroup of its own.
 fn config(node: usize, seed: u64) -> Config {
     let bytes = |purpose| blake3::derive_key(purpose, format!("{node} {seed}").as_bytes());
     Config {
@@ -31,7 +31,7 @@ fn config(node: usize, seed: u64) -> Config {
     }
 }
 
-/// One of many keys in one of two netgroups.
+/// Returns the configuration of a Sybil node. All Sybil nodes share two netgroups.
 fn sybil(node: usize, seed: u64) -> Config {
     Config { address: SocketAddr::from(([10, 200, node as u8 % 2, 1], node as u16)), ..config(node, seed) }
 }

@@ -1,4 +1,4 @@
-//! Carries out what nodes ask for, without delay. The first node is the seed.
+//! A simulated network that carries out the nodes' outputs without delay. The first node is the seed.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ pub(super) const IDLE: &str = "idle";
 
 pub(super) struct World {
     pub nodes: Vec<Discovery>,
-    /// Only nodes of one side reach each other.
+    /// The side of the partition that each node is on. Only nodes on the same side reach each other.
     sides: Vec<usize>,
-    /// Dialler and listener.
+    /// The sessions, as pairs of the dialling node and the listening node.
     pub sessions: BTreeSet<(usize, usize)>,
     pub now: Millis,
     pub is_stalled: bool,
@@ -53,7 +53,7 @@ impl World {
         self.sessions.iter().filter(|(from, _)| *from == node).map(|(_, to)| *to).collect()
     }
 
-    /// The nodes that have a path to `node`, and itself.
+    /// Returns the number of nodes that have a path to `node`, including `node` itself.
     pub(super) fn island(&self, node: usize) -> usize {
         let mut reached = BTreeSet::from([node]);
         while let Some((a, b)) =
