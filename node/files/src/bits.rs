@@ -42,7 +42,8 @@ impl Bits {
         self.0.count_ones(..) as u32
     }
 
-    /// Its pieces below `end` that neither of the others has, in a circle from `start`.
+    /// Returns the pieces below `end` that are in this set but in neither of `others`. The iteration begins
+    /// at `start` and wraps around.
     pub(crate) fn without(&self, others: [&Self; 2], start: u32, end: u32) -> impl Iterator<Item = u32> {
         let mut low = FixedBitSet::with_capacity_and_blocks(end as usize, self.0.as_slice().iter().copied());
         for other in others {
@@ -51,7 +52,7 @@ impl Bits {
         let mut high = low.clone();
         high.remove_range(..start as usize);
         low.remove_range(start as usize..);
-        // The last word may hold more than the capacity.
+        // The last word may contain bits beyond the capacity.
         high.into_ones().chain(low.into_ones()).map(|piece| piece as u32).filter(move |piece| *piece < end)
     }
 }

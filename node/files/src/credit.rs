@@ -1,17 +1,21 @@
-//! Whom a node serves. Pieces are counted by identity, so a new session clears no debt.
+//! Decides which peers a node uploads to. Pieces are counted for each key, so a peer cannot clear its debt by
+//! reconnecting.
 //!
-//! A peer in debt is choked, but only while one that gives is asking, too: a leaf or a latecomer has nothing to give. A node
-//! with the whole file gets nothing from anybody, so what its neighbours say they got from a peer counts as well.
+//! A peer that is in debt is choked, but only while a peer that uploads is also requesting pieces, because a
+//! leaf or a latecomer has nothing to upload. A node that has the whole file receives nothing from anyone, so
+//! the pieces that its neighbours report having received from a peer also count in that peer's favour.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use netsplit_core::PublicKey;
 
-/// A peer may take so many pieces, and so many more for each that it gives.
+/// The number of pieces that a peer may download for free, and the additional number for each piece that it
+/// uploads.
 const FOR_NEWCOMERS: u64 = 1;
 const FOR_EACH_GIVEN: u64 = 4;
-/// All choked peers share the optimistic slot: one piece for so many that others get.
+/// The rate of optimistic unchoking. All choked peers together get one piece for this many pieces that go to
+/// other peers.
 const OPTIMISTIC_EVERY: u32 = 64;
 const ASKS_FOR: Duration = Duration::from_secs(1);
 const MAX_ACCOUNTS: usize = 4096;
@@ -50,7 +54,7 @@ impl Credit {
         self.accounts.get(peer).is_some_and(|account| account.has_cheated)
     }
 
-    /// Whether the peer gets a piece.
+    /// Decides whether the peer gets a piece, and updates its account.
     pub fn grants(&mut self, peer: &PublicKey, now: Duration) -> bool {
         let account = self.account(peer);
         if account.taken < FOR_NEWCOMERS + FOR_EACH_GIVEN * account.given {
@@ -61,7 +65,7 @@ impl Credit {
             self.since_optimistic = self.since_optimistic.saturating_add(1);
             return true;
         }
-        // Neither adds to its debt, so that its first gift unchokes it.
+        // A free piece does not add to the peer's debt, so that its first upload unchokes it.
         let is_free = now >= self.contested_until || self.since_optimistic >= OPTIMISTIC_EVERY;
         if is_free {
             self.since_optimistic = 0;

@@ -1,4 +1,4 @@
-//! Asks peers for pieces, and takes their answers.
+//! Requests pieces from peers, and handles their answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,19 +12,20 @@ use crate::search::STARVED_AFTER;
 use crate::shelf::proves_size;
 use crate::{Body, FileError, Host, Swarm};
 
-/// After this time others are asked for the same piece, so that a slow peer does not hold up the end.
+/// The time after which a piece is also requested from other peers, so that a slow peer does not delay the
+/// end of a download.
 const LATE: Duration = Duration::from_secs(2);
 const LOST: Duration = Duration::from_secs(30);
 const AFTER_DECLINE: Duration = Duration::from_millis(100);
 
-/// A peer that is asked.
+/// The state of the requests to one peer.
 #[derive(Debug, Default)]
 pub(crate) struct Source {
-    /// With the time of each request.
+    /// The open requests by file and piece, each with the time at which it was sent.
     open: BTreeMap<(Hash, u32), Duration>,
     window: Window,
     rests_until: Duration,
-    /// In a row.
+    /// The number of consecutive requests that the peer has declined.
     declines: u32,
 }
 
@@ -78,7 +79,7 @@ impl<H: Host> Swarm<H> {
     ) -> Result<(), FileError> {
         let source = self.sources.entry(from).or_default();
         let now = self.host.now();
-        // One that was given up as lost is still of use.
+        // A piece is still useful even if its request was already given up as lost.
         if let Some(asked) = source.open.remove(&(id, piece)) {
             source.window.answered(now.saturating_sub(asked));
             source.declines = 0;
@@ -100,7 +101,7 @@ impl<H: Host> Swarm<H> {
                 }
             }
             if is_resized {
-                // With the right size more of them may turn out sound.
+                // With the correct size, more of the stored pieces may turn out to be valid.
                 file.verify()?;
             }
             file.is_size_proven = true;

@@ -1,4 +1,4 @@
-//! One file: which pieces are here, and which at each peer.
+//! The state of one file: which pieces this node has, and which pieces each peer has.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -12,9 +12,10 @@ use crate::bits::Bits;
 use crate::shelf::{PIECE_BYTES, Stored};
 use crate::wire::Body;
 
-/// See [`Body::Request`].
+/// The piece number that requests a file's last piece. See [`Body::Request`].
 pub(crate) const LAST: u32 = u32::MAX;
-/// The rarest of so many pieces is fetched, which bounds the cost for a large file.
+/// The number of missing pieces among which the rarest is chosen. It bounds the cost of choosing for a large
+/// file.
 const COMPARED: usize = 256;
 const RATE_OVER: Duration = Duration::from_secs(2);
 const PARTS: u32 = 64;
@@ -23,14 +24,14 @@ const PARTS: u32 = 64;
 pub(crate) struct File {
     pub name: String,
     pub stored: Option<Stored>,
-    /// Only the last piece proves it. Until then no other is fetched: with a wrong size, honest peers' pieces would
-    /// look forged.
+    /// Whether the file's size has been verified, which only the last piece can do. No other piece is fetched
+    /// until then, because with a wrong size the pieces of honest peers would look forged.
     pub is_size_proven: bool,
     pub have: Bits,
     pub peers: BTreeMap<PublicKey, Bits>,
-    /// If it is only here for others: until when.
+    /// The time at which the file is deleted, if this node stores it only to pass it on to others.
     pub carried_until: Option<Duration>,
-    /// Why it is not fetched.
+    /// The reason why the file is not being fetched.
     pub problem: Option<String>,
     pub news: Vec<(u32, PublicKey)>,
     pub next_greeting: Duration,
@@ -39,7 +40,7 @@ pub(crate) struct File {
     arrivals: VecDeque<Duration>,
 }
 
-/// A file as its user sees it.
+/// The status of a file, as it is shown to the user.
 #[derive(Clone, Debug)]
 pub struct Progress {
     pub id: Hash,
@@ -48,10 +49,10 @@ pub struct Progress {
     pub bytes: u64,
     pub is_whole: bool,
     pub is_carried: bool,
-    /// Those with any piece of it.
+    /// The number of peers that have any piece of the file.
     pub peers: usize,
     pub bytes_per_second: u64,
-    /// For each 64th of it a digit: 0 if nothing is here, 9 if all.
+    /// One digit for each 64th of the file, from 0 if none of that part is stored to 9 if all of it is.
     pub parts: String,
     pub problem: Option<String>,
 }
@@ -73,7 +74,8 @@ impl File {
         Body::Have { name: self.name.clone(), pieces: self.have.clone(), wants_reply }
     }
 
-    /// Finds out which pieces the disk has. It deletes nothing: what is sound may be the only copy.
+    /// Determines which pieces on the disk are valid. It deletes nothing, because the valid pieces may be the
+    /// only copy.
     pub fn verify(&mut self) -> io::Result<()> {
         let Some(stored) = &mut self.stored else { return Ok(()) };
         let mut lacking = stored.lacking()?;
@@ -94,7 +96,8 @@ impl File {
         Ok(())
     }
 
-    /// With its proof. A damaged piece is fetched again.
+    /// Reads a piece together with its proof. A damaged piece is marked as missing, so that it is fetched
+    /// again.
     pub fn read(&mut self, piece: u32) -> io::Result<Option<Vec<u8>>> {
         let was_whole = self.is_whole();
         let Some(stored) = &mut self.stored else { return Ok(None) };
@@ -117,7 +120,7 @@ impl File {
         self.arrivals.push_back(now);
     }
 
-    /// The rarest piece to ask `peer` for.
+    /// Chooses the rarest missing piece to request from `peer`.
     pub fn choose(&self, peer: &PublicKey, asked: &[u32], random: &mut SmallRng) -> Option<u32> {
         let theirs = self.peers.get(peer)?;
         let Some(pieces) = self.stored.as_ref().filter(|_| self.is_size_proven).map(Stored::pieces) else {

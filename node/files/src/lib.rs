@@ -1,7 +1,8 @@
-//! Files that peers share. A file's id is the BLAKE3 hash of its bytes, and each piece comes with the path from that
-//! hash to it. The swarm has a disk, but no clock and no socket.
+//! Peer-to-peer file sharing. A file's id is the BLAKE3 hash of its bytes, and each piece is sent with the
+//! Merkle path from that hash to the piece. The swarm accesses the disk itself, but gets the time and the
+//! network from its host.
 //!
-//! Memory does not grow with a file beyond a bit for each piece and peer.
+//! Memory use grows with the size of a file by only one bit for each piece and peer.
 
 mod bits;
 mod credit;
@@ -27,30 +28,30 @@ pub use shelf::{PIECE_BYTES, Upload};
 use shelf::{Shelf, Stored};
 pub use wire::{Body, Message};
 
-/// Each keeps two descriptors open.
+/// The maximum number of files. Each file keeps two file descriptors open.
 const MAX_FILES: usize = 128;
 
 #[derive(Clone, Debug)]
 pub struct Config {
     pub folder: PathBuf,
     pub disk_bytes: u64,
-    /// Bits a second, over all peers.
+    /// The upload and download limits in bits per second, across all peers.
     pub upload: Option<u64>,
     pub download: Option<u64>,
     pub seed: u64,
 }
 
-/// What the swarm needs from the node around it.
+/// The services that the swarm needs from the node that runs it.
 pub trait Host {
-    /// Monotonic.
+    /// Returns the time on a monotonic clock.
     fn now(&self) -> Duration;
 
     fn peers(&self) -> Vec<PublicKey>;
 
-    /// May drop the message.
+    /// Sends a message to a peer. The message may be dropped.
     fn send(&self, to: &PublicKey, message: Message);
 
-    /// The peer has sent wrong bytes.
+    /// Reports that the peer has sent invalid data.
     fn blame(&self, peer: &PublicKey);
 }
 
@@ -84,7 +85,7 @@ pub struct Swarm<H> {
     shelf: Shelf,
     files: BTreeMap<Hash, File>,
     sources: BTreeMap<PublicKey, fetch::Source>,
-    /// Requests that wait for the upload's bandwidth.
+    /// The granted requests that are waiting for upload bandwidth.
     granted: VecDeque<(PublicKey, Hash, u32)>,
     credit: credit::Credit,
     searches: BTreeMap<u64, search::Trail>,
@@ -93,13 +94,14 @@ pub struct Swarm<H> {
     random: SmallRng,
 }
 
-/// Nothing proves a name, and it is shown in terminals.
+/// Removes control characters from a file name and shortens it, because names are not verified and are shown
+/// in terminals.
 fn plain(name: &str) -> String {
     name.chars().filter(|letter| !letter.is_control()).take(100).collect()
 }
 
 impl<H: Host> Swarm<H> {
-    /// Reads and verifies all that is stored.
+    /// Opens the swarm's folder, and reads and verifies all stored files.
     pub fn open(config: Config, host: H) -> io::Result<Self> {
         let shelf = Shelf { folder: config.folder, limit: config.disk_bytes };
         let mut files = BTreeMap::new();
@@ -134,7 +136,8 @@ impl<H: Host> Swarm<H> {
         self.files.values().map(File::bytes).sum()
     }
 
-    /// Begins a download, unless it has begun. It goes on until it is whole or removed, also after a restart.
+    /// Starts a download, unless it has already started. The download continues until the file is complete or
+    /// removed, even across a restart.
     pub fn fetch(&mut self, id: Hash) -> Result<Progress, FileError> {
         let is_new = !self.files.contains_key(&id);
         if is_new && self.files.len() >= MAX_FILES {
@@ -152,7 +155,7 @@ impl<H: Host> Swarm<H> {
         self.shelf.reserve(size)
     }
 
-    /// `id` is what [`Upload::finish`] has returned.
+    /// Adds a file that a user has uploaded. `id` is the hash that [`Upload::finish`] returned.
     pub fn add(&mut self, id: Hash, name: &str, upload: &Upload) -> Result<Progress, FileError> {
         self.fetch(id)?;
         let file = self.files.entry(id).or_default();
@@ -167,7 +170,7 @@ impl<H: Host> Swarm<H> {
         Ok(file.progress(id, self.host.now()))
     }
 
-    /// The verified bytes of a piece; `None` beyond the end.
+    /// Returns the verified bytes of a piece, or `None` if the piece is beyond the end of the file.
     pub fn read(&mut self, id: Hash, piece: u32) -> Result<Option<Vec<u8>>, FileError> {
         let file = self.files.get_mut(&id).ok_or(FileError::Unknown(id))?;
         let stored = file.stored.as_ref().ok_or(FileError::NotWhole)?;

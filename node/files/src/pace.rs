@@ -1,17 +1,18 @@
-//! How fast pieces may travel.
+//! Limits the rate at which pieces are transferred.
 
 use std::time::Duration;
 
 use crate::PIECE_BYTES;
 
-/// Open requests to one peer.
+/// The maximum number of open requests to one peer.
 pub(crate) const MAX_WINDOW: usize = 16;
-/// The queue that files may add to a link, on which votes wait, too; more on a link that is slow anyway.
+/// The queueing delay that file transfers may add to a link, where it also delays votes. A link that is slow
+/// anyway is allowed more.
 const TARGET_DELAY: Duration = Duration::from_millis(5);
-/// So much unused time is made up for.
+/// The amount of unused time that a pacer may make up for in a burst.
 const BURST: Duration = Duration::from_millis(100);
 
-/// A limit of the bandwidth.
+/// A bandwidth limiter.
 #[derive(Debug)]
 pub(crate) struct Pacer {
     a_piece: Duration,
@@ -41,7 +42,8 @@ impl Pacer {
     }
 }
 
-/// How many requests are open to a peer: more until its pieces begin to queue, as in LEDBAT (RFC 6817).
+/// The number of requests that may be open to a peer. It grows until the peer's pieces begin to queue, as in
+/// LEDBAT (RFC 6817).
 #[derive(Debug, Default)]
 pub(crate) struct Window {
     beyond_one: f64,
@@ -54,7 +56,7 @@ impl Window {
     }
 
     pub fn answered(&mut self, took: Duration) {
-        // It creeps up, since a link may have become longer.
+        // Let the minimum drift upwards, because the link's latency may have increased.
         let quickest =
             *self.quickest.insert(self.quickest.map_or(took, |before| took.min(before + took / 256)));
         let step = if took <= quickest + TARGET_DELAY.max(quickest / 4) { 1.0 } else { -1.0 };

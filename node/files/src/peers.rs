@@ -1,4 +1,4 @@
-//! What the swarm does on a message, and as time passes. Every error here is the disk's.
+//! Handles incoming messages and periodic work for the swarm. Every error in this module is a disk error.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl<H: Host> Swarm<H> {
         self.files.values_mut().for_each(|file| drop(file.peers.remove(peer)));
     }
 
-    /// The time from one tick to the next; `None` while nothing waits for one.
+    /// Returns the interval between ticks, or `None` while there is no work for a tick to do.
     pub fn pause(&self) -> Option<Duration> {
         let waits = |file: &File| file.is_fetched() || !file.news.is_empty() || file.carried_until.is_some();
         (!self.granted.is_empty() || self.files.values().any(waits)).then_some(TICK)
@@ -89,7 +89,7 @@ impl<H: Host> Swarm<H> {
         {
             self.remove(*id)?;
         }
-        // Under a limit of the download, the first ones get the requests.
+        // Shuffle the peers, because under a download limit the first ones get all the requests.
         rand::seq::SliceRandom::shuffle(&mut peers[..], &mut self.random);
         for peer in peers {
             self.ask(peer);
@@ -99,7 +99,8 @@ impl<H: Host> Swarm<H> {
 
     fn requested(&mut self, from: PublicKey, id: Hash, piece: u32) -> Result<(), FileError> {
         let now = self.host.now();
-        // Scarce bandwidth is better spent on another piece: this one can soon be had from the peer that gets it.
+        // Decline a piece that is already queued. Scarce bandwidth is better spent on another piece, because
+        // this one will soon be available from the peer that receives it.
         let is_queued = self.granted.iter().any(|&(_, of, queued)| (of, queued) == (id, piece));
         if !is_queued
             && self.granted.iter().filter(|(to, ..)| *to == from).count() < MAX_WINDOW

@@ -1,4 +1,5 @@
-//! Finds a file that no neighbour has. A node speaks only to its neighbours, so those on the way carry it.
+//! Finds a file that no neighbour has. A node talks only to its neighbours, so the nodes along the path carry
+//! the file: they download it in order to pass it on.
 
 use std::time::Duration;
 
@@ -9,16 +10,16 @@ use crate::{Body, Host, MAX_FILES, Swarm};
 
 pub(crate) const AFTER_GREETING: Duration = Duration::from_millis(500);
 pub(crate) const STARVED_AFTER: Duration = Duration::from_secs(2);
-/// A carried file is deleted when nobody has asked for it for so long.
+/// The time without a request after which a carried file is deleted.
 pub(crate) const CARRY_FOR: Duration = Duration::from_secs(20);
 const TRAIL_LASTS: Duration = Duration::from_secs(10);
-/// From one neighbour, which bounds its floods.
+/// The maximum number of active searches from one neighbour, which limits how much it can flood.
 const MAX_TRAILS: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct Trail {
     file: Hash,
-    /// `None` at the node that searches.
+    /// The neighbour from which the search came, or `None` at the node that started it.
     back: Option<PublicKey>,
     forward: Option<PublicKey>,
     until: Duration,
@@ -34,7 +35,7 @@ impl<H: Host> Swarm<H> {
         let Some((&id, file)) = starved else { return };
         file.searches += 1;
         file.next_search = now + STARVED_AFTER * file.searches.div_ceil(4).min(5);
-        // The quickest way may lead through a leecher, so every other search leaves out some links.
+        // The quickest path may lead through a leecher, so every other search skips some links.
         let percent = if file.searches % 2 == 1 { 100 } else { 75 };
         let search = self.random.random();
         self.seek(None, id, search, percent);
@@ -79,7 +80,7 @@ impl<H: Host> Swarm<H> {
         else {
             return;
         };
-        // Half of the places stay for the node's own user.
+        // Half of the file slots are reserved for the node's own user.
         if !self.files.contains_key(&file) && self.files.len() < MAX_FILES / 2 {
             self.files.entry(file).or_default().carried_until = Some(self.host.now() + CARRY_FOR);
         }

@@ -1,7 +1,7 @@
-//! Files on disk: a folder for each, with its `name`, its `data` and the `tree` of its hashes.
+//! Stores files on disk. Each file has a folder with its `name`, its `data` and the `tree` of its hashes.
 //!
-//! Which pieces are there is not stored: a start verifies all of them. So a download syncs nothing, and never makes the
-//! consensus log wait for that.
+//! The set of downloaded pieces is not stored. Instead, the node verifies all pieces when it starts. A
+//! download therefore never syncs to disk, and never makes the consensus log wait for such a sync.
 
 use std::fs::{self, File};
 use std::io::{self, Seek as _, Write as _};
@@ -20,9 +20,9 @@ use crate::FileError;
 pub const PIECE_BYTES: u64 = 128 << 10;
 const PIECE: BlockSize = BlockSize::from_chunk_log(7);
 pub(crate) const MAX_PIECES: u32 = 1 << 19;
-/// 64 GiB.
+/// The maximum size of a file, which is 64 GiB.
 const MAX_BYTES: u64 = MAX_PIECES as u64 * PIECE_BYTES;
-/// Of the disk, for the chain.
+/// The disk space that is kept free for the chain.
 const KEPT_FREE: u64 = 256 << 20;
 
 #[derive(Debug)]
@@ -40,7 +40,8 @@ impl Shelf {
         fs::read_dir(&self.folder)?.map(|entry| Ok(entry?.path())).collect()
     }
 
-    /// The files with their names. What has none is deleted: uploads that broke off, and what was only carried.
+    /// Returns the ids and names of the stored files. Folders without a name are deleted, because they belong
+    /// to interrupted uploads or to files that were only carried.
     pub fn load(&self) -> io::Result<Vec<(Hash, String)>> {
         fs::create_dir_all(&self.folder)?;
         let mut files = Vec::new();
@@ -64,7 +65,8 @@ impl Shelf {
         if self.folder_of(id).exists() { fs::remove_dir_all(self.folder_of(id)) } else { Ok(()) }
     }
 
-    /// Whether a file of which `present` bytes are on the disk can have this size.
+    /// Checks that there is room for a file of `size` bytes, of which `present` bytes are already on the
+    /// disk.
     fn check_room(&self, size: u64, present: u64) -> Result<(), FileError> {
         let used: u64 = self
             .folders()?
@@ -80,7 +82,7 @@ impl Shelf {
         Ok(())
     }
 
-    /// Room for a file that a user adds.
+    /// Allocates space for a file that a user adds.
     pub fn reserve(&self, size: u64) -> Result<Upload, FileError> {
         self.check_room(size, 0)?;
         let folder = TempDir::new_in(&self.folder)?;
@@ -89,7 +91,7 @@ impl Shelf {
         Ok(Upload { folder, data, size, written: 0 })
     }
 
-    /// Room for a download. What the disk has of the file stays.
+    /// Allocates space for a download, and keeps any part of the file that is already on the disk.
     pub fn make_room(&self, id: &Hash, size: u64) -> Result<Stored, FileError> {
         let folder = self.folder_of(id);
         let path = folder.join("data");
@@ -111,7 +113,7 @@ impl Shelf {
         Stored::open(&folder, id)
     }
 
-    /// With [`Upload::finish`], this makes a file durable.
+    /// Syncs the file's name and its folders. Together with [`Upload::finish`], this makes a file durable.
     pub fn sync(&self, id: &Hash) -> io::Result<()> {
         [&self.folder_of(id).join("name"), &self.folder_of(id), &self.folder]
             .into_iter()
@@ -119,7 +121,7 @@ impl Shelf {
     }
 }
 
-/// Takes all of its space at once, so that no later write finds the disk full.
+/// Allocates all of a file's space at once, so that no later write finds the disk full.
 fn allocate(data: &File, size: u64) -> io::Result<()> {
     if size > 0 {
         nix::fcntl::posix_fallocate(data, 0, size as i64)?;
@@ -127,7 +129,7 @@ fn allocate(data: &File, size: u64) -> io::Result<()> {
     data.set_len(size)
 }
 
-/// A file on its way in from a user; deleted if dropped.
+/// A file that a user is uploading. Its temporary folder is deleted when it is dropped.
 #[derive(Debug)]
 pub struct Upload {
     folder: TempDir,
@@ -138,7 +140,7 @@ pub struct Upload {
 
 impl Upload {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), FileError> {
-        /// One large sync would hold up those of the consensus log.
+        /// The number of bytes between two syncs. One large sync would delay the syncs of the consensus log.
         const SYNC_EVERY: u64 = 8 << 20;
         self.written += bytes.len() as u64;
         if self.written > self.size {
@@ -151,7 +153,7 @@ impl Upload {
         Ok(())
     }
 
-    /// Hashes it. It may be the only copy, so it is synced.
+    /// Hashes the file and returns its id. The file is also synced to disk, because it may be the only copy.
     pub fn finish(&mut self) -> Result<Hash, FileError> {
         if self.written != self.size {
             return Err(FileError::OtherSize(self.size));
@@ -179,7 +181,7 @@ fn chunks(piece: u64) -> ChunkRanges {
     ChunkRanges::from(ChunkNum(piece << PIECE.chunk_log())..ChunkNum((piece + 1) << PIECE.chunk_log()))
 }
 
-/// Only the last piece does.
+/// Returns whether `proven` proves that the file has `size` bytes. Only the last piece can prove this.
 pub(crate) fn proves_size(id: &Hash, size: u64, proven: &[u8]) -> bool {
     struct Nowhere;
     impl WriteAt for Nowhere {
@@ -201,7 +203,7 @@ impl Stored {
         let hashes =
             File::options().read(true).write(true).create(true).truncate(false).open(folder.join("tree"))?;
         let tree = BaoTree::new(data.metadata()?.len(), PIECE);
-        // Never shorter: it may be the data whose size is wrong.
+        // Never truncate the tree, because it may be the data that has the wrong size.
         hashes.set_len(tree.outboard_size().max(hashes.metadata()?.len()))?;
         Ok(Self { data, tree: PreOrderOutboard { root: (*id.as_bytes()).into(), tree, data: hashes } })
     }
@@ -222,7 +224,8 @@ impl Stored {
         (self.size() - u64::from(piece) * PIECE_BYTES).min(PIECE_BYTES)
     }
 
-    /// The hashes from the file's id down to the piece, then its bytes. `None` if it is missing or damaged.
+    /// Returns the hashes on the path from the file's id down to the piece, followed by the piece's bytes.
+    /// Returns `None` if the piece is missing or damaged.
     pub fn read(&self, piece: u32) -> io::Result<Option<Vec<u8>>> {
         let mut proven = Vec::with_capacity(PIECE_BYTES as usize + 2048);
         match encode_ranges_validated(&self.data, &self.tree, &chunks(piece.into()), &mut proven) {
@@ -231,7 +234,7 @@ impl Stored {
         }
     }
 
-    /// The pieces that are missing or damaged, in order.
+    /// Returns the pieces that are missing or damaged, in ascending order.
     pub fn lacking(&self) -> io::Result<Vec<u32>> {
         let mut lacking = Vec::new();
         for piece in 0..self.pieces() {
@@ -242,7 +245,7 @@ impl Stored {
         Ok(lacking)
     }
 
-    /// Writes the hashes anew if all of the data is sound, and says whether it is.
+    /// Rebuilds the hash tree if all of the data is intact, and returns whether it was.
     pub fn mend_tree(&mut self) -> io::Result<bool> {
         let tree = self.tree.tree;
         let root = self.tree.root;
@@ -258,7 +261,8 @@ impl Stored {
         Ok(true)
     }
 
-    /// False if it is not this piece. Only what is verified gets written.
+    /// Verifies a piece and writes it. Returns false if `proven` is not this piece. Only verified data is
+    /// written.
     pub fn write(&mut self, piece: u32, proven: &[u8]) -> io::Result<bool> {
         match decode_ranges(proven, &chunks(piece.into()), &mut self.data, &mut self.tree) {
             Err(DecodeError::Io(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),

@@ -1,4 +1,5 @@
-//! One byte that names protocol and version, then strict borsh. Any message may be lost.
+//! The messages of file sharing. Each is one byte that identifies the protocol and its version, followed by
+//! strict Borsh. Any message may be lost.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
@@ -6,7 +7,8 @@ use netsplit_core::{Hash, PublicKey, decode, encode};
 
 use crate::bits::Bits;
 
-/// Apart from those of value sync and of proofs, with which files share a connection.
+/// The first byte of every message. It differs from those of value sync and of proofs, which share the same
+/// connection.
 const VERSION: u8 = 0xF1;
 
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
@@ -17,16 +19,16 @@ pub struct Message {
 
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
 pub enum Body {
-    /// Repeated while the sender lacks pieces.
+    /// The pieces that the sender has. The message is repeated while the sender is missing any pieces.
     Have {
         name: String,
         pieces: Bits,
         wants_reply: bool,
     },
-    /// New pieces, each with the peer that gave it.
+    /// The pieces that the sender has just received, each with the peer that uploaded it.
     Got(Vec<(u32, PublicKey)>),
     Gone,
-    /// A number beyond the end means the last piece, which proves the file's size.
+    /// A request for a piece. A number beyond the end means the last piece, which proves the file's size.
     Request(u32),
     Piece {
         piece: u32,
@@ -34,16 +36,17 @@ pub enum Body {
         proven: Vec<u8>,
     },
     Decline(u32),
-    /// Flooded, to this many of 100 neighbours.
+    /// A search for the file. Each node forwards it to `percent` percent of its neighbours.
     Seek {
         search: u64,
         percent: u8,
     },
-    /// From a node with the whole file, back along the search's way.
+    /// The reply from a node that has the whole file, which travels back along the path of the search.
     Found {
         search: u64,
     },
-    /// Forward again: each node on the way fetches the file, too.
+    /// The searcher's confirmation, which travels forward along the path again. It makes each node on the
+    /// path fetch the file too.
     Carry {
         search: u64,
     },

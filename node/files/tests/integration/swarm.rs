@@ -1,4 +1,4 @@
-//! Swarms on real disks, under virtual time, over links of 5 ms.
+//! Tests swarms with real disks, under virtual time and over links with a latency of 5 ms.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -10,7 +10,7 @@ use netsplit_core::{Hash, PublicKey};
 use netsplit_files::{Body, Config, FileError, Host, Message, PIECE_BYTES, Progress, Swarm};
 
 const PIECE: usize = PIECE_BYTES as usize;
-/// 40 pieces a second.
+/// The upload limit, which amounts to 40 pieces a second.
 const UPLOAD: u64 = 40 * 8 * PIECE_BYTES;
 
 #[derive(Default)]
@@ -48,14 +48,15 @@ struct World {
     folder: tempfile::TempDir,
     wires: Rc<RefCell<Wires>>,
     nodes: Vec<Swarm<Node>>,
-    /// What becomes of a node's messages.
+    /// A hook that can alter the messages that a node sends.
     cheat: fn(u8, &mut Body),
     bytes: Vec<u8>,
     id: Hash,
 }
 
 impl World {
-    /// Each node is linked to those whose number is within `reach`. The first has the file.
+    /// Creates `count` nodes, and links each one to the nodes whose number is within `reach` of its own. The
+    /// first node has the file.
     fn new(count: u8, reach: u8, size: usize) -> Self {
         let mut bytes = vec![0; size];
         blake3::Hasher::new().finalize_xof().fill(&mut bytes);
@@ -93,7 +94,7 @@ impl World {
         self.nodes[node].add(self.id, "a\x1b.bin", &upload).unwrap();
     }
 
-    /// `part` is `data` or `tree`.
+    /// Opens a part of the file on a node's disk. `part` is `data` or `tree`.
     fn on_disk(&self, node: u8, part: &str) -> std::fs::File {
         let path = self.folder.path().join(format!("{node}/{}/{part}", self.id));
         std::fs::File::options().write(true).open(path).unwrap()
@@ -103,7 +104,7 @@ impl World {
         self.nodes[node].fetch(self.id).unwrap()
     }
 
-    /// Returns the seconds since the start.
+    /// Runs the simulation until `is_done` returns true, and returns the seconds since its start.
     fn until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> f64 {
         for step in 0..20_000 {
             if is_done(self) {

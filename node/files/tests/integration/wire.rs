@@ -31,12 +31,14 @@ impl Host for Node {
     fn blame(&self, _: &PublicKey) {}
 }
 
-/// A `Have`, whose set of pieces is words of 64 bits with the lowest piece in the lowest bit.
+/// Encodes a `Have` message. Its set of pieces consists of 64-bit words, with the lowest piece in the lowest
+/// bit.
 fn have(words: &[u64]) -> Vec<u8> {
     encode(&(0_u8, "name", words, true)).into()
 }
 
-/// An encoded body of any kind, with numbers near their limits, and sometimes with a wrong byte or cut short.
+/// Generates an encoded body of any kind, with numbers near their limits. Some bodies have a wrong byte or
+/// are truncated.
 fn body() -> impl Strategy<Value = Vec<u8>> {
     let piece = || prop_oneof![0..4_u32, Just(u32::MAX), any::<u32>()];
     let size = prop_oneof![0..3 * PIECE_BYTES, Just(u64::MAX), any::<u64>()];
