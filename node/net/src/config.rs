@@ -12,7 +12,7 @@ use crate::Class;
 pub struct StaticPeer {
     pub name: String,
     pub key: PublicKey,
-    /// `host:port`; a name is looked up again at each attempt.
+    /// The peer's address as `host:port`. A host name is resolved again for each attempt.
     pub address: String,
 }
 
@@ -20,47 +20,52 @@ pub struct StaticPeer {
 pub struct NetConfig {
     /// The node key: this node's identity among its peers.
     pub key: SecretKey,
-    /// For the peers' logs.
+    /// This node's name, which appears in its peers' logs.
     pub name: String,
-    /// Software and version, for the peers' logs.
+    /// The name and version of this node's software, which appear in its peers' logs.
     pub agent: String,
     /// The genesis hash; a peer of another chain is refused.
     pub chain_id: Hash,
     pub chain_name: String,
-    /// With a specific address, outgoing connections leave from it too.
+    /// The address to listen on. If it is a specific address, outgoing connections also originate from it.
     pub listen: SocketAddr,
-    /// Sessions with these are kept up for ever.
+    /// The configured peers, with which the node always tries to keep a session.
     pub peers: Vec<StaticPeer>,
-    /// The sessions with other nodes that windows are sized for. With 0, only `peers` are accepted.
+    /// The expected number of sessions with nodes that are not in `peers`, which is used to size the
+    /// flow-control windows. If it is 0, only `peers` are accepted.
     pub strangers: usize,
-    /// This node is a light node.
+    /// Whether this node is a light node.
     pub light: bool,
     pub limits: Limits,
     pub timing: Timing,
-    /// Seeds session nonces and retry jitter; must differ between two starts of one node.
+    /// The seed for session nonces and retry jitter. It must differ between two starts of the same node.
     pub seed: u64,
 }
 
-/// Bounds on what peers can make this node hold.
+/// Limits on the connections and the memory that peers can make this node use.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Inbound sessions.
+    /// The maximum number of inbound sessions.
     pub max_inbound_peers: usize,
-    /// Inbound sessions from one IP address, beyond which only configured peers are accepted.
+    /// The maximum number of inbound sessions from one IP address. Beyond it, only configured peers are
+    /// accepted.
     pub max_inbound_per_ip: usize,
-    /// Connections in the TLS handshake, or after it without a session, from one IP address.
+    /// The maximum number of pending connections from one IP address. A connection is pending during the TLS
+    /// handshake, and afterwards until it has a session.
     pub max_pending_per_ip: usize,
-    /// The same, from all addresses.
+    /// The maximum number of pending connections from all addresses together.
     pub max_pending: usize,
-    /// Bytes that wait to be sent to one peer, for one class.
+    /// The maximum number of bytes in the send queue of one peer and one class.
     pub send_queue_bytes: usize,
-    /// Frames that wait to be sent to one peer, for one class.
+    /// The maximum number of frames in the send queue of one peer and one class.
     pub send_queue_frames: usize,
-    /// Bytes of received frames, of one class and all peers, that the node has not yet dropped.
+    /// The maximum total size of the received frames of one class, from all peers, that the node has not
+    /// dropped yet.
     pub inbound_bytes: usize,
-    /// Received frames of one class that wait to be taken.
+    /// The maximum number of received frames of one class that wait to be read.
     pub inbound_frames: usize,
-    /// Sum of the HTTP/2 connection windows of all peers: what can lie unread in this process.
+    /// The budget for the HTTP/2 connection windows of all peers together, which bounds the unread data in
+    /// this process.
     pub window_bytes: usize,
 }
 
@@ -87,14 +92,14 @@ pub(crate) struct Windows {
     pub connection: u32,
 }
 
-/// The connection window is this many stream windows: one unread stream must not close the connection for
-/// others.
+/// The size of the connection window, as a multiple of the stream window. One unread stream must not block
+/// the connection for other streams.
 const STREAMS_PER_CONNECTION: u32 = 4;
 
 impl Limits {
-    /// Windows of a class when `peers` sessions share [`Limits::window_bytes`].
+    /// Returns the windows for a class when `peers` sessions share [`Limits::window_bytes`].
     pub(crate) fn windows(&self, class: Class, peers: usize) -> Windows {
-        // The stream window bounds what a link of a given round trip carries: 512 KiB is 5 MiB/s at 100 ms.
+        // The stream window limits the throughput at a given round trip: 512 KiB allows 5 MiB/s at 100 ms.
         let stream: u32 = match class {
             Class::Consensus => 512 << 10,
             Class::Relay => 256 << 10,
@@ -102,31 +107,32 @@ impl Limits {
         };
         let wanted: usize = (512 + 256 + 1024) * 1024 * STREAMS_PER_CONNECTION as usize * peers.max(1);
         let shrink = wanted.div_ceil(self.window_bytes.max(1)).max(1);
-        // Below one HTTP/2 default window a stream cannot even hold the largest frame in pieces at a useful
-        // rate.
+        // Never go below HTTP/2's default window. With less, a stream could not transfer the largest frame at
+        // a useful rate, even in pieces.
         let stream = (stream / shrink as u32).max(65_535);
         Windows { stream, connection: stream * STREAMS_PER_CONNECTION }
     }
 }
 
-/// Times for a near peer. With a far one, every wait for its answer is some round trips longer.
+/// The timeouts and intervals for a nearby peer. For a distant peer, every wait for an answer is extended by
+/// a few round trips.
 #[derive(Clone, Debug)]
 pub struct Timing {
-    /// After this time another connection is tried, beside the first.
+    /// The time after which a second connection is attempted while the first is still pending.
     pub connect_timeout: Duration,
-    /// For TLS, and then again for the session to begin.
+    /// The timeout for the TLS handshake, and then again for the start of the session.
     pub handshake_timeout: Duration,
-    /// Between attempts, chosen uniformly.
+    /// The range from which the delay between two attempts is chosen uniformly.
     pub retry: std::ops::Range<Duration>,
-    /// Between attempts after a refusal, which another try will rarely change.
+    /// The range of the delay after a refusal, where another attempt rarely has a different result.
     pub retry_refused: std::ops::Range<Duration>,
-    /// The consensus connection is probed after this time without a received byte.
+    /// The time without a received byte after which the consensus connection is probed.
     pub keepalive_interval: Duration,
-    /// A probed connection without a received byte is lost after this time.
+    /// The time without a received byte after which a probed connection is considered lost.
     pub keepalive_timeout: Duration,
-    /// How long sent bytes may stay unacknowledged on any connection (TCP_USER_TIMEOUT).
+    /// How long sent bytes may stay unacknowledged on any connection (`TCP_USER_TIMEOUT`).
     pub user_timeout: Duration,
-    /// How long a banned key is refused. Short, since a new key costs nothing.
+    /// How long a banned key is refused. The ban is short, because a new key costs nothing.
     pub ban: Duration,
 }
 

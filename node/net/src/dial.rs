@@ -1,5 +1,5 @@
-//! The dialling side: one lasting task for each configured peer whose key is larger than this node's, and
-//! single calls to other nodes.
+//! The dialling side of sessions. It runs one long-lived task for each configured peer whose key is larger
+//! than this node's, and makes one-off connections to other nodes.
 
 use std::fmt::Write as _;
 use std::io;
@@ -34,7 +34,7 @@ use crate::session::{Running, Session, run_lane};
 use crate::tls::{Tls, server_name};
 use crate::{Class, Direction, PeerKind};
 
-/// Why an attempt made no session.
+/// The reason why an attempt did not establish a session.
 #[derive(Debug, thiserror::Error)]
 enum DialError {
     #[error("cannot resolve {0:?}: {1}")]
@@ -52,25 +52,29 @@ enum DialError {
 }
 
 impl DialError {
-    /// Another attempt will rarely end differently.
+    /// Returns whether this is a refusal, after which another attempt rarely has a different result.
     fn is_refusal(&self) -> bool {
         match self {
             Self::Handshake(error) => error.is_refusal(),
-            // A key that is not the expected one; a broken connection has another kind.
+            // `InvalidData` means that the peer has an unexpected key. A broken connection gives another kind
+            // of error.
             Self::Tls(_, error) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
     }
 
-    /// The peer was reached, so the attempt has cost both sides a handshake.
+    /// Returns whether the peer was reached, in which case the attempt cost both sides a handshake.
     fn was_costly(&self) -> bool {
         !matches!(self, Self::Resolve(..) | Self::Connect(..))
     }
 }
 
-/// Handshakes time out on a busy machine, and repeating them at once keeps it busy. So the pause doubles with
-/// each that fails, up to one pause for each dialled peer: then a node begins as many as it would with one
-/// peer. A peer that cannot be reached costs nothing, and is tried soon, so that a heal is noticed.
+/// The backoff between attempts to reach a peer.
+///
+/// Handshakes time out on a busy machine, and repeating them immediately keeps it busy. The delay therefore
+/// doubles with each failed handshake, up to the base delay times the number of dialled peers. At that limit,
+/// the node starts handshakes at the same rate as a node with a single peer. An unreachable peer costs
+/// nothing and is retried quickly, so that a heal is noticed.
 struct Backoff {
     factor: u32,
     limit: u32,
@@ -91,7 +95,7 @@ impl Backoff {
     }
 }
 
-/// Opens sessions.
+/// A handle that opens outbound sessions.
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub(crate) registry: Arc<Registry>,
@@ -107,7 +111,8 @@ impl Caller {
         }
     }
 
-    /// One session with a node that is `round_trip` away. Returns when it has ended, or could not begin.
+    /// Opens a single session with a node whose round trip is `round_trip`. Returns when the session has
+    /// ended, or could not be established.
     pub async fn call(self, peer: StaticPeer, round_trip: Duration) {
         let (dialler, patience) = (self.dialler(peer), Instant::now() + 2 * round_trip);
         let mut unanswered = None;
@@ -133,7 +138,8 @@ struct Dialler {
     tracker: TaskTracker,
 }
 
-/// A connection whose handshake succeeded on this side; it starts with a message to `go`.
+/// A connection whose handshake has succeeded on this side. It starts to send data once a message is sent to
+/// `go`.
 struct Dialled {
     kind: PeerKind,
     stream: Streaming<wire::Frame>,
@@ -141,7 +147,7 @@ struct Dialled {
     address: SocketAddr,
     distance: Arc<Distance>,
     close: CancellationToken,
-    /// The HTTP/2 connection ends with it.
+    /// The gRPC channel. Dropping it closes the HTTP/2 connection.
     channel: Channel,
 }
 
@@ -166,7 +172,7 @@ impl Dialler {
         tokio::time::sleep(range.start + span.mul_f64(share)).await;
     }
 
-    /// One session from the first connection to the loss of it.
+    /// Runs one session, from opening its consensus connection until that connection is lost.
     async fn session(&self, unanswered: &mut Option<Call>) -> Result<(), DialError> {
         let nonce = self.registry.nonce();
         let dialled = self.dial(Class::Consensus, nonce, unanswered).await?;
@@ -196,7 +202,7 @@ impl Dialler {
         for class in [Class::Relay, Class::Bulk] {
             self.tracker.spawn(self.clone().lane(session.clone(), class));
         }
-        // Its own task: it must deliver `PeerDown` even when this one is stopped.
+        // Run the session in its own task, because it must deliver `PeerDown` even if this task is cancelled.
         let run = self.tracker.spawn(running.run(dialled.stream, dialled.close));
         if let Err(error) = run.await {
             warn!(peer = self.peer.name, %error, "the session's task failed");
@@ -205,7 +211,7 @@ impl Dialler {
         Ok(())
     }
 
-    /// Keeps one further connection of the session up.
+    /// Keeps the session's relay or bulk connection up, and reconnects it until the session closes.
     async fn lane(self, session: Arc<Session>, class: Class) {
         let mut unanswered = None;
         let mut backoff = Backoff::new(self.registry.dialled_peers().count());
@@ -312,7 +318,8 @@ impl Dialler {
                 .keep_alive_timeout(PING_TIMEOUT)
                 .keep_alive_while_idle(true);
         }
-        // One connection, made already: when it is lost the whole attempt starts again.
+        // The connector hands out the existing connection only once. If that connection is lost, the whole
+        // attempt starts again.
         let mut io = Some(io);
         let connector = tower::service_fn(move |_: Uri| {
             let io = io.take().map(TokioIo::new);
@@ -325,20 +332,21 @@ impl Dialler {
 /// Sends the peer the reason, if this node refuses the session.
 fn refuse(go: oneshot::Sender<Go>, error: &HandshakeError) {
     if let HandshakeError::Refused { reason, detail } = error {
-        // A failed send means that the stream is gone, and with it the reader of the reason.
+        // A failed send means that the stream is gone, so nobody is left to read the reason.
         go.send(Go::Refuse(handshake::refusal(*reason, detail))).ok();
     }
 }
 
-/// A connection that waits for its answer.
+/// A TCP connection attempt that has not been answered yet.
 struct Call {
     address: SocketAddr,
     answer: BoxFuture<'static, io::Result<TcpStream>>,
-    /// When it is given up.
+    /// The time at which the attempt is abandoned.
     until: Instant,
 }
 
-/// The answer to a call after which others were made.
+/// Waits for the result of an earlier connection attempt that was left pending. Never returns if there is
+/// none.
 async fn late_answer(unanswered: &mut Option<Call>) -> (SocketAddr, io::Result<TcpStream>) {
     let Some(call) = unanswered else { return std::future::pending().await };
     let answer = tokio::time::timeout_at(call.until, &mut call.answer).await;
@@ -347,9 +355,11 @@ async fn late_answer(unanswered: &mut Option<Call>) -> (SocketAddr, io::Result<T
     (address, answer.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())))
 }
 
-/// Connects to the first address that answers in time. Without an answer, either packets are lost, and only a
-/// new call is answered soon; or the link is slow, and the first call is answered late. So one call stays
-/// `unanswered` beside the next ones.
+/// Connects to the first address that answers in time.
+///
+/// A missing answer has two possible causes. If packets were lost, only a new attempt will be answered soon.
+/// If the link is slow, the first attempt will be answered late. One attempt is therefore kept in
+/// `unanswered` while the next ones are made.
 async fn connect(
     config: &NetConfig,
     target: &str,

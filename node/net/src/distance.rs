@@ -1,4 +1,4 @@
-//! The round trip to a peer, and the timeouts that follow from it: a link of two seconds is
+//! Measures the round trip to a peer, and derives timeouts from it. A link with a delay of two seconds is
 //! slow, but not dead.
 
 use std::future::Future;
@@ -14,14 +14,15 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// The round trip of the slowest link that a testnet can have.
 pub(crate) const FARTHEST: Duration = Duration::from_secs(20);
-/// Assumed of a connection that the kernel has not measured, which is so when the first packets were sent
-/// again, as on slow links.
+/// The round trip that is assumed for a connection that the kernel has not measured. This happens when the
+/// first packets were retransmitted, as they are on slow links.
 const UNKNOWN: Duration = Duration::from_secs(5);
-/// Round trips that are added to each timeout: one for the answer, and some for lost packets.
+/// The number of round trips that are added to each timeout: one for the answer, and the others for lost
+/// packets.
 const ROUND_TRIPS: u32 = 3;
 
-/// The round trip to a peer, as the kernel measures it by acknowledgements: a busy peer
-/// does not look far away.
+/// The round trip to a peer. The kernel measures it from TCP acknowledgements, so a busy peer does not appear
+/// to be far away.
 #[derive(Debug)]
 pub(crate) struct Distance {
     micros: AtomicU64,
@@ -44,7 +45,7 @@ impl Distance {
         Duration::from_micros(self.micros.load(Ordering::Relaxed))
     }
 
-    /// The timeout for this peer, given the one for a near peer.
+    /// Returns the timeout for this peer, given the timeout for a nearby peer.
     pub(crate) fn timeout(&self, near: Duration) -> Duration {
         near + ROUND_TRIPS * self.round_trip()
     }
@@ -53,7 +54,7 @@ impl Distance {
 #[allow(unsafe_code, reason = "an option that nix does not know")]
 fn measured(socket: &TcpStream) -> Option<Duration> {
     use nix::libc;
-    // SAFETY: the structure has only numbers, for which 0 is a value.
+    // SAFETY: the structure contains only integers, for which 0 is a valid value.
     let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
     let mut length = size_of_val(&info) as libc::socklen_t;
     // SAFETY: the kernel writes at most `length` bytes, all of them into `info`, and the length that it
@@ -70,11 +71,11 @@ fn measured(socket: &TcpStream) -> Option<Duration> {
     (result == 0 && info.tcpi_rtt > 0).then(|| Duration::from_micros(info.tcpi_rtt.into()))
 }
 
-/// Detects that nothing arrives over a connection any more. Both ends send HTTP/2 pings while it is idle, so
-/// that the next bytes arrive an interval and a round trip after the last ones.
+/// Detects that a connection has gone silent. Both ends send HTTP/2 pings while it is idle, so on a working
+/// connection the next bytes arrive one ping interval and one round trip after the last ones.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    /// How long a near peer may be silent.
+    /// How long a nearby peer may be silent.
     near: Duration,
     distance: Arc<Distance>,
     heard: Instant,
@@ -91,8 +92,8 @@ impl Watch {
         self.heard = Instant::now();
     }
 
-    /// Ready with the time of silence when that is too long. The distance is measured again now and
-    /// then, since links change.
+    /// Resolves with the duration of the silence once it exceeds the timeout. The round trip is measured
+    /// again from time to time, because links change.
     pub(crate) fn poll_silence(&mut self, socket: &TcpStream, context: &mut Context<'_>) -> Poll<Duration> {
         while self.timer.as_mut().poll(context).is_ready() {
             self.distance.measure(socket);

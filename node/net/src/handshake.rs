@@ -13,7 +13,8 @@ use tonic::Streaming;
 use crate::config::NetConfig;
 use crate::{Class, PROTOCOL_VERSIONS, PeerKind};
 
-/// A peer's text gets into this node's log and status: at most so many characters.
+/// The maximum number of characters that are kept of a peer's text, which ends up in this node's log and
+/// status.
 const MAX_TEXT: usize = 256;
 
 /// A checked `Hello`.
@@ -25,13 +26,13 @@ pub(crate) struct PeerHello {
     pub kind: PeerKind,
 }
 
-/// Why no session begins.
+/// The reason why a session was not established.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    /// This node refuses it.
+    /// This node refuses the session.
     #[error("refused: {detail}")]
     Refused { reason: Reason, detail: String },
-    /// The peer refuses it.
+    /// The peer refuses the session.
     #[error("the peer refused: {0}")]
     RefusedByPeer(String),
     #[error("the session's stream failed: {0}")]
@@ -45,13 +46,13 @@ impl HandshakeError {
         Self::Refused { reason, detail: detail.into() }
     }
 
-    /// Whether another attempt at once is pointless.
+    /// Returns whether either side refused the session, in which case an immediate retry is pointless.
     pub(crate) fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused { .. } | Self::RefusedByPeer(_))
     }
 }
 
-/// This node's greeting on a connection of `class`.
+/// Builds this node's greeting for a connection of `class`.
 pub(crate) fn hello(config: &NetConfig, class: Class, nonce: u64) -> wire::Frame {
     let hello = wire::Hello {
         protocol_min: *PROTOCOL_VERSIONS.start(),
@@ -146,7 +147,7 @@ const fn wire_class(class: Class) -> wire::Class {
     }
 }
 
-/// At most [`MAX_TEXT`] printable characters.
+/// Removes control characters from `text`, and truncates it to [`MAX_TEXT`] characters.
 fn shorten(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(MAX_TEXT).collect()
 }

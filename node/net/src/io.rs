@@ -1,5 +1,5 @@
-//! A TLS connection that can be ended from outside: the HTTP/2 layer owns the socket and would otherwise hold
-//! a dead one until the kernel gives up.
+//! A TLS connection that can be closed from outside. The HTTP/2 layer owns the socket, and would otherwise
+//! keep a dead one open until the kernel gives up.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,15 +19,15 @@ use crate::config::Timing;
 use crate::distance::{Distance, Watch};
 use crate::pending::Pending;
 
-/// The connection of a session, for the session's handler.
+/// The details of an accepted connection, which are passed to the session's handler.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub peer: PublicKey,
     pub class: Class,
     pub address: SocketAddr,
-    /// Cancelled: reads and writes fail.
+    /// A token that makes all reads and writes fail once it is cancelled.
     pub close: CancellationToken,
-    /// The slot among connections without a session; released when the session begins.
+    /// The connection's slot among those without a session. It is released when the session begins.
     pub pending: Pending,
     pub distance: Arc<Distance>,
 }
@@ -40,7 +40,7 @@ pub(crate) struct PeerIo {
 }
 
 impl PeerIo {
-    /// `connection` is given on the accepting side.
+    /// Wraps a TLS stream. `connection` is present only on the accepting side.
     pub(crate) fn new(
         stream: TlsStream<TcpStream>,
         close: CancellationToken,
@@ -49,7 +49,7 @@ impl PeerIo {
         Self { stream, closed: Box::pin(close.cancelled_owned()), connection, watch: None }
     }
 
-    /// From now on the connection ends when the peer falls silent.
+    /// Makes the connection fail when the peer has been silent for too long.
     pub(crate) fn watched(mut self, timing: &Timing, distance: Arc<Distance>) -> Self {
         let near = timing.keepalive_interval + timing.keepalive_timeout;
         self.watch = Some(Watch::new(near, distance, self.stream.get_ref().0));

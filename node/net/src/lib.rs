@@ -5,8 +5,8 @@
 //! key identifies a peer, its address only locates it. The consensus connection leads: it is opened first, it
 //! alone is probed while idle, and its loss closes the other two.
 //!
-//! Of two configured peers the one with the smaller key dials. Everything that a peer can make this node hold is
-//! bounded: frames, bytes waiting to be sent or read, connections before and after the handshake
+//! Between two configured peers, the one with the smaller key dials. Every resource that a peer can consume
+//! is bounded: frames, bytes waiting to be sent or read, connections before and after the handshake
 //! ([`Limits`]).
 //!
 //! ```text
@@ -46,35 +46,35 @@ pub use queue::SendError;
 /// Protocol versions that this crate speaks.
 pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=3;
 
-/// What a peer's greeting says about it.
+/// The kind of a peer, as its greeting declares it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerKind {
-    /// A full node of protocol version 1: it knows no outlines, mutes, stems or proofs.
+    /// A full node with protocol version 1, which does not support outlines, mutes, stems or proofs.
     Version1,
-    /// A full node of protocol version 2: it neither pushes decisions nor follows them.
+    /// A full node with protocol version 2, which neither pushes decisions nor follows them.
     Version2,
     Full,
     Light,
 }
 
 impl PeerKind {
-    /// Whether it takes stems, and serves proofs and files.
+    /// Returns whether the peer accepts Dandelion++ stems, and serves proofs and files.
     pub fn is_server(self) -> bool {
         matches!(self, Self::Version2 | Self::Full)
     }
 }
 
-/// Longest frame in either direction, in bytes of payload.
+/// The maximum payload of a frame in either direction, in bytes.
 pub const MAX_FRAME_BYTES: usize = 256 << 10;
 
 /// The class of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Class {
-    /// Votes, proposals, block parts, certificates.
+    /// The class for votes, proposals, block parts and certificates.
     Consensus = 0,
-    /// Transactions.
+    /// The class for transactions.
     Relay = 1,
-    /// Value sync, files and snapshots.
+    /// The class for value sync, files and snapshots.
     Bulk = 2,
 }
 
@@ -90,8 +90,8 @@ impl Class {
     }
 }
 
-/// Events of the sessions. For each peer: `PeerUp`, any number of `Frame`s, `PeerDown`, in this order,
-/// and so again after each reconnection.
+/// An event of a session. Each peer produces `PeerUp`, any number of `Frame`s, and `PeerDown`, in this order.
+/// The sequence repeats after each reconnection.
 #[derive(Debug)]
 pub enum NetEvent {
     PeerUp(PublicKey),
@@ -99,7 +99,7 @@ pub enum NetEvent {
     Frame(Frame),
 }
 
-/// Bytes from a peer. They count against [`Limits::inbound_bytes`] until the frame is dropped.
+/// A frame received from a peer. Its bytes count against [`Limits::inbound_bytes`] until it is dropped.
 #[derive(Debug)]
 pub struct Frame {
     pub peer: PublicKey,
@@ -108,8 +108,9 @@ pub struct Frame {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Where events arrive, one receiver for each class. `PeerUp` and `PeerDown` come on all three. A receiver
-/// that is not read holds up its class on every session (by flow control, not by memory), so read all three.
+/// The receivers of network events, one for each class. `PeerUp` and `PeerDown` arrive on all three. All
+/// three must be read: a receiver that is not read blocks its class in every session through flow control,
+/// although memory use stays bounded.
 #[derive(Debug)]
 pub struct Inbound {
     pub consensus: mpsc::Receiver<NetEvent>,
@@ -118,7 +119,7 @@ pub struct Inbound {
 }
 
 impl Inbound {
-    /// The next event of any class; `None` when the network has ended.
+    /// Returns the next event of any class, or `None` when the network has stopped.
     pub async fn next(&mut self) -> Option<NetEvent> {
         tokio::select! {
             event = self.consensus.recv() => event,
@@ -133,14 +134,14 @@ impl Inbound {
 pub struct PeerStatus {
     pub name: String,
     pub key: PublicKey,
-    /// Other end of the consensus connection; `None` without a session.
+    /// The remote address of the consensus connection, or `None` if there is no session.
     pub address: Option<SocketAddr>,
     /// The connections that are up.
     pub classes: Vec<Class>,
     pub direction: Option<Direction>,
-    /// See [`NetHandle::commend`].
+    /// Whether the peer has delivered something valid in this session. See [`NetHandle::commend`].
     pub has_served: bool,
-    /// Why the last attempt failed; `None` after a success.
+    /// The reason why the last attempt failed, or `None` after a success.
     pub last_error: Option<String>,
 }
 
@@ -159,14 +160,14 @@ impl Direction {
     }
 }
 
-/// Bytes of payload of one class, over all peers since the start.
+/// The payload bytes of one class, summed over all peers since the node started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Traffic {
     pub sent: u64,
     pub received: u64,
 }
 
-/// Why the network cannot start.
+/// The reason why the network cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("cannot listen for peers on {address}")]
@@ -186,20 +187,22 @@ pub struct Net {
     caller: Caller,
 }
 
-/// A cheap handle to send and to ask for the state of peers.
+/// A cheap handle for sending frames and querying the state of peers.
 #[derive(Clone, Debug)]
 pub struct NetHandle {
     registry: Arc<registry::Registry>,
     interceptor: Option<Arc<dyn Interceptor>>,
 }
 
-/// Takes frames in place of the sessions. With it a test makes a correct node misbehave.
+/// A hook that receives outgoing frames instead of the sessions. Tests use it to make a correct node
+/// misbehave.
 pub trait Interceptor: std::fmt::Debug + Send + Sync {
     fn send(&self, peer: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError>;
 }
 
 impl Net {
-    /// Listens, and dials the configured peers for ever. Panics outside a tokio runtime.
+    /// Starts to listen, and keeps dialling the configured peers until the network stops. Panics outside a
+    /// Tokio runtime.
     pub fn start(config: NetConfig) -> Result<(Self, Inbound), StartError> {
         let tls = Arc::new(tls::Tls::new(&config.key).map_err(StartError::Tls)?);
         let listener =
@@ -222,13 +225,13 @@ impl Net {
         self.handle.clone()
     }
 
-    /// Closes every session and stops listening; returns when all has ended.
+    /// Closes every session and stops listening. Returns when all tasks have finished.
     pub async fn stop(self) {
         self.handle.registry.stop.cancel();
         self.caller.tracker.wait().await;
     }
 
-    /// Cancelled when the network is to stop.
+    /// Returns a token that is cancelled when the network has to stop.
     pub fn stopping(&self) -> CancellationToken {
         self.handle.registry.stop.clone()
     }
@@ -248,17 +251,17 @@ impl NetHandle {
         Self { interceptor: Some(interceptor), ..self }
     }
 
-    /// Keys of the [servers](PeerKind::is_server) whose session is up.
+    /// Returns the keys of the [servers](PeerKind::is_server) whose session is up.
     pub fn servers(&self) -> Vec<PublicKey> {
         self.connected().into_iter().filter(|peer| self.kind(peer).is_some_and(PeerKind::is_server)).collect()
     }
 
-    /// Keys of the peers whose session is up.
+    /// Returns the keys of the peers whose session is up.
     pub fn connected(&self) -> Vec<PublicKey> {
         self.registry.connected()
     }
 
-    /// The round trip to a peer; zero without a session.
+    /// Returns the round trip to a peer, or zero if there is no session.
     pub fn round_trip(&self, peer: &PublicKey) -> Duration {
         self.registry.session(peer).map_or(Duration::ZERO, |session| session.distance.round_trip())
     }
@@ -283,12 +286,12 @@ impl NetHandle {
         }
     }
 
-    /// `None` without a session.
+    /// Returns the kind of a peer, or `None` if there is no session.
     pub fn kind(&self, peer: &PublicKey) -> Option<PeerKind> {
         self.registry.session(peer).map(|session| session.kind)
     }
 
-    /// The configured peers and all others with a session, by name.
+    /// Returns the configured peers and all other peers that have a session, sorted by name.
     pub fn peers(&self) -> Vec<PeerStatus> {
         self.registry.peers()
     }
@@ -297,7 +300,8 @@ impl NetHandle {
         self.registry.traffic(class)
     }
 
-    /// The address that the listener is bound to (the port is chosen when the configuration says 0).
+    /// Returns the address that the listener is bound to. If the configured port is 0, this has the port that
+    /// the kernel chose.
     pub fn local_address(&self) -> SocketAddr {
         self.registry.local_address()
     }

@@ -1,4 +1,5 @@
-//! The accepting side: limits before TLS, one HTTP/2 server for each class, the handshake's answer.
+//! The accepting side of sessions. It enforces limits before TLS, runs one HTTP/2 server for each class, and
+//! answers the handshake.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,15 +30,16 @@ use crate::session::{Running, run_lane};
 use crate::tls::{Tls, class_of, key_of};
 use crate::{Class, Direction, MAX_FRAME_BYTES};
 
-/// A frame and its protobuf framing.
+/// The maximum size of a gRPC message, which is one frame plus its protobuf framing.
 pub(crate) const MAX_MESSAGE_BYTES: usize = MAX_FRAME_BYTES + 64;
-/// Request headers of one stream; ours are a few hundred bytes.
+/// The maximum size of a stream's request headers. Our own headers take a few hundred bytes.
 pub(crate) const MAX_HEADER_BYTES: u32 = 8 << 10;
-/// One session a connection; a second stream waits for the end of the first.
+/// The number of streams on a connection. Each connection carries one session, so a second stream waits until
+/// the first has ended.
 const MAX_STREAMS: u32 = 1;
 const BACKLOG: u32 = 1024;
-/// HTTP/2 has one timeout for near and far peers, so it must not be the first to end a connection: see
-/// [`crate::distance::Watch`].
+/// The timeout for HTTP/2 pings. HTTP/2 applies the same timeout to nearby and distant peers, so it must be
+/// long enough that [`crate::distance::Watch`] detects a dead connection first.
 pub(crate) const PING_TIMEOUT: Duration = FARTHEST.saturating_mul(4);
 
 /// Binds the configured address.
@@ -49,7 +51,7 @@ pub(crate) fn bind(config: &NetConfig) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Settings of every peer socket, in both directions.
+/// Sets the options that every peer socket needs, whether it is inbound or outbound.
 pub(crate) fn prepare(stream: &TcpStream, user_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let timeout = user_timeout.as_millis() as u32;

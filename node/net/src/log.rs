@@ -1,5 +1,5 @@
-//! Unknown peers must not be able to fill the log: events before a peer is known are
-//! logged at a bounded rate.
+//! Rate-limits the log lines about connections whose peer is not known yet, so that unknown peers cannot fill
+//! the log.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -16,7 +16,8 @@ impl LogBudget {
         Self { per_second, state: Mutex::new((None, 0, 0)) }
     }
 
-    /// `Some(lines suppressed before)` when a line may be written now.
+    /// Checks whether a line may be written now. If so, returns the number of lines that were suppressed
+    /// before it.
     pub(crate) fn take(&self, now: Instant) -> Option<u64> {
         let mut state = self.state.lock().expect("no panic while the budget is held");
         let (window, used, suppressed) = &mut *state;

@@ -1,4 +1,4 @@
-//! Limits the connections that have no session yet, from one address and in all.
+//! Limits the connections that have no session yet, both for each address and in total.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::config::Limits;
 
-/// Counts the connections that have no session, by address and in all.
+/// Counts the connections that have no session, both for each address and in total.
 pub(crate) struct PendingLimit {
     max_per_ip: usize,
     max: usize,
@@ -33,7 +33,8 @@ impl PendingLimit {
     }
 }
 
-/// One machine usually has a whole /64 of IPv6.
+/// Returns the address under which a host is counted. For IPv6 this is the /64 prefix, because one machine
+/// usually has a whole /64.
 fn host(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64)),
@@ -41,8 +42,8 @@ fn host(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// A slot among the connections without a session, released by [`Pending::begin_session`] or
-/// the last clone's drop.
+/// A slot among the connections without a session. It is released by [`Pending::begin_session`], or when the
+/// last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Pending(Arc<Slot>);
 

@@ -1,4 +1,5 @@
-//! Frames on their way to a peer: a queue bounded in frames and bytes, and the stream that empties it.
+//! The queue of outgoing frames to a peer, which is bounded in frames and in bytes, and the stream that
+//! empties it.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot};
 
 use crate::MAX_FRAME_BYTES;
 
-/// Why bytes were not queued. Only these bytes are lost.
+/// The reason why a frame was not queued. Only that frame is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     #[error("no session with this peer")]
@@ -24,17 +25,18 @@ pub enum SendError {
     TooLarge(usize),
 }
 
-/// The sending end.
+/// The sending end of the queue.
 #[derive(Debug)]
 pub(crate) struct SendQueue {
     frames: mpsc::Sender<Bytes>,
     waiting: Arc<AtomicUsize>,
     max_bytes: usize,
-    /// The receiving end. The current connection of the class holds the lock, then its successor.
+    /// The receiving end of the queue. The class's current connection holds the lock, and its successor takes
+    /// it over.
     drain: Arc<Mutex<Drain>>,
 }
 
-/// The receiving end.
+/// The receiving end of the queue.
 #[derive(Debug)]
 pub(crate) struct Drain {
     frames: mpsc::Receiver<Bytes>,
@@ -65,17 +67,17 @@ impl SendQueue {
         })
     }
 
-    /// Takes the receiving end over from the class's former connection, which must be closing.
+    /// Takes over the receiving end from the class's previous connection, which must already be closing.
     pub(crate) async fn drain(&self) -> OwnedMutexGuard<Drain> {
         self.drain.clone().lock_owned().await
     }
 }
 
-/// What this node sends after its greeting.
+/// The handshake's decision on what this node sends after its greeting.
 pub(crate) enum Go {
-    /// The session has begun: send what is queued.
+    /// The session has begun, so the stream sends the queued frames.
     Session(OwnedMutexGuard<Drain>),
-    /// Send this frame, then end.
+    /// The session is refused, so the stream sends this frame and ends.
     Refuse(wire::Frame),
 }
 
@@ -87,17 +89,17 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    /// For a handshake that still goes on.
+    /// Creates the stream for a handshake that is still in progress.
     pub(crate) fn greeting(first: wire::Frame, go: oneshot::Receiver<Go>) -> Self {
         Self { first: Some(first), go: Some(go), drain: None }
     }
 
-    /// For a handshake that succeeded.
+    /// Creates the stream for a handshake that has succeeded.
     pub(crate) fn session(first: wire::Frame, drain: OwnedMutexGuard<Drain>) -> Self {
         Self { first: Some(first), go: None, drain: Some(drain) }
     }
 
-    /// For a handshake that failed.
+    /// Creates the stream for a handshake that has failed, which sends a single frame.
     pub(crate) fn last(only: wire::Frame) -> Self {
         Self { first: Some(only), go: None, drain: None }
     }

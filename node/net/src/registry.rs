@@ -1,4 +1,4 @@
-//! The peers and their current sessions: what the listener and the dialler share.
+//! The registry of peers and their current sessions, which the listener and the dialler share.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,24 +22,24 @@ use crate::queue::SendError;
 use crate::session::Session;
 use crate::{Class, Direction, Inbound, NetEvent, PeerKind, PeerStatus, Traffic};
 
-/// Log lines a second about unknown peers.
+/// The maximum number of log lines a second about unknown peers.
 const STRANGER_LINES: u32 = 5;
 const MAX_BANNED: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) struct Registry {
     pub config: NetConfig,
-    /// Cancelled: everything ends.
+    /// A token that stops the whole network when it is cancelled.
     pub stop: CancellationToken,
     pub local_address: OnceLock<SocketAddr>,
-    /// For log lines about unknown peers.
+    /// The rate limit for log lines about unknown peers.
     pub lines: LogBudget,
-    /// The configured ones, and others while they have a session.
+    /// The configured peers, and other peers for as long as they have a session.
     peers: RwLock<BTreeMap<PublicKey, Peer>>,
-    /// With the end of each ban.
+    /// The banned keys, each with the time at which its ban ends.
     banned: Mutex<BTreeMap<PublicKey, Instant>>,
     sinks: [Sink; 3],
-    /// Bytes by class.
+    /// The bytes sent and received, indexed by class.
     sent: [AtomicU64; 3],
     received: [AtomicU64; 3],
     random: Mutex<SmallRng>,
@@ -53,7 +53,7 @@ struct Peer {
     last_error: Option<String>,
 }
 
-/// Where the frames of one class go.
+/// The destination of the received frames of one class.
 #[derive(Debug)]
 struct Sink {
     events: mpsc::Sender<NetEvent>,
@@ -65,7 +65,7 @@ impl Registry {
     pub(crate) fn new(config: NetConfig) -> (Self, Inbound) {
         let sink = || {
             let (sender, receiver) = mpsc::channel(config.limits.inbound_frames);
-            // At least one frame of the largest size must pass.
+            // The limit must admit at least one frame of the maximum size.
             let max_bytes = config.limits.inbound_bytes.max(crate::MAX_FRAME_BYTES);
             (Sink { events: sender, bytes: Arc::new(Semaphore::new(max_bytes)), max_bytes }, receiver)
         };
@@ -96,7 +96,8 @@ impl Registry {
         self.peers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Nothing that is done under this lock can panic half-way through a change.
+    /// Locks the peers for writing. Poisoning is ignored, because no code under this lock can panic halfway
+    /// through a change.
     fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<PublicKey, Peer>> {
         self.peers.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -122,7 +123,7 @@ impl Registry {
         banned.get(key).is_some_and(|until| *until > Instant::now())
     }
 
-    /// The peer's name, or its key.
+    /// Returns the peer's name, or its key if the peer is unknown.
     pub(crate) fn name_of(&self, key: &PublicKey) -> String {
         self.read().get(key).map_or_else(|| key.to_string(), |peer| peer.name.clone())
     }
@@ -135,20 +136,23 @@ impl Registry {
         self.random(RngExt::random)
     }
 
-    /// The most sessions at one time: the peers to dial, and inbound ones up to their limit.
+    /// Returns the maximum number of concurrent sessions: the peers to dial, plus inbound peers up to their
+    /// limit.
     pub(crate) fn max_sessions(&self) -> usize {
         (self.config.peers.len() + self.config.strangers)
             .min(self.config.limits.max_inbound_peers + self.dialled_peers().count())
             .max(1)
     }
 
-    /// The smaller key dials, so that two peers never open two sessions at once.
+    /// Returns the configured peers that this node dials. The node with the smaller key dials, so that two
+    /// peers never open two sessions at once.
     pub(crate) fn dialled_peers(&self) -> impl Iterator<Item = &StaticPeer> {
         let own = self.config.key.public();
         self.config.peers.iter().filter(move |peer| own < peer.key)
     }
 
-    /// Stores why the last attempt with this peer failed; true when the reason is new.
+    /// Records why the last attempt with this peer failed. Returns true if the reason differs from the
+    /// previous one.
     pub(crate) fn failed(&self, key: &PublicKey, error: &str) -> bool {
         let mut peers = self.write();
         peers
@@ -156,9 +160,9 @@ impl Registry {
             .is_some_and(|peer| peer.last_error.replace(error.to_owned()).as_deref() != Some(error))
     }
 
-    /// Makes a new session the peer's current one, and closes the former one: the peer has proven its key, so
-    /// the former connection is dead, though not timed out yet. If two peers dial each other at once, both
-    /// keep the session that the smaller key dialled.
+    /// Makes a new session the peer's current one, and closes the previous session. The peer has proven its
+    /// key, so the previous connection must be dead, even though it has not timed out yet. If two peers dial
+    /// each other at the same time, both keep the session that the smaller key dialled.
     pub(crate) fn begin(
         &self,
         key: &PublicKey,
@@ -210,7 +214,7 @@ impl Registry {
         Ok((session, former))
     }
 
-    /// The counterpart of [`Registry::begin`].
+    /// Closes a session that [`Registry::begin`] has registered, and removes it from the registry.
     pub(crate) fn end(&self, session: &Arc<Session>) {
         session.closed.cancel();
         let mut peers = self.write();
@@ -248,7 +252,7 @@ impl Registry {
         peers
     }
 
-    /// Reserves room for a received frame; waits while the node holds as many bytes as allowed.
+    /// Reserves room for a received frame. Waits while the class's limit on inbound bytes is exhausted.
     pub(crate) async fn admit(&self, class: Class, bytes: usize) -> Option<OwnedSemaphorePermit> {
         self.received[class as usize].fetch_add(bytes as u64, Ordering::Relaxed);
         let sink = &self.sinks[class as usize];
@@ -256,7 +260,7 @@ impl Registry {
         sink.bytes.clone().acquire_many_owned(bytes as u32).await.ok()
     }
 
-    /// Delivers an event. Without a receiver the node is stopping, and the sessions stop too.
+    /// Delivers an event. If the receiver is gone, the node is stopping, so the network is stopped too.
     pub(crate) async fn deliver(&self, class: Class, event: NetEvent) {
         if self.sinks[class as usize].events.send(event).await.is_err() {
             self.stop.cancel();

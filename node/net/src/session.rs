@@ -1,4 +1,4 @@
-//! A session: what the three connections of one peer share, and how each of them is read.
+//! The state that the three connections of a session share, and the code that reads each connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,34 +19,34 @@ use crate::queue::SendQueue;
 use crate::registry::Registry;
 use crate::{Class, Direction, Frame, MAX_FRAME_BYTES, NetEvent, PeerKind};
 
-/// Up to this size a frame is copied out of the receive buffer: a small frame must not keep a large buffer
-/// alive.
+/// The size below which a frame is copied out of the receive buffer, so that a small frame does not keep a
+/// large buffer alive.
 const COPY_BELOW: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Session {
     pub peer: PublicKey,
-    /// Ties the relay and bulk connections to the consensus connection.
+    /// The nonce that ties the relay and bulk connections to the consensus connection.
     pub nonce: u64,
     pub direction: Direction,
     pub kind: PeerKind,
     pub has_served: AtomicBool,
     pub address: SocketAddr,
-    /// Of the consensus connection.
+    /// The round trip of the consensus connection.
     pub distance: Arc<Distance>,
-    /// Cancelled: all three connections end.
+    /// A token that closes all three connections when it is cancelled.
     pub closed: CancellationToken,
-    /// Cancelled when `PeerDown` has been delivered.
+    /// A token that is cancelled once `PeerDown` has been delivered.
     pub finished: CancellationToken,
     lanes: [Lane; 3],
 }
 
-/// One class of a session.
+/// The send queue and the connection of one class within a session.
 #[derive(Debug)]
 struct Lane {
     queue: SendQueue,
     up: AtomicBool,
-    /// Ends the connection that serves the lane now.
+    /// A token that closes the lane's current connection.
     connection: Mutex<CancellationToken>,
 }
 
@@ -89,7 +89,7 @@ impl Session {
         Class::ALL.into_iter().filter(up).collect()
     }
 
-    /// Makes `close` the token of the lane's connection and ends the former one.
+    /// Registers `close` as the token of the lane's current connection, and closes the previous connection.
     pub(crate) fn take_lane(&self, class: Class, close: &CancellationToken) {
         let lane = &self.lanes[class as usize];
         let mut current = lane.connection.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,8 +97,8 @@ impl Session {
     }
 }
 
-/// Ends the session when dropped, however its task ends: removes it from the registry, and wakes a successor
-/// that waits for its end.
+/// A guard that ends the session when it is dropped, no matter how the session's task exits. It removes the
+/// session from the registry, and wakes any successor that is waiting for it.
 pub(crate) struct Running {
     registry: Arc<Registry>,
     session: Arc<Session>,
@@ -109,7 +109,8 @@ impl Running {
         Self { registry, session }
     }
 
-    /// Runs the consensus connection and with it the session. Ends when either does.
+    /// Reads the consensus connection, and delivers the session's `PeerUp` and `PeerDown` events. Returns
+    /// when either the connection or the session ends.
     pub(crate) async fn run(self, stream: Streaming<wire::Frame>, close: CancellationToken) {
         let (registry, session) = (&self.registry, &self.session);
         let name = registry.name_of(&session.peer);
@@ -133,7 +134,7 @@ impl Drop for Running {
     }
 }
 
-/// Reads one connection until it or the session ends, then closes the connection. Returns why.
+/// Reads one connection until it or the session ends, and then closes the connection. Returns the reason.
 pub(crate) async fn run_lane(
     registry: &Registry,
     session: &Session,

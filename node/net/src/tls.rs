@@ -1,6 +1,6 @@
-//! TLS 1.3 with raw ed25519 keys on both sides (RFC 7250): no certificates, no authority, no names. The
-//! server name in the handshake says which class the connection carries, so that each class can have its own
-//! windows.
+//! TLS 1.3 with raw ed25519 keys on both sides (RFC 7250), which needs no certificates, authorities or host
+//! names. The server name in the handshake says which class the connection carries, so that each class can
+//! have its own flow-control windows.
 
 use std::sync::Arc;
 
@@ -20,13 +20,13 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::Class;
 
-/// DER of `SubjectPublicKeyInfo { algorithm: ed25519, subjectPublicKey }` up to the 32 bytes of the key (RFC
-/// 8410).
+/// The DER encoding of `SubjectPublicKeyInfo { algorithm: ed25519, subjectPublicKey }`, up to the 32 bytes of
+/// the key (RFC 8410).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 const ALPN: &[u8] = b"h2";
 
-/// The node's side of every handshake.
+/// This node's TLS identity and configuration, which all handshakes use.
 #[derive(Debug)]
 pub(crate) struct Tls {
     provider: Arc<CryptoProvider>,
@@ -57,7 +57,7 @@ impl Tls {
         TlsAcceptor::from(self.server.clone())
     }
 
-    /// A connector that accepts only `peer`.
+    /// Returns a connector that accepts only a server with the key `peer`.
     pub(crate) fn connector(&self, peer: &PublicKey) -> Result<TlsConnector, Error> {
         let resolver = rustls::client::AlwaysResolvesClientRawPublicKeys::new(self.identity.clone());
         let verifier =
@@ -73,7 +73,7 @@ impl Tls {
     }
 }
 
-/// The server name that stands for a class.
+/// Returns the TLS server name that identifies a class.
 pub(crate) fn server_name(class: Class) -> ServerName<'static> {
     let name = match class {
         Class::Consensus => "consensus.netsplit",
@@ -83,12 +83,12 @@ pub(crate) fn server_name(class: Class) -> ServerName<'static> {
     ServerName::try_from(name).expect("the three names are valid DNS names")
 }
 
-/// The inverse of [`server_name`].
+/// Returns the class that a server name identifies. This is the inverse of [`server_name`].
 pub(crate) fn class_of(server_name: &str) -> Option<Class> {
     Class::ALL.into_iter().find(|class| server_name.strip_suffix(".netsplit") == Some(class.name()))
 }
 
-/// The key in a raw-public-key "certificate"; `None` when it is no ed25519 key.
+/// Extracts the key from a raw-public-key "certificate". Returns `None` if it is not an ed25519 key.
 pub(crate) fn key_of(certificate: &CertificateDer<'_>) -> Option<PublicKey> {
     let key = certificate.as_ref().strip_prefix(&SPKI_PREFIX)?;
     Some(PublicKey::ed25519(key.try_into().ok()?))
@@ -100,8 +100,9 @@ fn spki(key: &PublicKey) -> CertificateDer<'static> {
     CertificateDer::from(der)
 }
 
-/// Accepts a well-formed ed25519 key, and of servers only the expected one. Whether a client's key is known
-/// is decided in the session's handshake, where a refusal can carry its reason.
+/// A verifier that accepts any well-formed ed25519 key from a client, and only the expected key from a
+/// server. Whether a client's key is known is decided later, in the session's handshake, where a refusal can
+/// include its reason.
 #[derive(Debug)]
 struct RawKey {
     expected: Option<PublicKey>,

@@ -17,7 +17,7 @@ use super::{Node, config, keys, pair, until};
 use crate::tls::{Tls, server_name};
 use crate::{Class, MAX_FRAME_BYTES, NetEvent, handshake};
 
-/// A listener that knows `small`, and its address.
+/// Starts a listener that has the smaller test key as a configured peer, and returns it with its address.
 fn listener() -> (Node, SocketAddr) {
     let (small, large) = keys();
     let node = Node::start(config("large", &large, &[("small", small.public(), "127.0.0.1:1".into())]));
@@ -25,7 +25,7 @@ fn listener() -> (Node, SocketAddr) {
     (node, address)
 }
 
-/// A well-behaved pair still works with the node at `listener`.
+/// Asserts that a well-behaved peer can still connect to `listener` and send it a frame.
 async fn a_good_peer_gets_through(listener: &mut Node, address: SocketAddr) {
     let (small, large) = keys();
     let mut dialler = Node::start(config("small", &small, &[("large", large.public(), address.to_string())]));
@@ -35,7 +35,7 @@ async fn a_good_peer_gets_through(listener: &mut Node, address: SocketAddr) {
     assert_eq!(listener.frame(Class::Consensus).await.bytes, "ok");
 }
 
-/// An HTTP/2 client with this key, which can send any frame.
+/// Connects a raw HTTP/2 client that authenticates with `key` and can send any frame.
 async fn client(key: &SecretKey, address: SocketAddr, class: Class) -> PeerClient<Channel> {
     let tls = Tls::new(key).unwrap();
     let connector = tls.connector(&keys().1.public()).unwrap();
@@ -68,7 +68,7 @@ async fn a_thousand_silent_connections_keep_no_peer_out_for_long() {
         silent.push(TcpStream::connect(address).await.expect("the kernel accepts"));
     }
     a_good_peer_gets_through(&mut node, address).await;
-    // Each silent one is closed by the node, at once or after the handshake time.
+    // The node closes each silent connection, either immediately or after the handshake timeout.
     for mut stream in silent {
         let mut byte = [0];
         let closed =
@@ -171,7 +171,7 @@ async fn flow_control_holds_up_a_flood_that_is_not_read() {
         sent += 128 << 10;
         assert!(sent < 64 << 20, "{sent} bytes taken and not read");
     }
-    // The node still holds the session, and reads on when it has time.
+    // The node has kept the session, and continues to read once its frames are consumed.
     let mut received = 0;
     while received < sent {
         match node.event(Class::Consensus).await {

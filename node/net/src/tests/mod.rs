@@ -12,7 +12,7 @@ use crate::{Class, Frame, Inbound, Limits, Net, NetConfig, NetEvent, NetHandle, 
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Two keys, the smaller (which dials) first.
+/// Returns two keys. The first is the smaller one, whose node dials.
 fn keys() -> (SecretKey, SecretKey) {
     let (a, b) = (SecretKey::from_seed([1; 32]), SecretKey::from_seed([2; 32]));
     if a.public() < b.public() { (a, b) } else { (b, a) }
@@ -115,7 +115,7 @@ impl Node {
     }
 }
 
-/// A listener (the larger key) and a dialler (the smaller), with a session between them.
+/// Starts a dialler (the smaller key) and a listener (the larger key), and waits for their session.
 async fn pair() -> (Node, Node, PublicKey, PublicKey) {
     pair_with(|_| {}, |_| {}).await
 }

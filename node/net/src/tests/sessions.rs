@@ -137,7 +137,8 @@ async fn a_slow_reader_of_one_class_holds_up_no_other() {
         match handle.send(&large, Class::Relay, Bytes::from(vec![0; 64 << 10])) {
             Ok(()) => sent += 64 << 10,
             Err(error) => {
-                // The queue may only be ahead of the socket: full for a while means that nothing flows.
+                // The queue may merely be ahead of the socket. Only a queue that stays full shows that
+                // nothing flows.
                 tokio::time::sleep(Duration::from_millis(200)).await;
                 if handle.send(&large, Class::Relay, Bytes::from(vec![0; 64 << 10])).is_err() {
                     break error;
@@ -148,7 +149,7 @@ async fn a_slow_reader_of_one_class_holds_up_no_other() {
         assert!(Instant::now() < deadline, "{sent} bytes and no end");
     };
     assert_eq!(full, SendError::QueueFull);
-    // Sender's queue, one stream window, the receiver's queue, socket buffers.
+    // The bound covers the sender's queue, one stream window, the receiver's queue and the socket buffers.
     assert!(sent < 32 << 20, "{sent} bytes are held somewhere");
     handle.send(&large, Class::Consensus, Bytes::from_static(b"vote")).unwrap();
     assert_eq!(listener.frame(Class::Consensus).await.bytes, "vote");
@@ -170,7 +171,7 @@ async fn a_frame_counts_until_it_is_dropped() {
     assert!(matches!(listener.event(Class::Bulk).await, NetEvent::Frame(_)));
 }
 
-/// Forwards connections to `target`; while `frozen` nothing moves, as behind a cut link.
+/// Starts a proxy to `target`. While `frozen` is true it forwards nothing, like a link that is cut.
 async fn link(target: SocketAddr, frozen: watch::Receiver<bool>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -212,7 +213,7 @@ async fn a_silent_link_is_noticed_by_both_and_the_session_returns_after_it_heals
     let cut = Instant::now();
     dialler.down(large.public()).await;
     listener.down(small.public()).await;
-    // Interval 1 s and timeout 2 s.
+    // The keepalive interval is 1 s, and the keepalive timeout is 2 s.
     assert!(cut.elapsed() < Duration::from_secs(5), "noticed after {:?}", cut.elapsed());
     freeze.send(false).unwrap();
     let healed = Instant::now();
