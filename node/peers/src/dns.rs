@@ -1,4 +1,5 @@
-//! A DNS seed where no cluster provides one: a server for one name, and the query for it.
+//! A DNS seed for environments in which no cluster provides one: a server for a single name, and the client
+//! that queries it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,9 +13,9 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::debug;
 
-/// The limit of a message without extensions (RFC 1035).
+/// The maximum size of a DNS message without extensions (RFC 1035).
 const MAX_BYTES: usize = 512;
-/// So many fit beside the longest name.
+/// The maximum number of addresses in an answer. This many fit into a message together with the longest name.
 const MAX_ADDRESSES: usize = 8;
 const TTL_SECONDS: u32 = 5;
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,7 +33,8 @@ impl Server {
         Ok(Self { socket, name: name.trim_end_matches('.').to_owned() })
     }
 
-    /// Answers the next query with up to so many `addresses`. Safe to cancel.
+    /// Answers the next query. `addresses` is called with the maximum number of addresses to return. This
+    /// method is cancel safe.
     pub(crate) async fn serve_one(&self, addresses: impl FnOnce(usize) -> Vec<IpAddr>) -> io::Result<()> {
         let mut query = [0; MAX_BYTES];
         let (length, from) = self.socket.recv_from(&mut query).await?;
@@ -66,7 +68,7 @@ impl Server {
     }
 }
 
-/// The addresses of `name` in the family of `server`.
+/// Queries `server` for the addresses of `name` that are in the server's own address family.
 pub(crate) async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<IpAddr>> {
     let kind = if server.is_ipv4() { TYPE::A } else { TYPE::AAAA };
     let mut query = Packet::new_query(rand::random());
@@ -93,10 +95,11 @@ pub(crate) async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<IpAddr
     Ok(reply.answers.iter().filter_map(address).collect())
 }
 
-/// An answer that was cut off is ignored, and asked for again over TCP (RFC 2181, section 9).
+/// Sends a query over UDP, and returns the answer. If the answer was truncated, it is ignored and the query
+/// is repeated over TCP (RFC 2181, section 9).
 async fn whole_answer(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     let answer = timeout(TIMEOUT, over_udp(server, query)).await??;
-    // From the header alone: the cut may be in the middle of a record.
+    // Parse only the header, because the answer may be truncated in the middle of a record.
     if !header_buffer::has_flags(&answer, PacketFlag::TRUNCATION).map_err(io::Error::other)? {
         return Ok(answer);
     }
@@ -115,7 +118,8 @@ async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     Ok(answer)
 }
 
-/// Each message follows its length in two bytes (RFC 1035, section 4.2.2).
+/// Sends a query over TCP, where each message is preceded by its length in two bytes (RFC 1035, section
+/// 4.2.2).
 async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     let length = u16::try_from(query.len()).map_err(io::Error::other)?;
     let mut stream = TcpStream::connect(server).await?;
@@ -125,7 +129,7 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     Ok(answer)
 }
 
-/// Connecting sends nothing: it only chooses the route.
+/// Returns a UDP socket that is connected to `other`. Connecting sends nothing, and only chooses the route.
 pub(crate) async fn socket_to(other: SocketAddr) -> io::Result<UdpSocket> {
     let any: IpAddr =
         if other.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -152,7 +156,8 @@ mod tests {
         assert!(look_up("other.test").await.unwrap_err().to_string().contains("Refused"));
     }
 
-    /// Both sockets of one port. The TCP one refuses connections until it listens.
+    /// Binds a UDP server and a TCP socket to the same port. The TCP socket refuses connections until it
+    /// listens.
     async fn on_one_port() -> (Server, TcpSocket) {
         loop {
             let server = Server::bind(([127, 0, 0, 1], 0).into(), "seed.test").await.unwrap();
@@ -164,7 +169,7 @@ mod tests {
         }
     }
 
-    /// Answers the next query with its first `kept` bytes, and the flag that says so.
+    /// Answers the next query with only the first `kept` bytes of the answer, and sets the truncation flag.
     async fn cut_off(server: &Server, known: &[IpAddr], kept: usize) {
         let mut query = [0; MAX_BYTES];
         let (length, from) = server.socket.recv_from(&mut query).await.unwrap();

@@ -1,4 +1,5 @@
-//! The address book's file. It is replaced whole, and not synced: what a power cut takes is found again.
+//! The file that stores the address book. It is replaced atomically but not synced, because addresses that
+//! are lost in a power cut can be discovered again.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,8 @@ impl BookFile {
         Self { path: data.join("peers"), written: Bytes::new() }
     }
 
-    /// A damaged file is set aside: it must not keep a node from starting.
+    /// Reads the stored address book. A damaged file is renamed and ignored, so that it does not keep the
+    /// node from starting.
     pub(crate) async fn read(&self) -> anyhow::Result<Stored> {
         let bytes = match fs::read(&self.path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Stored::default()),

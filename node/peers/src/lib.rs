@@ -1,4 +1,5 @@
-//! How a node finds its peers. It gives discovery its sockets, its clock and its file, and carries out what it asks for.
+//! Runs peer discovery in a node. This crate provides the sockets, the clock and the file that the discovery
+//! state machine needs, and carries out its outputs.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 mod dns;
@@ -27,24 +28,26 @@ use self::seeds::Seeds;
 pub use self::sessions::net_config;
 use netsplit_node_runtime::metrics::Metrics;
 
-/// Frames of gossip that may wait.
+/// The maximum number of gossip frames that wait to be handled.
 const MAX_GOSSIP: usize = 256;
 const SAVE_EVERY: Millis = 2_000;
-/// Beside two block times: a round may be lost to a proposer that is down.
+/// The time that is added to two block times before the chain counts as stalled, because a round may be lost
+/// to a proposer that is down.
 const STALE_MARGIN: Millis = 2_000;
 
-/// The way from sessions to discovery, whose frames share the relay's class of traffic.
+/// The channel that passes gossip frames from the sessions to discovery. These frames share the relay's
+/// traffic class.
 #[derive(Clone)]
 pub struct Gossip(mpsc::Sender<(PublicKey, Bytes)>);
 
 impl Gossip {
-    /// With the end that [`Host::run`] reads.
+    /// Creates the channel, together with the receiver that [`Host::run`] reads.
     pub fn channel() -> (Self, mpsc::Receiver<(PublicKey, Bytes)>) {
         let (sender, receiver) = mpsc::channel(MAX_GOSSIP);
         (Self(sender), receiver)
     }
 
-    /// False if the frame is not for discovery.
+    /// Passes the frame to discovery if it is a gossip frame, and returns whether it is one.
     pub fn takes(&self, frame: &Frame) -> bool {
         let is_gossip = netsplit_discovery::is_gossip(&frame.bytes);
         if is_gossip && let Err(error) = self.0.try_send((frame.peer, Bytes::copy_from_slice(&frame.bytes))) {
@@ -54,7 +57,7 @@ impl Gossip {
     }
 }
 
-/// Discovery with its sockets and its file.
+/// The host of the discovery state machine, which owns its sockets and its file.
 pub struct Host {
     config: Config,
     socket: UdpSocket,
@@ -64,12 +67,12 @@ pub struct Host {
     net: NetHandle,
     caller: Caller,
     calls: JoinSet<PublicKey>,
-    /// Their sessions are not discovery's to open or end.
+    /// The keys of the configured peers. Discovery neither opens nor closes their sessions.
     configured: Vec<PublicKey>,
 }
 
 impl Host {
-    /// Opens the sockets, and reads the stored address book.
+    /// Opens the UDP sockets for discovery and, if configured, for the DNS seed.
     pub async fn bind(
         node: &NodeConfig,
         settings: &DiscoveryConfig,
@@ -111,14 +114,15 @@ impl Host {
         })
     }
 
-    /// Ends only with an error, which stops the node.
+    /// Runs discovery. Returns only with an error, which stops the node.
     pub async fn run(
         mut self,
         mut gossip: mpsc::Receiver<(PublicKey, Bytes)>,
         head: watch::Receiver<Height>,
         metrics: Arc<Metrics>,
     ) -> anyhow::Result<()> {
-        // Neither a clock fault nor a step of the system's clock expires records.
+        // Advance the time monotonically, so that neither a clock fault nor a jump of the system clock
+        // expires records.
         let started = Instant::now();
         let epoch = netsplit_node_runtime::clock::system_clock()();
         let now = || epoch + started.elapsed().as_millis() as Millis;
@@ -182,7 +186,8 @@ impl Host {
             .collect()
     }
 
-    /// What cannot be sent is like a lost packet: discovery asks again.
+    /// Carries out one output of discovery. A message that cannot be sent is treated like a lost packet,
+    /// because discovery retries anyway.
     fn carry_out(&mut self, output: Output) {
         match output {
             Output::Datagram(to, bytes) => {

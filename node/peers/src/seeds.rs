@@ -1,4 +1,4 @@
-//! Looks seeds up, each by itself: one that hangs holds up no other.
+//! Resolves the seeds concurrently, so that a lookup that hangs does not delay the others.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,12 +12,12 @@ use tracing::warn;
 
 use crate::dns;
 
-/// Between look-ups while the node does not know its own address.
+/// The delay between lookups while the node does not know its own address.
 const RETRY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug)]
 enum Source {
-    /// `host:port`, for the system's resolver.
+    /// A `host:port` that is resolved by the system's resolver.
     Host(String),
     Dns {
         server: SocketAddr,
@@ -73,7 +73,8 @@ impl Seeds {
         }
     }
 
-    /// The next result; `None` while no look-up runs. A failure is logged when it begins.
+    /// Returns the result of the next lookup that finishes, or `None` if no lookup is running. Only the first
+    /// of a seed's consecutive failures is logged.
     pub(crate) async fn next(&mut self) -> Option<Vec<SocketAddr>> {
         let (place, found) = self.look_ups.next().await?;
         let seed = &mut self.seeds[place];
@@ -84,7 +85,8 @@ impl Seeds {
         Some(found.unwrap_or_default())
     }
 
-    /// The address from which this machine reaches one of `others`, or else a seed. Waits until there is one.
+    /// Returns the local address from which this machine reaches one of `others`, or else a seed. Waits until
+    /// there is such an address.
     pub(crate) async fn own_address(&mut self, mut others: Vec<SocketAddr>) -> IpAddr {
         loop {
             for other in others {

@@ -1,4 +1,4 @@
-//! From genesis and configuration to the settings of the sessions.
+//! Derives the settings of the peer sessions from the genesis and the node's configuration.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use netsplit_config::{Genesis, NodeConfig, PeerLimits};
 use netsplit_core::{Hash, SecretKey};
 use netsplit_net::{Limits, NetConfig, StaticPeer, Timing};
 
-/// The settings of a node with this key.
+/// Returns the network configuration of the node that has `key`.
 pub fn net_config(config: &NodeConfig, genesis: &Genesis, key: &SecretKey, chain_id: Hash) -> NetConfig {
     let PeerLimits {
         max_peers,
