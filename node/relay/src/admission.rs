@@ -1,8 +1,8 @@
-//! How a transaction gets into the pool: decoded, checked against account and pool, its signature verified,
-//! inserted.
+//! Admits transactions to the pool. Each transaction is decoded and checked against its account and the pool.
+//! Its signature is then verified, and it is inserted.
 //!
-//! All of it happens on a few threads of their own, in batches of whatever waits: verifying 500 signatures
-//! together costs a third of verifying them one by one.
+//! This work runs on a few dedicated threads, which take the waiting transactions in batches. Verifying 500
+//! signatures together costs a third as much as verifying them one by one.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -21,13 +21,14 @@ use crate::pool::Pool;
 use netsplit_node_runtime::metrics::Metrics;
 use netsplit_node_runtime::priority;
 
-/// Transactions that one thread takes at a time, if so many wait. A single request may bring more.
+/// The number of transactions that one thread takes at a time, if that many are waiting. Requests are not
+/// split, so a batch can be larger.
 const BATCH: usize = 2048;
-/// Transactions, and their bytes, that may wait for a thread.
+/// The maximum number of transactions that wait for a thread, and their maximum total size.
 const MAX_WAITING: usize = 16_384;
 const MAX_WAITING_BYTES: usize = 16 << 20;
 
-/// Why a transaction was not taken.
+/// The reason why a transaction was not admitted.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
     #[error("the transaction cannot be read: {0}")]
@@ -43,7 +44,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// Label of a metric, from a closed set.
+    /// Returns the reason as a metric label, which comes from a fixed set of values.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Malformed(_) | Self::Pool(Refusal::Malformed(_) | Refusal::Size { .. }) => "malformed",
@@ -68,9 +69,9 @@ impl Refused {
 
 /// Transactions that arrived together.
 enum Request {
-    /// From a user, who waits for the answer.
+    /// Transactions from a user, who waits for the results.
     User { transactions: Vec<bytes::Bytes>, reply: oneshot::Sender<Vec<Result<Hash, Refused>>> },
-    /// From a peer, or from a stem that ends here; already decoded.
+    /// Decoded transactions from a peer, or from a Dandelion++ stem that ends at this node.
     Peer { from: Option<PeerId>, transactions: Vec<SignedTransaction>, is_stem: bool },
 }
 
@@ -90,13 +91,14 @@ impl Request {
     }
 }
 
-/// What was taken into the pool, for the relay to announce.
+/// Transactions that were admitted to the pool, and that the relay has to announce.
 #[derive(Debug)]
 pub struct Accepted {
-    /// The peer that sent them, which needs no announcement.
+    /// The peer that sent the transactions, which needs no announcement of them.
     pub from: Option<PeerId>,
     pub ids: Vec<Hash>,
-    /// In place of `ids`: valid, but kept out of the pool while they are on their stem.
+    /// Valid transactions that are kept out of the pool while they travel along their Dandelion++ stem. If
+    /// there are any, `ids` is empty.
     pub stem: Vec<Arc<SignedTransaction>>,
 }
 
@@ -144,7 +146,7 @@ impl Shared {
         true
     }
 
-    /// Waits for requests; `None` when stopped.
+    /// Waits for requests and takes a batch of them. Returns `None` once admission has stopped.
     fn take(&self) -> Option<Vec<Request>> {
         let mut queue = self.lock();
         while queue.requests.is_empty() {
@@ -168,7 +170,7 @@ impl Shared {
 }
 
 impl AdmissionHandle {
-    /// One result for each of `transactions`, in their order.
+    /// Submits a user's transactions, and returns one result for each of them, in the same order.
     pub async fn submit(&self, transactions: Vec<bytes::Bytes>) -> Vec<Result<Hash, Refused>> {
         let count = transactions.len();
         let busy = || (0..count).map(|_| Err(Refused::Busy)).collect();
@@ -179,23 +181,24 @@ impl AdmissionHandle {
         if !self.0.push(Request::User { transactions, reply }) {
             return busy();
         }
-        // Without an answer the node is stopping.
+        // If no answer arrives, the node is stopping.
         answer.await.unwrap_or_else(|_| busy())
     }
 
-    /// Transactions from a peer; dropped when too many wait.
+    /// Queues transactions from a peer. Returns false, and drops them, if too many are already waiting.
     pub(crate) fn relayed(&self, from: Option<PeerId>, transactions: Vec<SignedTransaction>) -> bool {
         transactions.is_empty() || self.0.push(Request::Peer { from, transactions, is_stem: false })
     }
 
-    /// The same for transactions on their stem.
+    /// Queues transactions that are on their Dandelion++ stem. Returns false, and drops them, if too many are
+    /// already waiting.
     pub(crate) fn stemmed(&self, from: PeerId, transactions: Vec<SignedTransaction>) -> bool {
         transactions.is_empty()
             || self.0.push(Request::Peer { from: Some(from), transactions, is_stem: true })
     }
 }
 
-/// What the threads need.
+/// The parts of the node that the admission threads need.
 pub struct Context<S> {
     pub chain: Arc<Chain<S>>,
     pub pool: Arc<Pool>,
@@ -217,7 +220,7 @@ impl<S> Clone for Context<S> {
 }
 
 impl Admission {
-    /// Starts so many threads.
+    /// Starts `threads` admission threads.
     pub fn start<S: Store + 'static>(context: &Context<S>, threads: usize) -> std::io::Result<Self> {
         let shared = Arc::new(Shared { queue: Mutex::default(), ready: Condvar::new() });
         let mut admission = Self { shared: shared.clone(), threads: Vec::with_capacity(threads) };
@@ -235,7 +238,7 @@ impl Admission {
         Ok(admission)
     }
 
-    /// For those that hand in transactions.
+    /// Returns a handle through which transactions can be submitted.
     pub fn handle(&self) -> AdmissionHandle {
         AdmissionHandle(self.shared.clone())
     }
@@ -248,7 +251,7 @@ impl Drop for Admission {
             queue.stopped = true;
             std::mem::take(&mut queue.requests)
         };
-        // Their senders get `Refused::Busy`.
+        // The senders of the dropped requests get `Refused::Busy`.
         drop(requests);
         self.shared.ready.notify_all();
         for thread in self.threads.drain(..) {
@@ -358,7 +361,7 @@ fn insert<S>(context: &Context<S>, items: &[Item], outcomes: &mut Outcomes) {
     }
 }
 
-/// Keeps what passes `check`; records the others' refusals.
+/// Returns the items that pass `check`, and records the refusals of the others in `outcomes`.
 fn keep(
     items: Vec<Item>,
     outcomes: &mut Outcomes,
@@ -377,7 +380,7 @@ fn keep(
 struct Source {
     from: Option<PeerId>,
     reply: Option<oneshot::Sender<Vec<Result<Hash, Refused>>>>,
-    /// Collects its valid transactions, if they are to go on along a stem.
+    /// The request's valid transactions, which are collected here if they have to continue along a stem.
     stem: Option<Vec<Arc<SignedTransaction>>>,
 }
 
@@ -395,9 +398,10 @@ fn answer<S>(context: &Context<S>, sources: Vec<Source>, outcomes: Vec<Vec<Optio
         let refused = results.iter().filter_map(|result| result.as_ref().err());
         context.metrics.admitted(ids.len(), refused.map(Refused::reason));
         if ids.len() + stem.len() > 0 && context.accepted.try_send(Accepted { from, ids, stem }).is_err() {
-            // The relay is far behind; it announces these transactions once blocks have left them out.
+            // The relay is far behind. It will still announce these transactions once blocks have left them
+            // out.
             context.metrics.relay_dropped.inc();
-            // Those of a stem are in no pool.
+            // Stem transactions are not in the pool and would be lost, so report them as refused.
             results
                 .iter_mut()
                 .filter(|result| is_stem && result.is_ok())

@@ -1,5 +1,6 @@
-//! Dandelion++ (Fanti et al., 2018): a transaction passes along a stem of single peers before one of them
-//! announces it, so that the first to announce it is not its origin. No input or output.
+//! Dandelion++ (Fanti et al., 2018). A transaction is passed along a *stem*, from one peer to the next,
+//! before one of these peers announces it. The first node to announce it is therefore not its origin. This
+//! module performs no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
@@ -13,15 +14,17 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::Instant;
 
-/// Routes last so long: new ones for each transaction would let spies intersect what they see.
+/// How long the routes stay the same. Choosing new routes for each transaction would let spies intersect
+/// their observations.
 const EPOCH: Duration = Duration::from_mins(10);
 const RELAYS: usize = 2;
-/// The chance that a node ends all stems of others for an epoch.
+/// The probability that a node ends all stems that it receives from other nodes during an epoch.
 const ENDS_STEMS: f64 = 0.1;
-/// A stem may swallow a transaction, so each of its nodes announces it after this time. It is random, so that
-/// the origin is seldom the first.
+/// The range of the embargo, after which each node on a stem announces the transaction itself, in case the
+/// stem has lost it. The time is random, so that the origin is rarely the first to announce.
 const EMBARGO: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(8);
-/// Beyond these bytes under embargo, transactions are announced at once.
+/// The maximum total size of the transactions under embargo. Beyond it, transactions are announced
+/// immediately.
 const MAX_BYTES: usize = 16 << 20;
 
 type Transactions = Vec<Arc<SignedTransaction>>;
@@ -31,7 +34,7 @@ pub(crate) struct Dandelion {
     epoch_ends: Instant,
     ends_stems: bool,
     relays: Vec<PeerId>,
-    /// By the peer that a stem comes from; `None` for this node's users.
+    /// The next hop for each peer from which stems arrive. The key `None` stands for this node's own users.
     routes: HashMap<Option<PeerId>, PeerId>,
     held: HashMap<Hash, (Instant, Arc<SignedTransaction>)>,
     embargoes: BTreeSet<(Instant, Hash)>,
@@ -52,7 +55,7 @@ impl Dandelion {
         }
     }
 
-    /// The one of `peers` to which a stem goes on; `None` if it ends here.
+    /// Returns the peer to which a stem from `from` is forwarded, or `None` if the stem ends at this node.
     pub(crate) fn route(&mut self, from: Option<PeerId>, peers: &[PeerId], now: Instant) -> Option<PeerId> {
         if now >= self.epoch_ends {
             (self.epoch_ends, self.ends_stems) = (now + EPOCH, self.random.random_bool(ENDS_STEMS));
@@ -76,7 +79,8 @@ impl Dandelion {
         self.routes.retain(|from, to| *from != Some(peer) && *to != peer);
     }
 
-    /// False if its stem ends here: it has run in a circle, or there is no room.
+    /// Puts a transaction under embargo. Returns false if its stem has to end here, because it has run in a
+    /// circle or there is no room.
     pub(crate) fn hold(
         &mut self,
         transaction: &Arc<SignedTransaction>,

@@ -1,6 +1,7 @@
-//! Transactions are relayed by announcement: a node announces ids in batches, and a peer requests those that
-//! it lacks from one of the nodes that announced them, then from the next if no answer arrives. Transactions
-//! that were not requested are dropped. A transaction that blocks keep leaving out is announced again.
+//! Relays transactions by announcing them. A node announces ids in batches. A peer requests each missing
+//! transaction from one of the nodes that announced it, and from the next one if no answer arrives.
+//! Transactions that were not requested are dropped. A transaction that blocks keep leaving out is announced
+//! again.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 pub mod admission;
@@ -32,35 +33,39 @@ use wire::RelayMessage;
 
 /// How long ids are collected before they are announced.
 const COLLECT: Duration = Duration::from_millis(20);
-/// So many ids are announced at once, without waiting for more.
+/// The number of collected ids at which they are announced immediately, without waiting for more.
 const ENOUGH: usize = 512;
-/// Ids that wait to be announced to one peer; further ones are not announced.
+/// The maximum number of ids that wait to be announced to one peer. Further ids are not announced.
 const MAX_NEWS: usize = 20_000;
-/// Ids that a peer is known to have, twice as many at most (8 bytes each).
+/// The number of ids that are remembered as known to a peer. Up to twice as many are stored, at 8 bytes each.
 const MAX_KNOWN: usize = 16_384;
-/// So a peer that announces what it does not have fills only its share of the open requests.
+/// The maximum number of undelivered transactions that are requested from one peer. A peer that announces
+/// transactions that it does not have can thus fill only its share of the open requests.
 const MAX_OWED: usize = 8192;
-/// An honest peer owes what became final before it was asked.
+/// How often the counts of undelivered transactions are reset. Even an honest peer cannot deliver a
+/// transaction that became final before it was requested.
 const FORGIVE_EVERY: Duration = Duration::from_secs(2);
-/// How long a peer has to answer, beside the round trip.
+/// How long a peer has to answer, in addition to the round trip.
 const ANSWER: Duration = Duration::from_millis(500);
 /// How often this node looks for transactions that blocks have left out, and how long one must have waited.
 const REMIND_EVERY: Duration = Duration::from_secs(1);
 const LEFT_OUT_AFTER: Duration = Duration::from_secs(2);
-/// Ids in one reminder. Full blocks leave transactions out as well, and then each peer gets these 4 kB in vain.
+/// The maximum number of ids in one repeated announcement. Full blocks also leave transactions out, and in
+/// that case these 4 kB are sent to each peer needlessly.
 const MAX_REMINDED: usize = 128;
 
-/// After this time a transaction that was accepted here reaches a peer's pool before anything that is sent now.
+/// Returns the time that a peer needs to fetch a transaction that this node has accepted. If a transaction is
+/// older than this, it reaches the peer's pool before any message that is sent now.
 pub fn time_to_fetch(round_trip: Duration) -> Duration {
     const CHECKS: Duration = Duration::from_millis(30);
     COLLECT + round_trip + CHECKS
 }
 
 struct Peer {
-    /// Ids that need no announcement: announced to it, or by it.
+    /// The ids that need no announcement, because they were already announced to the peer or by the peer.
     known: Generations,
     news: Vec<Hash>,
-    /// Transactions that it has announced and not delivered when asked, lately.
+    /// The number of transactions that the peer has recently announced, but not delivered on request.
     owed: usize,
 }
 
@@ -72,7 +77,8 @@ pub struct Relay {
     pub metrics: Arc<Metrics>,
     gossip: Gossip,
     dandelion: Dandelion,
-    /// Spies can then become inbound peers at will, so no stem leads to those.
+    /// Whether the node accepts peers that are not configured. If it does, spies can become inbound peers at
+    /// will, so stems are forwarded only to outbound peers.
     accepts_strangers: bool,
     peers: HashMap<PeerId, Peer>,
     requests: Requests,
@@ -81,7 +87,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// One that knows no peer yet.
+    /// Creates a relay that has no peers yet.
     pub fn new(
         net: NetHandle,
         pool: Arc<Pool>,
@@ -106,9 +112,9 @@ impl Relay {
 
     /// Runs until the network or the admission ends.
     pub async fn run(mut self, mut frames: mpsc::Receiver<NetEvent>, mut accepted: mpsc::Receiver<Accepted>) {
-        // Set while something waits to be announced; an idle node sleeps.
+        // This is set only while ids wait to be announced, so that an idle node sleeps.
         let mut flush_at: Option<Instant> = None;
-        // Set while the pool holds a transaction.
+        // This is set while the pool is not empty.
         let mut remind_at: Option<Instant> = None;
         let mut forgiven = Instant::now();
         loop {
@@ -155,7 +161,8 @@ impl Relay {
         match event {
             NetEvent::PeerUp(key) if self.net.kind(&key) == Some(PeerKind::Light) => {}
             NetEvent::PeerUp(key) => {
-                // After a partition each side has what the other lacks.
+                // Announce the whole pool, because after a partition each side has transactions that the
+                // other is missing.
                 let news = self.pool.ids(MAX_NEWS);
                 self.peers.insert(key, Peer { known: Generations::new(MAX_KNOWN), news, owed: 0 });
             }
@@ -232,7 +239,8 @@ impl Relay {
 
     fn on_announce(&mut self, from: PeerId, ids: &[Hash]) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        // Neighbours get a transaction at about the same time, and only the first of two needs to announce it.
+        // Two neighbours often get a transaction at about the same time. If the peer has announced it first,
+        // this node does not need to announce it back.
         let crossed: HashSet<&Hash> = ids.iter().filter(|id| !peer.known.insert(id)).collect();
         if !crossed.is_empty() {
             peer.news.retain(|id| !crossed.contains(id));
@@ -290,8 +298,9 @@ impl Relay {
         }
     }
 
-    /// Announces again what this node would propose next, if blocks came without it. A peer that has given up
-    /// its request, or had no room, would otherwise never hear of it again, and a full node never proposes.
+    /// Announces again the transactions that this node would propose next, if new blocks have left them out.
+    /// Otherwise, a peer that abandoned its request or had no room would never hear of them again, and a full
+    /// node never proposes them itself.
     fn remind(&mut self) {
         let height = self.pool.height();
         if std::mem::replace(&mut self.reminded, height) == height {
@@ -307,7 +316,7 @@ impl Relay {
         for (key, peer) in &mut self.peers {
             let news = std::mem::take(&mut peer.news);
             for chunk in news.chunks(wire::MAX_IDS) {
-                // A peer that does not read gets these from another one, or in a block.
+                // A peer that is not reading will get these transactions from another peer, or in a block.
                 if self.net.send(key, Class::Relay, wire::announce(chunk)).is_err() {
                     self.metrics.dropped(Class::Relay);
                     break;

@@ -1,6 +1,7 @@
-//! Transactions that wait, shared by the threads that admit them, the relay, the API and the engine.
+//! The pool of pending transactions, which the admission threads, the relay, the API and the engine share.
 //!
-//! Every transaction in the pool has a verified signature, so a block that holds it is not verified again.
+//! Every transaction in the pool has a verified signature, so the signature is not verified again when the
+//! transaction appears in a block.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use netsplit_core::ledger::Account;
 use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
 use netsplit_core::{Address, Hash, Height, Signature, SignedTransaction};
 
-/// Ids remembered after they left the pool, or never entered it; twice as many at most.
+/// The number of settled ids that are remembered, whether they have left the pool or never entered it. Up to
+/// twice as many are stored.
 const REMEMBERED: usize = 32_768;
 
 /// The mempool, shared between threads.
@@ -20,20 +22,22 @@ pub struct Pool(Mutex<Inner>);
 #[derive(Debug)]
 struct Inner {
     mempool: Mempool,
-    /// Id and arrival of the mempool's transactions, and for a while of those that it dropped by itself.
+    /// The full id and the arrival time of each transaction in the mempool. Transactions that the mempool has
+    /// dropped by itself stay in this index for a while.
     by_short_id: HashMap<u64, (Hash, Instant)>,
-    /// Decided, or found not to apply: not requested from peers again. Not those with a bad signature: an id
-    /// does not cover it, so a bad copy must not keep the good one out.
+    /// The ids of transactions that were decided or turned out to be inapplicable, which are not requested
+    /// from peers again. Transactions with a bad signature are not added: the id does not cover the
+    /// signature, and a bad copy must not keep the good one out.
     settled: Generations,
     height: Height,
 }
 
-/// Room for what the mempool dropped by itself (expired, replaced by a decided nonce) before the index is
-/// swept.
+/// The number of stale entries that the index may contain before it is swept. An entry becomes stale when the
+/// mempool drops a transaction by itself, because it has expired or its nonce was used in a block.
 const SLACK: usize = 4096;
 
 impl Pool {
-    /// An empty one.
+    /// Creates an empty pool.
     pub fn new(chain_id: Hash, limits: MempoolLimits) -> Self {
         Self(Mutex::new(Inner {
             mempool: Mempool::new(chain_id, limits),
@@ -47,7 +51,8 @@ impl Pool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What insertion would refuse, for each transaction with its signer's account, under one lock.
+    /// Checks which transactions an insertion would refuse, and takes the lock only once. Each transaction is
+    /// paired with its signer's account.
     pub(crate) fn precheck<'a>(
         &self,
         items: impl Iterator<Item = (&'a SignedTransaction, Account)>,
@@ -56,7 +61,8 @@ impl Pool {
         items.map(|(transaction, account)| inner.mempool.precheck(transaction, &account)).collect()
     }
 
-    /// Takes transactions whose signatures were verified, each with its signer's account.
+    /// Inserts transactions whose signatures have been verified. Each transaction is paired with its signer's
+    /// account.
     pub fn insert(
         &self,
         items: impl Iterator<Item = (Arc<SignedTransaction>, Account)>,
@@ -73,7 +79,7 @@ impl Pool {
             .collect()
     }
 
-    /// Which of `ids` are neither in the pool nor known to be settled.
+    /// Returns the ids that are neither in the pool nor known to be settled.
     pub(crate) fn unknown(&self, ids: &[Hash]) -> Vec<Hash> {
         let inner = self.lock();
         ids.iter()
@@ -82,49 +88,51 @@ impl Pool {
             .collect()
     }
 
-    /// Those of `ids` that wait here.
+    /// Returns the pending transactions that have one of these ids.
     pub fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
         let inner = self.lock();
         ids.iter().filter_map(|id| inner.mempool.get(id).cloned()).collect()
     }
 
-    /// A transaction that waits here.
+    /// Returns the pending transaction that has this id.
     pub fn get(&self, id: &Hash) -> Option<Arc<SignedTransaction>> {
         self.lock().mempool.get(id).cloned()
     }
 
-    /// The same by [`Hash::short`] of its id.
+    /// Returns the pending transaction whose id has this [`Hash::short`] form.
     pub fn get_by_short_id(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
         let inner = self.lock();
         inner.mempool.get(&inner.by_short_id.get(&short_id)?.0).cloned()
     }
 
-    /// The nonce after those of the sender's waiting transactions.
+    /// Returns the next nonce that the sender should use, taking its pending transactions into account.
     pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
         self.lock().mempool.next_nonce(sender, account_nonce)
     }
 
-    /// How long a transaction has been here.
+    /// Returns how long ago a transaction entered the pool.
     pub fn age(&self, id: &Hash) -> Option<Duration> {
         self.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())
     }
 
-    /// Up to `max` of the ids that wait.
+    /// Returns the ids of up to `max` pending transactions.
     pub fn ids(&self, max: usize) -> Vec<Hash> {
         self.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
     }
 
-    /// Whether this same signature of the transaction was verified here.
+    /// Returns whether the pool contains the transaction with this same signature, which means that the
+    /// signature has been verified.
     pub fn is_verified(&self, id: &Hash, signature: &Signature) -> bool {
         self.lock().mempool.get(id).is_some_and(|held| held.signature == *signature)
     }
 
-    /// For the next block.
+    /// Returns the transactions to propose for the next block. They stay in the pool.
     pub fn take(&self, max_count: usize, max_bytes: usize) -> Vec<Arc<SignedTransaction>> {
         self.lock().mempool.take(max_count, max_bytes)
     }
 
-    /// Among the first `max` transactions for the next block, those that have waited for longer than `age`.
+    /// Returns the ids of the transactions that have waited for longer than `age`, among the first `max` that
+    /// would go into the next block.
     pub(crate) fn next_older_than(&self, age: Duration, max: usize) -> Vec<Hash> {
         let inner = self.lock();
         let next = inner.mempool.take(max, usize::MAX);
@@ -132,7 +140,7 @@ impl Pool {
         arrivals.filter(|(_, arrived)| arrived.elapsed() > age).map(|(id, _)| *id).collect()
     }
 
-    /// Drops transactions that do not apply any more.
+    /// Removes transactions that can no longer be applied.
     pub fn remove(&self, transactions: &[Arc<SignedTransaction>]) {
         let mut inner = self.lock();
         for transaction in transactions {
@@ -143,7 +151,7 @@ impl Pool {
         }
     }
 
-    /// A block was decided: `ids` are those of `transactions`.
+    /// Removes the transactions of a block that was decided at `height`. `ids` are the ids of `transactions`.
     pub fn decided(&self, height: Height, ids: &[Hash], transactions: &[Arc<SignedTransaction>]) {
         let mut inner = self.lock();
         inner.height = height;
@@ -161,7 +169,8 @@ impl Pool {
         }
     }
 
-    /// After a snapshot it is not known which transactions the skipped blocks held.
+    /// Empties the pool after a snapshot was restored, because it is unknown which transactions the skipped
+    /// blocks contained.
     pub fn clear(&self, height: Height) {
         let mut inner = self.lock();
         inner.mempool.drain();
@@ -169,7 +178,9 @@ impl Pool {
         inner.height = height;
     }
 
-    /// After a reorganisation nonces go back, so all is admitted anew. Returns those of `undone` that wait again.
+    /// Returns the transactions of undone blocks to the pool after a reorganisation. Account nonces have gone
+    /// back, so the pending transactions are admitted again too. The result lists the ids from `undone` that
+    /// are pending again.
     pub fn take_back<E>(
         &self,
         undone: Vec<Arc<SignedTransaction>>,
@@ -181,11 +192,11 @@ impl Pool {
             account(&transaction.signer()).map(|account| (transaction, account))
         };
         let all = undone.into_iter().chain(waiting).map(with_account).collect::<Result<Vec<_>, E>>()?;
-        // The new branch has most of those that are refused.
+        // Most of the transactions that are refused are already in the new branch.
         Ok(self.insert(all.into_iter()).into_iter().take(count).flatten().collect())
     }
 
-    /// The height of the last block.
+    /// Returns the height of the last block that the pool was notified of.
     pub(crate) fn height(&self) -> Height {
         self.lock().height
     }
@@ -194,15 +205,15 @@ impl Pool {
         self.lock().mempool.is_empty()
     }
 
-    /// Transactions and encoded bytes.
+    /// Returns the number of pending transactions, and their encoded size in bytes.
     pub fn size(&self) -> (usize, usize) {
         let inner = self.lock();
         (inner.mempool.len(), inner.mempool.bytes())
     }
 }
 
-/// A set of ids that drops the oldest half when it is full. Holds 64 bits of each id: after a collision this
-/// node only fails to relay a transaction.
+/// A set of ids that drops its older half when it is full. It stores only 64 bits of each id, because the
+/// worst effect of a collision is that this node fails to relay a transaction.
 #[derive(Debug)]
 pub struct Generations {
     size: usize,
@@ -211,12 +222,12 @@ pub struct Generations {
 }
 
 impl Generations {
-    /// One that remembers at least the last `size` ids.
+    /// Creates a set that remembers at least the last `size` ids.
     pub fn new(size: usize) -> Self {
         Self { size, new: HashSet::default(), old: HashSet::default() }
     }
 
-    /// True when it was not there.
+    /// Inserts an id. Returns true if it was not in the set yet.
     pub fn insert(&mut self, id: &Hash) -> bool {
         let short = id.short();
         if self.old.contains(&short) || !self.new.insert(short) {
@@ -228,7 +239,7 @@ impl Generations {
         true
     }
 
-    /// Whether it still remembers the id.
+    /// Returns whether the set still remembers the id.
     pub fn contains(&self, id: &Hash) -> bool {
         let short = id.short();
         self.new.contains(&short) || self.old.contains(&short)

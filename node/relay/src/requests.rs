@@ -1,4 +1,4 @@
-//! Transactions requested from peers, and the next peers to request them from.
+//! Tracks the transactions that were requested from peers, and the peers to ask next for each of them.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,24 @@ use netsplit_bft::PeerId;
 use netsplit_core::Hash;
 use tokio::time::Instant;
 
-/// Most open requests; beyond, announcements are ignored until answers arrive.
+/// The maximum number of open requests. Beyond it, announcements are ignored until answers arrive.
 const MAX_OPEN: usize = 32_768;
-/// Further peers stored for one transaction.
+/// The maximum number of alternative peers that are stored for one transaction.
 const MAX_OTHERS: usize = 3;
-/// Deadlines that an arrived transaction may wait for its admission before it is requested from the next
-/// peer: its copy may have been a bad one.
+/// The number of deadlines that a received transaction may spend waiting for admission. After that, it is
+/// requested from the next peer, because the received copy may have been invalid.
 const ADMISSION_DEADLINES: u8 = 6;
 
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     open: HashMap<Hash, Request>,
-    /// Those of answered requests are skipped when they are due.
+    /// The deadlines of the requests. The deadline of an answered request stays here, and is skipped when it
+    /// is due.
     deadlines: Deadlines,
 }
 
-/// The ids of one announcement share a deadline, and so an entry.
+/// The ids of requested transactions, grouped by deadline. The ids of one announcement share a deadline, and
+/// therefore one entry.
 #[derive(Debug, Default)]
 struct Deadlines {
     ids: BTreeMap<Instant, Vec<Hash>>,
@@ -51,12 +53,14 @@ struct Request {
     deadline: Instant,
     peer: PeerId,
     others: Vec<PeerId>,
-    /// Set when it arrived: the deadlines left until it must be in the pool.
+    /// The number of deadlines that may still pass before the transaction must be in the pool, or `None`
+    /// until it has arrived.
     admission: Option<u8>,
 }
 
 impl Requests {
-    /// A peer announced a transaction that is missing here. True: request it now.
+    /// Records that a peer has announced a transaction that this node is missing. Returns true if it should
+    /// be requested now.
     pub(crate) fn announced(&mut self, id: Hash, peer: PeerId, deadline: Instant) -> bool {
         if let Some(request) = self.open.get_mut(&id) {
             let others = &mut request.others;
@@ -73,8 +77,8 @@ impl Requests {
         true
     }
 
-    /// A transaction arrived; false when it was not requested, or arrived before. It is not requested again
-    /// while it waits for its admission.
+    /// Records that a transaction has arrived, so that it is not requested again while it waits for
+    /// admission. Returns false if it was not requested, or has arrived before.
     pub(crate) fn arrived(&mut self, id: &Hash) -> bool {
         match self.open.get_mut(id) {
             Some(request) => request.admission.replace(ADMISSION_DEADLINES).is_none(),
@@ -82,7 +86,7 @@ impl Requests {
         }
     }
 
-    /// A transaction is in the pool.
+    /// Closes the request for a transaction that has been admitted to the pool.
     pub(crate) fn admitted(&mut self, id: &Hash) {
         self.open.remove(id);
     }
@@ -91,8 +95,8 @@ impl Requests {
         self.deadlines.ids.first_key_value().map(|(deadline, _)| *deadline)
     }
 
-    /// The overdue requests, each now with the next peer, until the `deadline` for it; those
-    /// without one are given up.
+    /// Reassigns each overdue request to its next peer, and returns these requests. `deadline` computes the
+    /// new deadline for a peer. A request for which no peer is left is abandoned.
     pub(crate) fn overdue(
         &mut self,
         now: Instant,
@@ -197,7 +201,7 @@ mod tests {
         for number in 0..100_000 {
             requests.admitted(&id(number));
         }
-        // The deadlines of answered requests stay until they pass, bounded too.
+        // The deadlines of answered requests stay until they pass, but their number is bounded too.
         for number in 100_000..300_000 {
             requests.announced(id(number), peer, start);
             requests.admitted(&id(number));

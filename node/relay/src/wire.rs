@@ -1,4 +1,4 @@
-//! Relay messages: one version byte, then strict borsh. A frame is at most 192 KiB.
+//! The messages of the relay. Each is one version byte, followed by strict Borsh. A frame is at most 192 KiB.
 
 use std::io;
 use std::sync::Arc;
@@ -8,21 +8,22 @@ use bytes::Bytes;
 use netsplit_core::{Hash, SignedTransaction};
 
 const VERSION: u8 = 1;
-/// Ids in one message (128 KiB).
+/// The maximum number of ids in one message, which take 128 KiB.
 pub(crate) const MAX_IDS: usize = 4096;
-/// Bytes of transactions after which a frame is closed. The largest transaction still fits a frame of its
+/// The size at which a frame of transactions is full. The largest transaction still fits into a frame of its
 /// own.
 const FRAME_BYTES: usize = 192 << 10;
 
-/// What the relays of two peers say to each other.
+/// A message between the relays of two peers.
 #[derive(Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum RelayMessage {
-    /// The sender holds these.
+    /// The ids of transactions that the sender has.
     Announce(Vec<Hash>),
-    /// The sender lacks these.
+    /// The ids of transactions that the sender requests.
     Want(Vec<Hash>),
     Transactions(Vec<SignedTransaction>),
-    /// Since peer protocol 2: not announced yet, and for this peer alone.
+    /// Transactions on their Dandelion++ stem, which have not been announced yet and are meant for this peer
+    /// alone. This message exists since version 2 of the peer protocol.
     Stem(Vec<SignedTransaction>),
 }
 
@@ -30,7 +31,7 @@ const TRANSACTIONS: u8 = 2;
 const STEM: u8 = 3;
 
 impl RelayMessage {
-    /// Refuses another version, trailing bytes and too many ids.
+    /// Decodes a message. Fails on an unknown version, on trailing bytes, and on too many ids.
     pub fn from_bytes(bytes: &[u8]) -> io::Result<Self> {
         let invalid = |text: &'static str| io::Error::new(io::ErrorKind::InvalidData, text);
         let (version, body) = bytes.split_first().ok_or_else(|| invalid("empty"))?;
@@ -45,7 +46,7 @@ impl RelayMessage {
     }
 }
 
-/// The frame of [`RelayMessage::Announce`].
+/// Encodes a [`RelayMessage::Announce`] frame.
 pub fn announce(ids: &[Hash]) -> Bytes {
     encode(&RelayMessage::Announce(ids.to_vec()))
 }
@@ -60,12 +61,12 @@ fn encode(message: &RelayMessage) -> Bytes {
     out.into()
 }
 
-/// Frames that hold `transactions`, in their order.
+/// Encodes `transactions` into as many frames as they need, and preserves their order.
 pub fn transactions(transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
     frames(TRANSACTIONS, transactions)
 }
 
-/// The frames of [`RelayMessage::Stem`] that hold these, in their order.
+/// Encodes `transactions` into [`RelayMessage::Stem`] frames, and preserves their order.
 pub fn stem(transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
     frames(STEM, transactions)
 }
@@ -84,7 +85,7 @@ fn frames(tag: u8, transactions: &[Arc<SignedTransaction>]) -> Vec<Bytes> {
             count += 1;
         }
         let (now, later) = rest.split_at(count);
-        // As `RelayMessage::Transactions` is encoded, without cloning the transactions.
+        // This produces the same encoding as `RelayMessage` does, without cloning the transactions.
         let mut out = Vec::with_capacity(bytes.min(FRAME_BYTES) + 8);
         out.extend_from_slice(&[VERSION, tag]);
         out.extend_from_slice(&u32::try_from(count).expect("a frame holds few transactions").to_le_bytes());
