@@ -1,12 +1,12 @@
-//! The wall clock as an argument, so that a test can set it off.
+//! The wall clock as a value that is passed around, so that a test can shift it.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Unix time in milliseconds.
+/// A function that returns the Unix time in milliseconds.
 pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// The machine's clock; a clock before 1970 reads 0.
+/// Returns the machine's clock. A time before 1970 is reported as 0.
 pub fn system_clock() -> Clock {
     Arc::new(|| {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

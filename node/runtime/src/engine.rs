@@ -1,4 +1,5 @@
-//! How the other parts of a node reach the thread that owns consensus, chain and log.
+//! The handle through which the other parts of a node reach the thread that owns consensus, the chain and the
+//! log.
 
 use std::time::Duration;
 
@@ -7,10 +8,10 @@ use netsplit_chain::CheckedSnapshot;
 use netsplit_proto::node as wire;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Requests of status that may wait; more find the engine busy.
+/// The maximum number of requests that wait for the engine. Further status requests find the engine busy.
 const MAX_CONTROL: usize = 64;
 
-/// Requests of the rest of the node to the engine.
+/// A request to the engine from another part of the node.
 #[derive(Debug)]
 pub enum Control {
     RoundState(oneshot::Sender<RoundState>),
@@ -23,23 +24,24 @@ pub enum Control {
 #[derive(Clone, Debug)]
 pub struct EngineHandle {
     control: mpsc::Sender<Control>,
-    /// The blocks by which a peer has proven to be ahead.
+    /// The number of blocks by which a peer has proven to be ahead of this node.
     pub lag: watch::Receiver<u64>,
 }
 
 impl EngineHandle {
-    /// A handle, and the engine's end of it.
+    /// Creates a handle, and the receiver from which the engine reads its requests.
     pub fn new(lag: watch::Receiver<u64>) -> (Self, mpsc::Receiver<Control>) {
         let (control, controls) = mpsc::channel(MAX_CONTROL);
         (Self { control, lag }, controls)
     }
 
-    /// `None` when the engine has stopped or is too busy to answer within a second.
+    /// Returns the state of the current round, or `None` if the engine has stopped or is too busy to answer
+    /// within a second.
     pub async fn round_state(&self) -> Option<RoundState> {
         self.ask(Control::RoundState).await
     }
 
-    /// As [`Self::round_state`], with the engine's part of the node's status.
+    /// Returns the same as [`Self::round_state`], together with the engine's part of the node's status.
     pub async fn details(&self) -> Option<(RoundState, wire::Status)> {
         self.ask(Control::Details).await
     }
@@ -50,7 +52,7 @@ impl EngineHandle {
         tokio::time::timeout(Duration::from_secs(1), answer).await.ok()?.ok()
     }
 
-    /// Returns when it is done, or the engine has stopped.
+    /// Asks the engine to restore a snapshot, and waits until it has done so or has stopped.
     pub async fn restore(&self, snapshot: CheckedSnapshot) {
         let (reply, done) = oneshot::channel();
         if self.control.send(Control::Restore(Box::new(snapshot), reply)).await.is_ok() {

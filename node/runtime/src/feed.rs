@@ -1,7 +1,8 @@
-//! Final blocks for the clients that follow them.
+//! The feed of final blocks for the clients that follow the chain.
 //!
-//! The newest blocks are kept in memory, bounded by their transaction ids; older ones are read from the chain
-//! again. This node's own observations of a block are kept much longer, for followers that were cut off.
+//! The newest blocks are kept in memory, up to a limit on the number of their transaction ids. Older blocks
+//! are read from the chain again. This node's own observations of a block are kept much longer, for followers
+//! that were cut off.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,10 +11,12 @@ use netsplit_chain::Receipts;
 use netsplit_core::{Address, Commit, Hash, Header, Height};
 use tokio::sync::watch;
 
-/// Transaction ids held by the blocks in memory (32 bytes each), and the number of blocks.
+/// The limits on the blocks in memory: the total number of their transaction ids (32 bytes each), and the
+/// number of blocks.
 const MAX_IDS: usize = 16_384;
 const MAX_BLOCKS: usize = 64;
-/// Heights whose own observations are kept: 100 minutes of blocks at 10 a second, 40 bytes each.
+/// The number of heights for which this node's own observations are kept, at 40 bytes each. This covers 100
+/// minutes at 10 blocks a second.
 const MAX_OWN: usize = 60_000;
 
 /// A final block, as followers receive it.
@@ -25,15 +28,15 @@ pub struct FinalBlock {
     pub proposer: Address,
     pub round: u32,
     pub own: Own,
-    /// State after the block's parent, as in its header.
+    /// The root of the state after the block's parent, as given in the block's header.
     pub state_root: Hash,
     pub size: usize,
     pub transactions: Vec<Hash>,
-    /// The places of those that have failed.
+    /// The indices of the transactions that failed.
     pub failed: Vec<u32>,
 }
 
-/// The places of a block's failed transactions.
+/// Returns the indices of a block's failed transactions.
 pub fn failed(receipts: &Receipts) -> Vec<u32> {
     receipts.iter().filter(|(_, receipt)| receipt.failure.is_some()).map(|(place, _)| *place).collect()
 }
@@ -41,14 +44,15 @@ pub fn failed(receipts: &Receipts) -> Vec<u32> {
 /// A node's own observations of a final block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Own {
-    /// When it saw the block become final; 0 when unknown.
+    /// The time at which the node saw the block become final, or 0 if that is unknown.
     pub final_at_ms: u64,
-    /// The state after the block, as it computed it; `None` when unknown.
+    /// The root of the state after the block, as the node computed it, or `None` if that is unknown.
     pub executed_root: Option<Hash>,
 }
 
 impl FinalBlock {
-    /// `size` is that of the encoded block, `ids` are those of its transactions.
+    /// Creates the summary of a final block. `size` is the block's encoded size, and `ids` are the ids of its
+    /// transactions.
     pub fn new(header: &Header, commit: &Commit, size: usize, ids: Vec<Hash>, own: Own) -> Self {
         Self {
             height: header.height,
@@ -77,34 +81,35 @@ pub struct Feed {
 struct Inner {
     blocks: VecDeque<Arc<FinalBlock>>,
     ids: usize,
-    /// Of consecutive heights, the first of which is `first_own`.
+    /// The observations of consecutive heights, starting at `first_own`.
     own: VecDeque<Own>,
     first_own: Height,
     joined_height: Height,
 }
 
 impl Feed {
-    /// That of a full node whose chain has this height.
+    /// Creates the feed of a full node whose chain has the height `head`.
     pub fn new(head: Height) -> Self {
         Self::keeping(MAX_BLOCKS, head)
     }
 
-    /// One that holds so many blocks.
+    /// Creates a feed that keeps up to `max_blocks` blocks in memory.
     pub fn keeping(max_blocks: usize, head: Height) -> Self {
         Self { head: watch::Sender::new(head), inner: Mutex::default(), max_blocks }
     }
 
-    /// The next block is of this height: the node has skipped those before it.
+    /// Clears the feed because the node has skipped blocks. The next block to be published has the given
+    /// height.
     pub fn join_at(&self, height: Height) {
         *self.lock() = Inner { joined_height: height, ..Inner::default() };
     }
 
-    /// 0 if the node has skipped no block.
+    /// Returns the height to which the node has skipped, or 0 if it has not skipped any block.
     pub fn joined_height(&self) -> Height {
         self.lock().joined_height
     }
 
-    /// The oldest height in memory.
+    /// Returns the height of the oldest block in memory.
     pub fn first(&self) -> Option<Height> {
         self.lock().blocks.front().map(|block| block.height)
     }
@@ -113,7 +118,8 @@ impl Feed {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Blocks come in the order of heights, without a gap after the first.
+    /// Adds a final block and notifies the followers. Blocks must be published in order of height, without
+    /// gaps after the first one.
     pub fn publish(&self, block: FinalBlock) {
         let height = block.height;
         let mut inner = self.lock();
@@ -136,19 +142,19 @@ impl Feed {
         self.head.send_replace(height);
     }
 
-    /// The height of the newest block, and of each one after it.
+    /// Returns a receiver that tracks the height of the newest block.
     pub fn head(&self) -> watch::Receiver<Height> {
         self.head.subscribe()
     }
 
-    /// A block that is still in memory.
+    /// Returns the block at `height`, if it is still in memory.
     pub fn get(&self, height: Height) -> Option<Arc<FinalBlock>> {
         let inner = self.lock();
         let first = inner.blocks.front()?.height;
         inner.blocks.get(usize::try_from(height.checked_sub(first)?).ok()?).cloned()
     }
 
-    /// What this node has observed of a block; the default once that is forgotten.
+    /// Returns this node's observations of a block, or the default value if they are no longer kept.
     pub fn own(&self, height: Height) -> Own {
         let inner = self.lock();
         height

@@ -1,11 +1,11 @@
-//! Small files whose contents can be found again.
+//! Writes small files whose contents the node can recover if they are lost.
 
 use std::path::Path;
 
 use anyhow::Context as _;
 use tokio::fs;
 
-/// Whole or not at all; not synced.
+/// Replaces a file atomically. The file is not synced to disk.
 pub async fn replace(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     let next = path.with_extension("next");
     let failed = || format!("cannot write {}", path.display());

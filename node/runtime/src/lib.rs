@@ -1,5 +1,5 @@
-//! What the parts of a running node share: what it starts from, its clock, its metrics, its final blocks, and the
-//! way to its consensus.
+//! The types that the parts of a running node share: its setup, its clock, its metrics, its final blocks, and
+//! the handle to its consensus engine.
 //!
 //! The node's metrics are defined in `metrics.rs`. Run `make gen` after you change them.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
@@ -13,7 +13,7 @@ pub mod priority;
 pub mod setup;
 pub mod tasks;
 
-/// The error and its causes in one line.
+/// Formats an error and its causes as one line.
 pub fn chain_of(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

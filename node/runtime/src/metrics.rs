@@ -1,12 +1,14 @@
-//! The metrics that the node counts as it works; `scrape` has those that are read for a scrape. Names are
-//! `netsplit_<area>_<what>_<unit>`; labels come from closed sets.
+//! The metrics that the node updates as it works. Those that are computed on each scrape are in
+//! `node/api/src/scrape.rs`. Names have the form `netsplit_<area>_<what>_<unit>`, and each label has a fixed
+//! set of values.
 
 use netsplit_bft::Misbehaviour;
 use netsplit_metrics::Registry;
 use netsplit_net::Class;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-/// Each one's description is in [`Metrics::new`], from which docs/reference/metrics.md is generated.
+/// The node's metrics. Each one is described in [`Metrics::new`], from which `docs/reference/metrics.md` is
+/// generated.
 #[derive(Debug)]
 pub struct Metrics {
     pub registry: Registry,
@@ -48,15 +50,15 @@ pub struct Metrics {
     refused: IntCounterVec,
 }
 
-/// From 0.1 ms, the time of a sync, to 5 s, the longest round.
+/// The histogram buckets for short durations, from 0.1 ms (a disk sync) to 5 s (the longest round).
 const SECONDS: [f64; 14] =
     [0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.06, 0.1, 0.2, 0.4, 0.7, 1.2, 2.5, 5.0];
-/// For what waits for the network, also through a partition.
+/// The histogram buckets for durations that include waiting for the network, possibly throughout a partition.
 const NETWORK_SECONDS: [f64; 11] = [0.003, 0.01, 0.03, 0.06, 0.12, 0.3, 0.6, 1.2, 2.5, 10.0, 60.0];
 const BYTES: [f64; 8] = [1e3, 4e3, 16e3, 64e3, 256e3, 1e6, 4e6, 16e6];
 
 impl Metrics {
-    /// Registers them all, at 0.
+    /// Registers all metrics, with an initial value of 0.
     pub fn new() -> prometheus::Result<Self> {
         let mut all = Registry::default();
         let metrics = Self {
@@ -169,14 +171,16 @@ impl Metrics {
             refused: all.counters("netsplit_mempool_refused_total", &["reason"], "Transactions refused.")?,
             registry: all,
         };
-        // `rate` misses the first increase of a series that did not exist before.
+        // Create these series now, because Prometheus's `rate` misses the first increase of a series that did
+        // not exist before.
         for class in Class::ALL {
             metrics.send_dropped.with_label_values(&[class.name()]);
         }
         Ok(metrics)
     }
 
-    /// `refused` has the reason of each refusal, from a closed set.
+    /// Counts accepted and refused transactions. `refused` yields the reason for each refusal, which comes
+    /// from a fixed set.
     pub fn admitted(&self, accepted: usize, refused: impl Iterator<Item = &'static str>) {
         self.accepted.inc_by(accepted as u64);
         for reason in refused {
@@ -184,7 +188,7 @@ impl Metrics {
         }
     }
 
-    /// Counts what a peer has done wrong.
+    /// Counts an instance of misbehaviour by a peer.
     pub fn misbehaved(&self, kind: Misbehaviour) {
         self.misbehaviour.with_label_values(&[kind.label()]).inc();
     }

@@ -1,4 +1,4 @@
-//! What a node starts from.
+//! The configuration, genesis and keys with which a node starts.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
 
-/// Checked, and the same for as long as the node runs.
+/// Everything that a node starts with. It has been validated, and does not change while the node runs.
 pub struct Setup {
     pub config: NodeConfig,
     pub genesis: Genesis,

@@ -1,14 +1,14 @@
-//! The tasks without which a node cannot go on.
+//! The tasks without which a node cannot keep running.
 
 use anyhow::Context as _;
 use tokio::task::JoinSet;
 
-/// An error of one of them stops the node.
+/// A set of essential tasks. If one of them fails, the node stops.
 #[derive(Debug, Default)]
 pub struct Tasks(JoinSet<anyhow::Result<()>>);
 
 impl Tasks {
-    /// `what` names the task in its error.
+    /// Spawns a task. `what` names the task in its error.
     pub fn spawn(
         &mut self,
         what: &'static str,
@@ -17,7 +17,7 @@ impl Tasks {
         self.0.spawn(async move { task.await.with_context(|| format!("{what} stopped")) });
     }
 
-    /// Waits until one fails or panics. It may be cancelled.
+    /// Waits until a task fails or panics, and returns its error. This method is cancel safe.
     pub async fn failure(&mut self) -> anyhow::Error {
         while let Some(ended) = self.0.join_next().await {
             if let Err(error) = ended.unwrap_or_else(|panic| Err(panic.into())) {
@@ -27,7 +27,7 @@ impl Tasks {
         std::future::pending().await
     }
 
-    /// Ends them all, and waits for that.
+    /// Aborts all tasks, and waits until they have finished.
     pub async fn shutdown(&mut self) {
         self.0.shutdown().await;
     }
