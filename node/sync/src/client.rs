@@ -1,4 +1,4 @@
-//! Asks peers, and matches their answers.
+//! Sends questions to peers, and matches each answer to its question.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -15,7 +15,7 @@ use netsplit_node_runtime::metrics::Metrics;
 
 type Open = HashMap<(PeerId, u64), oneshot::Sender<Answer>>;
 
-/// The open questions to all peers.
+/// A client that tracks the open questions to all peers.
 pub struct Client {
     pub net: NetHandle,
     metrics: Arc<Metrics>,
@@ -23,7 +23,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Answers reach it through [`crate::serve`] or [`crate::light::read`].
+    /// Creates a client. Answers reach it through [`crate::serve`] or [`crate::light::read`].
     pub fn new(net: NetHandle, metrics: Arc<Metrics>) -> Arc<Self> {
         Arc::new(Self { net, metrics, open: Mutex::default() })
     }
@@ -32,14 +32,14 @@ impl Client {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The peers that answer questions, in random order.
+    /// Returns the peers that answer questions, in random order.
     pub(crate) fn servers(&self) -> Vec<PeerId> {
         let mut peers = self.net.servers();
         peers.shuffle(&mut rand::rng());
         peers
     }
 
-    /// `None` without an answer in time.
+    /// Sends a question to a peer and returns its answer, or `None` if no answer arrives in time.
     pub async fn ask(&self, peer: PeerId, question: Question) -> Option<Answer> {
         let number = rand::random();
         let (reply, answer) = oneshot::channel();

@@ -1,5 +1,6 @@
-//! How a node learns of the chain without executing every block: questions to a full node whose answers prove
-//! themselves (headers, values of the state, snapshots), and the light client that lives on them.
+//! Lets a node follow the chain without executing every block. The node asks full nodes for headers, state
+//! values and snapshots, all of which it can verify. This crate also contains the light client, which relies
+//! on these answers alone.
 #![allow(missing_debug_implementations, reason = "running parts hold channels and closures, not values")]
 
 mod client;

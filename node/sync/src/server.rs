@@ -1,4 +1,5 @@
-//! Answers from the chain, on one thread at a time for all peers.
+//! Answers the questions of peers from the chain. Only one thread at a time does this, for all peers
+//! together.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,19 +19,21 @@ use tracing::{debug, warn};
 use crate::Client;
 use crate::wire::{Answer, CHUNK_BYTES, LONG_POLL, MAX_OPEN, MAX_SNAPSHOT_BYTES, ProofMessage, Question};
 
-/// Frames that may wait for [`serve`].
+/// The maximum number of frames that wait for [`serve`].
 pub const MAX_FRAMES: usize = 256;
-/// A snapshot that no peer has read for this long is dropped.
+/// The time after which a snapshot that no peer reads is dropped.
 const UNREAD: Duration = Duration::from_secs(3);
-/// A snapshot that is this old is replaced.
+/// The age at which a snapshot is replaced.
 pub(crate) const SNAPSHOT_LIFE: Duration = Duration::from_mins(2);
-/// A header is read with its block, so large blocks make short answers.
+/// The time budget for reading the headers of one answer. Reading a header means reading its block, so large
+/// blocks lead to answers with fewer headers.
 const READING: Duration = Duration::from_millis(20);
 
 struct Reader {
     chain: Arc<Chain<RocksStore>>,
     snapshot: Option<Snapshot>,
-    /// When the state was last found too large for a snapshot; finding that out costs as much as making one.
+    /// The last time at which the state was found to be too large for a snapshot. It is remembered because
+    /// finding this out costs as much as making a snapshot.
     too_large_at: Option<Instant>,
 }
 
@@ -41,7 +44,8 @@ struct Snapshot {
     read: Instant,
 }
 
-/// Also hands answers to `client`. Ends with the frames, or when the store fails.
+/// Answers the questions in `frames`, and passes the answers in `frames` to `client`. Returns when the
+/// channel closes or the store fails.
 pub async fn serve(
     mut frames: mpsc::Receiver<Frame>,
     chain: Arc<Chain<RocksStore>>,

@@ -1,4 +1,5 @@
-//! Fetches a snapshot while the node is far behind. Value sync goes on beside it, and may be quicker.
+//! Fetches a snapshot while the node is far behind. Value sync continues at the same time, and may catch up
+//! first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,8 @@ use netsplit_node_runtime::engine::EngineHandle;
 const CHUNKS_AT_A_TIME: usize = 4;
 const RETRY: Duration = Duration::from_millis(250);
 
-/// Ends with the engine.
+/// Fetches and restores a snapshot whenever the node is more than `max_lag` blocks behind. Returns when the
+/// engine stops.
 pub async fn keep_up(
     max_lag: u64,
     chain: Arc<Chain<RocksStore>>,
@@ -39,7 +41,8 @@ pub async fn keep_up(
             let chain = chain.clone();
             match tokio::task::spawn_blocking(move || chain.check_snapshot(&bytes, &next)).await? {
                 Ok(snapshot) => engine.restore(snapshot).await,
-                // The peer may be honest.
+                // Do not ban the peer, because an honest one can also send a snapshot whose validators this
+                // node does not know.
                 Err(error @ InvalidSnapshot::Commit(CommitError::Strangers(_))) => {
                     warn!(%error, "cannot use a snapshot");
                     sleep(40 * RETRY).await;
@@ -52,7 +55,7 @@ pub async fn keep_up(
     Ok(())
 }
 
-/// A snapshot above `own`, and the header after it.
+/// Fetches from `peer` a snapshot above the height `own`, together with the header that follows it.
 async fn fetch(client: &Client, peer: PeerId, own: Height) -> Option<(Vec<u8>, CertifiedHeader)> {
     let Answer::Snapshot { height, chunks } = client.ask(peer, Question::Snapshot).await? else {
         return None;

@@ -1,4 +1,5 @@
-//! One byte that names protocol and version, then strict borsh.
+//! The messages of the proof protocol. Each is one byte that identifies the protocol and its version,
+//! followed by strict Borsh.
 
 use std::time::Duration;
 
@@ -7,28 +8,31 @@ use bytes::Bytes;
 use netsplit_chain::ProvenValue;
 use netsplit_core::{CertifiedHeader, Height, decode, encode};
 
-/// Proofs share a connection with value sync, whose versions count up from 1.
+/// The first byte of every message. Proofs share a connection with value sync, whose versions count up
+/// from 1.
 const VERSION: u8 = 0xE1;
-/// Of a snapshot's chunk, and about that of the headers in one answer.
+/// The size of a snapshot's chunk, and the approximate limit on the size of the headers in one answer.
 pub(crate) const CHUNK_BYTES: usize = 192 << 10;
-/// A snapshot is held in memory until all of it is proven: two million accounts.
+/// The maximum size of a snapshot, which is enough for two million accounts. A snapshot stays in memory until
+/// all of it has been verified.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 128 << 20;
-/// Questions of one peer that are answered at a time; others are dropped.
+/// The maximum number of one peer's questions that are handled at a time. Further questions are dropped.
 pub(crate) const MAX_OPEN: usize = 16;
 /// How long a question waits for a header that is not final yet.
 pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 
-/// An answer has the number of its question.
+/// A question or an answer. An answer has the same number as its question.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub enum ProofMessage {
     Question(u64, Question),
     Answer(u64, Answer),
 }
 
-/// What a node asks a full node.
+/// A question that a node asks a full node.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub enum Question {
-    /// Answered with the newest header if that of `from` is pruned.
+    /// A request for the headers from the height `from` onwards. If that header has been pruned, the answer
+    /// contains the newest header instead.
     Headers {
         from: Height,
     },
@@ -42,7 +46,7 @@ pub enum Question {
     },
 }
 
-/// Unchecked: the asker verifies it.
+/// A full node's answer. It is not trusted, so the node that asked has to verify it.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub enum Answer {
     Nothing,
@@ -52,18 +56,18 @@ pub enum Answer {
     Chunk(Vec<u8>),
 }
 
-/// Whether a frame of the class `Bulk` belongs to this protocol.
+/// Returns whether a frame of the class `Bulk` belongs to this protocol.
 pub fn is_proof(frame: &[u8]) -> bool {
     frame.first() == Some(&VERSION)
 }
 
 impl ProofMessage {
-    /// One frame.
+    /// Encodes the message as one frame.
     pub fn to_bytes(&self) -> Bytes {
         encode(&(VERSION, self))
     }
 
-    /// `None` for another protocol and for what is malformed.
+    /// Decodes a frame. Returns `None` if it is malformed or belongs to another protocol.
     pub fn from_bytes(frame: &[u8]) -> Option<Self> {
         decode("proof message", frame.strip_prefix(&[VERSION])?).ok()
     }

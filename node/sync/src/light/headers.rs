@@ -22,10 +22,11 @@ use netsplit_node_runtime::feed::{FinalBlock, Own};
 use netsplit_node_runtime::metrics::Metrics;
 use netsplit_node_runtime::setup::Setup;
 
-/// Between two looks for new peers, and before a peer without news is asked again.
+/// The interval between two checks for new peers, and the delay before a peer that had no new headers is
+/// asked again.
 const PAUSE: Duration = Duration::from_millis(200);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// So many new headers at once show that the node is behind.
+/// The number of new headers in one answer at which the node counts as catching up.
 const BEHIND: u64 = 8;
 
 /// Feeds a [`Light`] with verified headers.
@@ -34,13 +35,13 @@ pub struct Follower {
     trust: Trust,
     clock: Clock,
     metrics: Arc<Metrics>,
-    /// Has a recent header, so that no peer can show a restarted node an older state.
+    /// The file that stores a recent header, so that no peer can show an older state to a restarted node.
     file: PathBuf,
     unsaved: Option<CertifiedHeader>,
 }
 
 impl Follower {
-    /// Goes on from the stored header, else from the genesis.
+    /// Creates a follower that continues from the stored header, or from the genesis if there is none.
     pub fn open(
         setup: &Setup,
         light: Arc<Light>,
@@ -76,7 +77,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Ends only with an error, which stops the node.
+    /// Follows the headers. Returns only with an error, which stops the node.
     pub async fn run(mut self) -> anyhow::Result<()> {
         let mut asked = BTreeSet::new();
         let mut answers = JoinSet::new();

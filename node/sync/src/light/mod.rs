@@ -1,5 +1,5 @@
-//! A light node: it verifies headers by their commits, and accounts by their proofs. It trusts the genesis and
-//! two thirds of the validators, and no peer.
+//! A light node, which verifies headers by their commits and accounts by their proofs. It trusts the genesis
+//! and two thirds of the validators, but no peer.
 
 mod headers;
 mod trust;
@@ -22,23 +22,24 @@ use crate::wire::{Answer, MAX_OPEN, ProofMessage, Question};
 use netsplit_node_peers::Gossip;
 use netsplit_node_runtime::feed::Feed;
 
-/// Headers kept for the API, some 250 bytes each.
+/// The number of headers that are kept for the API, at about 250 bytes each.
 pub const KEPT_HEADERS: usize = 8192;
-/// Peers that get one question or transaction at a time, so that a silent one delays nothing.
+/// The number of peers that are sent the same question or transaction at once, so that a silent peer causes
+/// no delay.
 const AT_ONCE: usize = 3;
-/// For the header that has a proof's root.
+/// How long to wait for the header that contains the state root of a proof.
 const NEXT_HEADER: Duration = Duration::from_secs(4);
 
-/// What a light node knows, and its way to the full nodes.
+/// The state of a light node, and its client for querying full nodes.
 pub struct Light {
     pub feed: Feed,
     client: Arc<Client>,
     is_catching_up: AtomicBool,
-    /// Keeps the questions to each peer within its limit.
+    /// A semaphore that keeps the number of open questions to each peer within that peer's limit.
     questions: Semaphore,
 }
 
-/// Hands the frames of all peers to discovery and to the client. Ends with the network.
+/// Dispatches the frames from all peers to discovery and to the client. Returns when the network stops.
 pub async fn read(mut inbound: Inbound, gossip: Gossip, client: Arc<Client>) -> anyhow::Result<()> {
     while let Some(event) = inbound.next().await {
         if let NetEvent::Frame(frame) = event
@@ -52,27 +53,28 @@ pub async fn read(mut inbound: Inbound, gossip: Gossip, client: Arc<Client>) -> 
 }
 
 impl Light {
-    /// One that has no header yet.
+    /// Creates a light node that has no header yet.
     pub fn new(feed: Feed, client: Arc<Client>) -> Self {
         Self { feed, client, is_catching_up: AtomicBool::new(false), questions: Semaphore::new(MAX_OPEN / 2) }
     }
 
-    /// Of the newest verified header.
+    /// Returns the height of the newest verified header.
     pub fn height(&self) -> Height {
         *self.feed.head().borrow()
     }
 
-    /// Of the oldest header that it keeps.
+    /// Returns the height of the oldest header that is kept.
     pub fn first_height(&self) -> Height {
         self.feed.first().unwrap_or(1)
     }
 
-    /// Whether the last answer has brought many headers.
+    /// Returns whether the last answer contained many new headers, which means that the node is catching up.
     pub fn is_catching_up(&self) -> bool {
         self.is_catching_up.load(Ordering::Relaxed)
     }
 
-    /// With the height after which it held; `None` if no peer proves it.
+    /// Fetches and verifies an account, and returns it with the height of the state that it is from. Returns
+    /// `None` if no peer provides a proof.
     pub async fn account(&self, address: &Address) -> Option<(Account, Height)> {
         let key = account_key(address);
         let _turn = self.questions.acquire().await.ok()?;
@@ -88,7 +90,7 @@ impl Light {
         else {
             return None;
         };
-        // An old value has a true proof, too.
+        // Reject an outdated value, because it would have a valid proof too.
         let next = proven.height.checked_add(1).filter(|next| *next >= known)?;
         tokio::time::timeout(NEXT_HEADER, self.feed.head().wait_for(|head| *head >= next))
             .await
@@ -102,7 +104,7 @@ impl Light {
         Some((account.ok()?, proven.height))
     }
 
-    /// False if no peer takes them.
+    /// Forwards transactions to a few full nodes. Returns false if they could not be sent to any peer.
     pub fn hand_on(&self, transactions: &[Arc<SignedTransaction>]) -> bool {
         let frames = netsplit_node_relay::wire::stem(transactions);
         let takes = |peer: &&PeerId| {

@@ -1,22 +1,23 @@
-//! Which header a light node takes next. It has no clock and no socket.
+//! Decides which header a light node accepts next. This module uses neither a clock nor a socket.
 
 use std::time::{Duration, Instant};
 
 use netsplit_core::{CertifiedHeader, CommitError, Hash, Height, ValidatorSet};
 use tracing::warn;
 
-/// Headers are skipped when no peer has had the next one for so long: all have pruned it.
+/// The time after which headers are skipped if no peer has offered the next one. All peers are then assumed
+/// to have pruned it.
 const SKIP_AFTER: Duration = Duration::from_secs(1);
 
-/// What follows from the genesis and the headers so far.
+/// The validators that the node trusts, based on the genesis and the headers so far.
 pub(super) struct Trust {
     chain_id: Hash,
     height: Height,
-    /// Those of the newest header.
+    /// The validators of the newest header.
     validators: ValidatorSet,
-    /// The hash of those of the next one.
+    /// The hash of the next header's validators.
     next_validators: Hash,
-    /// Since when peers offer only later headers than the next.
+    /// The time since which peers have offered only headers beyond the next one.
     gap_since: Option<Instant>,
 }
 
@@ -25,14 +26,15 @@ impl Trust {
         Self { chain_id, height: 0, validators, next_validators: Hash::ZERO, gap_since: None }
     }
 
-    /// Goes on from a header that this node has verified before.
+    /// Continues from a header that this node has verified before.
     pub fn restore(&mut self, stored: &CertifiedHeader) -> Result<(), CommitError> {
         stored.verify(&self.chain_id, &stored.validators)?;
         self.advance_to(stored);
         Ok(())
     }
 
-    /// Whether a peer's header is the newest now. An error proves that the peer has forged it.
+    /// Verifies a header from a peer, and returns whether it was accepted as the newest header. An error
+    /// proves that the peer has forged it.
     pub fn take(&mut self, offered: &CertifiedHeader, now: Instant) -> Result<bool, CommitError> {
         let height = offered.header.height;
         let skips = height > self.height + 1;
@@ -42,7 +44,7 @@ impl Trust {
         let is_foretold = offered.header.validators_hash == self.next_validators;
         let trusted = if is_foretold { &offered.validators } else { &self.validators };
         match offered.verify(&self.chain_id, trusted) {
-            // An honest peer may have pruned the elections in between.
+            // The peer may be honest, and have pruned the headers in between in which the validators changed.
             Err(error @ CommitError::Strangers(_)) if skips => {
                 warn!(%error, "cannot skip to a header");
                 return Ok(false);
@@ -76,7 +78,8 @@ mod tests {
         ValidatorSet::new(vec![Validator { address: key(number).public(), power: 1 }]).unwrap()
     }
 
-    /// Signed by the one validator `signer`, who names `next` as the one after it.
+    /// Builds a header that is signed by the single validator `signer`, and that names `next` as the next
+    /// validator.
     fn header(height: Height, signer: u8, next: u8) -> CertifiedHeader {
         let header = Header {
             protocol_version: 1,
