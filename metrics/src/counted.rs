@@ -10,7 +10,8 @@ use prometheus::{
 
 #[derive(Clone, Debug)]
 pub struct CountedHistogram {
-    /// Upper bounds in ascending order, each with the number of all observations up to it.
+    /// The upper bounds of the buckets in ascending order, each with the cumulative number of observations up
+    /// to that bound.
     pub buckets: Vec<(f64, u64)>,
     pub count: u64,
     pub sum: f64,

@@ -1,5 +1,5 @@
-//! A registry of Prometheus metrics that documents itself: docs/reference/metrics.md is generated from what
-//! programs register. Also the standard metrics of a process.
+//! A registry of Prometheus metrics that documents itself: `docs/reference/metrics.md` is generated from the
+//! metrics that the programs register. This crate also provides the standard metrics of a process.
 
 mod counted;
 mod process;
@@ -18,7 +18,8 @@ pub use self::{counted::CountedHistogram, process::Process};
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
     inner: prometheus::Registry,
-    /// By name. Unlike a scrape, it also has the metrics without a series.
+    /// The description of each metric, keyed by name. Unlike a scrape, this includes the metrics that have no
+    /// series yet.
     described: BTreeMap<String, Description>,
 }
 
@@ -87,7 +88,7 @@ impl Registry {
         Ok(metric)
     }
 
-    /// All series, each with these labels before its own.
+    /// Returns all series, with `labels` added in front of each one's own labels.
     pub fn gather(&self, labels: &[(&str, &str)]) -> Vec<MetricFamily> {
         let pair = |(name, value): &(&str, &str)| {
             let mut pair = LabelPair::default();
@@ -103,7 +104,7 @@ impl Registry {
         families
     }
 
-    /// Every metric, as a Markdown table.
+    /// Returns a Markdown table that describes every metric.
     pub fn reference(&self) -> String {
         let mut table = "| metric | type | labels | meaning |\n|---|---|---|---|\n".to_owned();
         for (name, Description { kind, labels, help }) in &self.described {
@@ -114,7 +115,8 @@ impl Registry {
     }
 }
 
-/// Prometheus' text format. Families of one name are merged, since the format allows each name once.
+/// Encodes metrics in Prometheus's text format. Families with the same name are merged, because the format
+/// allows each name only once.
 pub fn text(mut families: Vec<MetricFamily>) -> Result<String> {
     families.sort_by(|one, other| one.name().cmp(other.name()));
     families.dedup_by(|later, first| {
@@ -127,7 +129,7 @@ pub fn text(mut families: Vec<MetricFamily>) -> Result<String> {
     TextEncoder::new().encode_to_string(&families)
 }
 
-/// The value of a series without labels in a scrape.
+/// Returns the value of the unlabelled series `name` in the text of a scrape.
 pub fn value_in(scrape: &str, name: &str) -> Option<f64> {
     scrape.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?.trim().parse().ok()
 }

@@ -1,5 +1,5 @@
-//! The standard `process_*` metrics. The collector of the `prometheus` crate counts processor time in whole
-//! seconds, of which an idle node uses one in two minutes.
+//! The standard `process_*` metrics. The collector of the `prometheus` crate is not used, because it counts
+//! processor time in whole seconds, and an idle node uses only one second every two minutes.
 
 use std::{
     fs,
@@ -14,19 +14,19 @@ use prometheus::Result;
 
 use crate::Registry;
 
-/// This process.
+/// The source of the current process's metrics.
 #[derive(Clone, Copy, Debug)]
 pub struct Process {
     started: SystemTime,
 }
 
 impl Process {
-    /// To be called when the program starts.
+    /// Records the current time as the start time of the process. Call this when the program starts.
     pub fn started_now() -> Self {
         Self { started: SystemTime::now() }
     }
 
-    /// Its metrics as of now. A figure that the kernel does not report is left out.
+    /// Returns the current metrics of the process. A value that the kernel does not report is left out.
     pub fn read(&self) -> Result<Registry> {
         let mut registry = Registry::default();
         if let Ok(used) = ClockId::CLOCK_PROCESS_CPUTIME_ID.now() {
