@@ -212,13 +212,12 @@ impl RunOutcome {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))
     }
 
+    /// Returns a line with the processor time that netsplit spent on signing the load, or `None` if it signed
+    /// nothing. netsplit does not sign the transactions of a declared chain.
     pub fn cost_of_load(&self) -> Option<String> {
         let load = self.load.as_ref()?;
-        Some(format!(
-            "signing the load took {:.2} s of CPU in {:.1} s",
-            load["signingSeconds"].as_f64()?,
-            load["seconds"].as_f64()?
-        ))
+        let signing = load["signingSeconds"].as_f64().filter(|seconds| *seconds > 0.0)?;
+        Some(format!("signing the load took {signing:.2} s of CPU in {:.1} s", load["seconds"].as_f64()?))
     }
 
     pub const KIND_COLUMNS: [&str; 5] = ["KIND", ">FINAL", ">P50 MS", ">P90 MS", ">P99 MS"];
@@ -375,6 +374,16 @@ mod tests {
             "{voted}"
         );
         assert!(summary(900).contains("together 900 hashes of work and 0.020 s of CPU"));
+    }
+
+    #[test]
+    fn the_summary_mentions_signing_only_if_netsplit_signed_the_load() {
+        let summary = |signing: f64| {
+            let load = serde_json::json!({ "signingSeconds": signing, "seconds": 14.6 });
+            RunOutcome { load: Some(load), ..sample::passed() }.summary()
+        };
+        assert!(summary(0.07).contains("signing the load took 0.07 s of CPU in 14.6 s\n"));
+        assert!(!summary(0.0).contains("signing"));
     }
 
     #[test]

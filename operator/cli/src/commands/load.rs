@@ -1,4 +1,4 @@
-//! `netsplit load`: transfers by hand.
+//! `netsplit load`: sends transfers to a running testnet.
 
 use std::io::IsTerminal as _;
 
@@ -45,10 +45,9 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
         println!("{}", line(&last));
         let bars: Vec<_> = last.latency_histogram.iter().map(|bar| (bar.up_to_ms, bar.count)).collect();
         print!("{}", histogram::line(&bars));
-        println!(
-            "  signing took {:.2} s of CPU ahead, and {:.2} s beside the nodes",
-            last.signing_ahead_seconds, last.signing_seconds
-        );
+        if let Some(signing) = signing_line(&last) {
+            println!("  {signing}");
+        }
         for kind in &last.kinds {
             println!(
                 "  {}: {} final, p50 {:.0} ms, p99 {:.0} ms",
@@ -75,22 +74,29 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
     Ok(())
 }
 
-/// One line of figures.
+/// Returns the processor time of signing, or `None` if netsplit signed nothing, as on a declared chain.
+fn signing_line(load: &LoadProgress) -> Option<String> {
+    let (ahead, during) = (load.signing_ahead_seconds, load.signing_seconds);
+    (ahead + during > 0.0)
+        .then(|| format!("signing took {ahead:.2} s of CPU ahead, and {during:.2} s beside the nodes"))
+}
+
+/// Returns one line of figures. It includes latencies only once a transfer is final.
 pub fn line(load: &LoadProgress) -> String {
     let unchecked = if load.signatures_checked { "" } else { "; no signature is checked" };
     let failed =
         if load.failed > 0 { format!("{} failed in their blocks, ", load.failed) } else { String::new() };
+    let latency = if load.committed > 0 {
+        format!(
+            "; submit to final p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
+            load.latency_p50_ms, load.latency_p90_ms, load.latency_p99_ms, load.latency_max_ms
+        )
+    } else {
+        String::new()
+    };
     format!(
-        "{} offered, {} accepted, {} refused, {failed}{} final ({:.0}/s); submit to final p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms{unchecked}",
-        load.offered,
-        load.accepted,
-        load.refused,
-        load.committed,
-        load.committed_per_second,
-        load.latency_p50_ms,
-        load.latency_p90_ms,
-        load.latency_p99_ms,
-        load.latency_max_ms
+        "{} offered, {} accepted, {} refused, {failed}{} final ({:.0}/s){latency}{unchecked}",
+        load.offered, load.accepted, load.refused, load.committed, load.committed_per_second
     )
 }
 
@@ -113,4 +119,24 @@ pub fn json(load: &LoadProgress) -> Value {
         all["kinds"][&kind.name] = json!({ "committed": kind.committed, "latencyMs": { "p50": kind.latency_p50_ms, "p99": kind.latency_p99_ms } });
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signing_is_mentioned_only_if_netsplit_signed_the_load() {
+        let signed_by_the_chain = LoadProgress { signatures_checked: true, ..LoadProgress::default() };
+        assert_eq!(signing_line(&signed_by_the_chain), None);
+        let signed_ahead = LoadProgress { signing_ahead_seconds: 0.25, ..LoadProgress::default() };
+        assert!(signing_line(&signed_ahead).unwrap().starts_with("signing took 0.25 s"));
+    }
+
+    #[test]
+    fn latencies_are_shown_only_once_a_transfer_is_final() {
+        let load = |committed| LoadProgress { committed, latency_p50_ms: 80.0, ..LoadProgress::default() };
+        assert!(!line(&load(0)).contains("p50"));
+        assert!(line(&load(1)).contains("; submit to final p50 80 ms"));
+    }
 }

@@ -3,11 +3,12 @@
 use anyhow::Result;
 use netsplit_engine::{software::short_digest, table, unix_ms};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
+use netsplit_spec::Feature;
 use serde_json::{Value, json};
 
 use crate::{
     cli::StatusArgs,
-    targets::{self, Target},
+    targets::{self, Handle, Target},
 };
 
 const UNKNOWN: &str = "?";
@@ -20,7 +21,8 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
         let all = target.all().await?;
         if all.len() > 1 {
             for found in all {
-                println!("{}", text(&found.state));
+                let reports_peers = supports(&*found.handle, Feature::Peers).await;
+                println!("{}", text(&found.state, reports_peers));
             }
             return print_stopped(target).await;
         }
@@ -29,7 +31,8 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
     if args.json {
         println!("{:#}", json(&found.state));
     } else {
-        print!("{}", text(&found.state));
+        let reports_peers = supports(&*found.handle, Feature::Peers).await;
+        print!("{}", text(&found.state, reports_peers));
         if args.name.name().is_none() {
             return print_stopped(target).await;
         }
@@ -45,8 +48,17 @@ async fn print_stopped(target: &dyn Target) -> Result<()> {
     Ok(())
 }
 
-/// The status as people read it.
-pub fn text(testnet: &Testnet) -> String {
+/// Returns whether the testnet's chain has a feature. The answer only decides what to print, so it is `true`
+/// if the testnet's definition cannot be read: the status of such a testnet must still be shown.
+pub(super) async fn supports(handle: &dyn Handle, feature: Feature) -> bool {
+    match handle.current_spec().await {
+        Ok(spec) => spec.capabilities().has(feature),
+        Err(_) => true,
+    }
+}
+
+/// Returns the status as text. The column of peers has only dashes unless the chain `reports_peers`.
+pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
     let mut out = format!("testnet {}  {}", testnet.name, testnet.state);
     if !testnet.experiment.is_empty() {
         out.push_str("  experiment ");
@@ -54,7 +66,9 @@ pub fn text(testnet: &Testnet) -> String {
     }
     if let Some(load) = &testnet.load {
         let (rate, p50, p99) = (load.committed_per_second, load.latency_p50_ms, load.latency_p99_ms);
-        let load = format!("  load {rate:.0}/s final, p50 {p50:.0} ms, p99 {p99:.0} ms");
+        let latency =
+            if load.committed > 0 { format!(", p50 {p50:.0} ms, p99 {p99:.0} ms") } else { String::new() };
+        let load = format!("  load {rate:.0}/s final{latency}");
         out.push_str(&load);
     }
     out.push('\n');
@@ -74,7 +88,11 @@ pub fn text(testnet: &Testnet) -> String {
                 if node.pid == 0 { "-".to_owned() } else { node.pid.to_string() },
                 node.address.clone(),
                 known(node, node.final_height.to_string()).unwrap_or_else(|| UNKNOWN.to_owned()),
-                known(node, node.peers.to_string()).unwrap_or_else(|| UNKNOWN.to_owned()),
+                if reports_peers {
+                    known(node, node.peers.to_string()).unwrap_or_else(|| UNKNOWN.to_owned())
+                } else {
+                    "-".to_owned()
+                },
                 node.api.clone(),
             ]
         })
@@ -173,7 +191,18 @@ pub fn json(testnet: &Testnet) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_proto::control::LoadProgress;
+
     use super::*;
+
+    #[test]
+    fn figures_that_were_not_measured_are_left_out() {
+        let nodes = vec![Node { pid: 7, peers: 33, ..Node::default() }];
+        let testnet = Testnet { nodes, load: Some(LoadProgress::default()), ..Testnet::default() };
+        assert!(text(&testnet, true).contains("33"));
+        let text = text(&testnet, false);
+        assert!(text.contains("load 0/s final\n") && !text.contains("33"), "{text}");
+    }
 
     #[test]
     fn the_figures_of_a_node_that_could_not_be_asked_are_unknown() {
@@ -185,7 +214,7 @@ mod tests {
             ..Node::default()
         };
         let testnet = Testnet { nodes: vec![node("a-0", false), node("a-1", true)], ..Testnet::default() };
-        let text = text(&testnet);
+        let text = text(&testnet, true);
         assert_eq!((text.matches("41").count(), text.matches(" ?").count()), (1, 2), "{text}");
         assert!(text.ends_with(WHY_UNKNOWN), "{text}");
         let nodes = &json(&testnet)["nodes"];

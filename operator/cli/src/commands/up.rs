@@ -5,7 +5,7 @@ use std::{io::IsTerminal as _, time::Duration};
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use netsplit_proto::control::Testnet as State;
-use netsplit_spec::Testnet;
+use netsplit_spec::{Feature, Testnet};
 use netsplit_supervisor::options::Observe;
 
 use super::{apply, page, patience::Patience, screen, start, status};
@@ -101,8 +101,10 @@ pub async fn bring_up(
     }
     if detached {
         interrupt.ends_anyway();
-        print!("{}", status::text(&state));
-        println!("\nnext: {}", next(&target.command(), &state.name));
+        let reports_peers = status::supports(&*launched.handle, Feature::Peers).await;
+        print!("{}", status::text(&state, reports_peers));
+        let takes_load = status::supports(&*launched.handle, Feature::Load).await;
+        println!("\nnext: {}", next(&target.command(), &state.name, takes_load));
         return Ok(());
     }
     let watched = watch(&mut launched, state, &interrupt).await;
@@ -114,10 +116,11 @@ pub async fn bring_up(
 
 /// The next command to suggest. The experiment of `netsplit init` is for testnet `quickstart`, and would
 /// start it beside any other.
-fn next(command: &str, testnet: &str) -> String {
+fn next(command: &str, testnet: &str, takes_load: bool) -> String {
     let commands = match testnet {
         "quickstart" => format!("{command} run split-brain.yaml, or {command} down"),
-        name => format!("{command} load -t {name}, or {command} down -t {name}"),
+        name if takes_load => format!("{command} load -t {name}, or {command} down -t {name}"),
+        name => format!("{command} status -t {name}, or {command} down -t {name}"),
     };
     format!("{commands}, which deletes it with its data")
 }
@@ -130,7 +133,9 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
     } else {
         "Ctrl-C takes it down, and deletes its data"
     };
-    let mut lines = draw(&first, hint, 0, live);
+    let reports_peers = status::supports(&*launched.handle, Feature::Peers).await;
+    let screen_text = |state: &State| format!("{}{hint}\n", status::text(state, reports_peers));
+    let mut lines = draw(screen_text(&first), 0, live);
     let mut is_stopping = false;
     let mut reported = tokio::time::Instant::now();
     loop {
@@ -145,7 +150,7 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
                 is_stopping = state.state == "stopping";
                 if live || reported.elapsed() >= REPORT_EVERY {
                     reported = tokio::time::Instant::now();
-                    lines = draw(&state, hint, lines, live);
+                    lines = draw(screen_text(&state), lines, live);
                 }
             }
             _ = interrupt.asked() => return Ok(()),
@@ -153,9 +158,8 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
     }
 }
 
-/// Prints the state over the last `lines` lines; returns how many it took.
-fn draw(state: &State, hint: &str, lines: usize, live: bool) -> usize {
-    let mut text = format!("{}{hint}\n", status::text(state));
+/// Prints the text over the last `lines` lines, and returns how many lines it took.
+fn draw(mut text: String, lines: usize, live: bool) -> usize {
     if let Some(size) = screen::size(std::io::stdout()).filter(|_| live) {
         text = screen::fit(&text, size);
     }
