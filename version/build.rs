@@ -1,8 +1,9 @@
-//! Finds the commit of a release: in `NETSPLIT_COMMIT`, in the file that `git archive` fills in, or by git.
+//! Determines the commit of a release build. It is taken from `NETSPLIT_COMMIT`, from the file that
+//! `git archive` fills in, or from git, in this order.
 
 use std::{env, fs, path::Path, process::Command};
 
-/// So many digits of a commit are shown.
+/// The number of digits of a commit hash that are shown.
 const DIGITS: usize = 12;
 
 fn main() {
@@ -24,7 +25,8 @@ fn given() -> Option<String> {
     commit.split_whitespace().next().map(str::to_owned)
 }
 
-/// In a checkout the file holds a placeholder (`export-subst` in .gitattributes).
+/// Returns the commit that `git archive` wrote into the file `commit`. In a checkout, that file contains only
+/// a placeholder (see `export-subst` in `.gitattributes`).
 fn archived() -> Option<String> {
     println!("cargo::rerun-if-changed=commit");
     let text = fs::read_to_string("commit").ok()?;
@@ -32,13 +34,13 @@ fn archived() -> Option<String> {
 }
 
 fn checked_out() -> Option<String> {
-    // Sources that were copied into another project's repository do not have its commit.
+    // If the sources were copied into another project's repository, that repository's commit is not ours.
     if !Path::new("../.git").exists() {
         return None;
     }
     for name in ["HEAD", "refs/heads", "packed-refs", "reftable"] {
         let path = git(&["rev-parse", "--git-path", name])?;
-        // For cargo, a missing file has always changed.
+        // Watch only paths that exist, because Cargo treats a missing file as changed in every build.
         if Path::new(&path).exists() {
             println!("cargo::rerun-if-changed={path}");
         }

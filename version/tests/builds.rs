@@ -1,4 +1,4 @@
-//! This crate, built with a small program in a repository of its own.
+//! Tests this crate by building it with a small program in a temporary git repository.
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
 use std::{fs, path::Path, process::Command};
@@ -14,12 +14,12 @@ netsplit-version = { path = "version" }
 const CRATE: &str = "[package]\nname = 'netsplit-version'\nversion = '1.2.3'\nedition = '2024'\n";
 const COMMIT: &str = "git -c user.name=test -c user.email=test@example.org commit -qm text --allow-empty";
 
-/// Runs a line of the shell, which must succeed; returns all that it printed.
+/// Runs a shell command that must succeed, and returns everything that it printed.
 fn sh(folder: &Path, line: &str) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-ec", &format!("exec 2>&1; {line}")]).current_dir(folder);
     shell.env("CARGO", env!("CARGO")).env("CARGO_TERM_COLOR", "never").env("GIT_CONFIG_GLOBAL", "/dev/null");
-    // A hook of git sets the last three, which would name this project's repository.
+    // A git hook sets the last three variables, which would then point to this project's repository.
     for variable in ["CARGO_TARGET_DIR", "NETSPLIT_COMMIT", "GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         shell.env_remove(variable);
     }
@@ -66,7 +66,7 @@ fn a_release_names_its_commit_wherever_it_comes_from() {
     sh(folder, &format!("mkdir archive; git archive HEAD | tar -x -C archive; {COMMIT}"));
     assert_eq!(sh(&folder.join("archive"), run), archived);
 
-    // A plain copy lies in a repository here, but in none of its own.
+    // This plain copy is inside a repository, but that repository is not its own.
     let printed = sh(folder, &format!("cp version/commit archive/version; cd archive; {run}"));
     assert!(printed.ends_with("1.2.3 (commit unknown)"), "{printed}");
 }
