@@ -21,7 +21,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("netsplit.descriptors.bin"), descriptors.encode_to_vec())?;
-    // `bytes` fields as `Bytes`: a frame or a transaction is handed on without a copy.
+    // Generate `bytes` fields as `Bytes`, so that a frame or a transaction is passed on without being copied.
     tonic_prost_build::configure()
         .bytes(".")
         .message_attribute(".netsplit.files.v1.File", JSON)

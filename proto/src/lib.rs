@@ -1,6 +1,7 @@
-//! Generated types of the protocols: [`peer`] between nodes, [`node`], [`ledger`] and [`files`] the API for a node's users, [`admin`]
-//! its test controls, [`control`] between the command line and a testnet's supervisor, [`agent`] between the
-//! operator and the link agents in its pods. The `.proto` files in `proto/` are the reference.
+//! The generated types of netsplit's protocols. [`peer`] is spoken between nodes. [`node`], [`ledger`] and
+//! [`files`] form the API for a node's users, and [`admin`] has its test controls. [`control`] is spoken
+//! between the command line and a testnet's supervisor, and [`agent`] between the operator and the link
+//! agents in its pods. The `.proto` files in `proto/` are the reference.
 //!
 //! To change what nodes say to each other, edit `proto/proto/netsplit/peer`, and then `node/net` and
 //! `node/bft/src/message.rs`. The settings that a fault applies to a node are in
