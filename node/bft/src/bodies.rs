@@ -1,7 +1,7 @@
-//! Blocks of the current height and the next: those held, and those being put together from parts.
+//! The blocks of the current height and the next, both complete ones and those being assembled from parts.
 //!
-//! A block is put together from the parts of one peer, so that a peer whose parts do not form the block is
-//! known.
+//! A block is assembled from the parts of a single peer. If the parts do not form the block, it is therefore
+//! clear which peer is to blame.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,13 +13,14 @@ use netsplit_core::{Hash, Header, Height, WholeBlock};
 use crate::io::PeerId;
 use crate::message::{BlockPart, limits};
 
-/// Blocks announced by one peer that wait for a proposal.
+/// The maximum number of blocks that one peer may have announced while no proposal names them.
 const MAX_ANNOUNCED: usize = 8;
-/// Peers that push parts of one block without a request.
+/// The maximum number of peers whose unrequested parts of one block are kept.
 const MAX_PUSHERS: usize = 4;
-/// With more unfinished data than so many blocks of full size, only requested parts are kept.
+/// The limit on the data of incomplete blocks, as a multiple of the maximum block size. Above it, only
+/// requested parts are kept.
 const MAX_UNFINISHED: usize = 8;
-/// Timeouts that one peer may take for a whole block.
+/// The number of timeout periods that one peer may take to deliver a whole block.
 const MAX_TIMEOUTS: u32 = 5;
 
 /// A block that matches its id.
@@ -31,24 +32,25 @@ pub(crate) struct Body {
     pub logged: bool,
 }
 
-/// A block that a proposal names and that is not held yet.
+/// The download of a block that a proposal names and that this node does not have yet.
 #[derive(Debug)]
 pub(crate) struct Fetch {
-    /// The peer that it was last requested from.
+    /// The peer that the block was last requested from.
     pub requested_from: Option<PeerId>,
-    /// When a part last arrived.
+    /// The time at which the last part arrived.
     progress: Duration,
-    /// When it was last requested, or first sought.
+    /// The time of the last request or, before any request, the time at which the download started.
     since: Duration,
     parts: BTreeMap<PeerId, Pieces>,
     /// Peers whose parts did not form the block.
     refused: BTreeSet<PeerId>,
-    /// Peers that have sent an outline: each gets one try.
+    /// The peers that have sent an outline of the block. Only the first outline from each peer is tried.
     outlined: BTreeSet<PeerId>,
 }
 
 impl Fetch {
-    /// When to ask the next peer. Parts that trickle in delay that only so long: they may never form the block.
+    /// Returns the time at which to ask the next peer. Parts that trickle in can postpone it only up to a
+    /// limit, because they may never form the block.
     pub fn due(&self, timeout: Duration) -> Duration {
         (self.progress + timeout).min(self.since + timeout * MAX_TIMEOUTS)
     }
@@ -63,12 +65,13 @@ impl Fetch {
 pub(crate) struct Pieces {
     slots: Vec<Option<Bytes>>,
     missing: usize,
-    /// Bytes that still fit.
+    /// The number of bytes that may still be added.
     room: usize,
 }
 
 impl Pieces {
-    /// `total` pieces, of `max_bytes` together at most.
+    /// Creates room for `total` pieces of at most `max_bytes` altogether. Returns `None` if `total` is out of
+    /// range.
     pub fn new(total: u8, max_bytes: usize) -> Option<Self> {
         let total = usize::from(total);
         (1..=limits::PARTS).contains(&total).then(|| Self {
@@ -82,7 +85,7 @@ impl Pieces {
         self.slots.len()
     }
 
-    /// True if the piece was missing.
+    /// Stores a piece if it is missing and fits, and returns whether it was stored.
     pub fn add(&mut self, index: u8, bytes: Bytes) -> bool {
         match self.slots.get_mut(usize::from(index)) {
             Some(slot @ None) if bytes.len() <= self.room => {
@@ -95,7 +98,7 @@ impl Pieces {
         }
     }
 
-    /// All of it, when every piece is there.
+    /// Returns the joined pieces, or `None` while a piece is missing.
     pub fn join(&self) -> Option<Bytes> {
         if self.missing > 0 {
             return None;
@@ -108,7 +111,7 @@ impl Pieces {
         Some(joined.freeze())
     }
 
-    /// Bit `i`: piece `i` is missing.
+    /// Returns a bitmap in which bit `i` is set if piece `i` is missing.
     pub fn missing(&self) -> u128 {
         let bit = |(i, piece): (usize, &Option<Bytes>)| if piece.is_none() { 1u128 << i } else { 0 };
         self.slots.iter().enumerate().map(bit).sum()
@@ -119,8 +122,8 @@ impl Pieces {
     }
 }
 
-/// Cuts an encoded block into pieces of `size` bytes (larger ones if there would be too many): index, number
-/// of pieces, bytes.
+/// Splits an encoded block into pieces of `size` bytes, or larger ones if there would be too many. Each item
+/// is the index of a piece, the number of pieces, and the piece's bytes.
 pub(crate) fn cut(bytes: &Bytes, size: usize) -> impl Iterator<Item = (u8, u8, Bytes)> + '_ {
     let size = size.max(bytes.len().div_ceil(limits::PARTS)).max(1);
     let total = bytes.len().div_ceil(size).max(1);
@@ -131,9 +134,10 @@ pub(crate) fn cut(bytes: &Bytes, size: usize) -> impl Iterator<Item = (u8, u8, B
     })
 }
 
-/// The block that `id` names, if these bytes are it: a header of that id and height, and the body that it commits to.
+/// Decodes a block. Returns `None` unless its header has the given id and height, and its body is the one
+/// that the header commits to.
 pub(crate) fn decode(bytes: Bytes, height: Height, id: &Hash) -> Option<WholeBlock> {
-    // The header first: it is cheap, and most wrong blocks fail there.
+    // Check the header first: that is cheap, and most wrong blocks fail there.
     Header::deserialize(&mut &bytes[..])
         .ok()
         .filter(|header| header.height == height && header.id() == *id)?;
@@ -147,13 +151,13 @@ pub(crate) struct Bodies {
     announced: BTreeMap<(Height, Hash), BTreeSet<PeerId>>,
 }
 
-/// What a part led to.
+/// The result of receiving a part.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Arrived {
     Ignored,
     Stored,
     Complete(WholeBlock),
-    /// The peer's parts form another block.
+    /// The peer's parts do not form the expected block.
     Wrong,
 }
 
@@ -178,7 +182,8 @@ impl Bodies {
         self.held.insert((height, id), body);
     }
 
-    /// Starts to fetch a block, unless it is held or fetched already. True if it starts.
+    /// Starts to fetch a block, unless it is already present or being fetched. Returns whether a fetch was
+    /// started.
     pub fn seek(&mut self, height: Height, id: Hash, now: Duration) -> bool {
         if self.held.contains_key(&(height, id)) || self.fetches.contains_key(&(height, id)) {
             return false;
@@ -199,12 +204,14 @@ impl Bodies {
         self.fetches.get(&(height, *id))
     }
 
-    /// Whether an outline from `peer` is worth filling.
+    /// Returns whether an outline from `peer` is worth filling: the block is being fetched, and this is the
+    /// peer's first outline of it. Records the attempt.
     pub fn takes_outline(&mut self, height: Height, id: Hash, peer: PeerId) -> bool {
         self.fetches.get_mut(&(height, id)).is_some_and(|fetch| fetch.outlined.insert(peer))
     }
 
-    /// Notes that `peer` has a block. Bounded for each peer, since no proposal may ever name it.
+    /// Records that `peer` has a block. The announcements of each peer are limited, since no proposal may
+    /// ever name the block.
     pub fn announce(&mut self, height: Height, id: Hash, peer: PeerId) {
         let wanted = self.fetches.contains_key(&(height, id));
         let others = self.announced.values().filter(|peers| peers.contains(&peer)).count();
@@ -213,8 +220,8 @@ impl Bodies {
         }
     }
 
-    /// The next peer to request a block from: one that announced it, or `fallback`; another than last
-    /// time if there is one.
+    /// Returns the next peer to request a block from, among those that announced it and `fallback`. If there
+    /// is a choice, the peer differs from the one that was asked last.
     pub fn next_source(&self, height: Height, id: &Hash, fallback: Option<PeerId>) -> Option<PeerId> {
         let fetch = self.fetches.get(&(height, *id))?;
         let mut peers: BTreeSet<PeerId> = self.announced.get(&(height, *id)).cloned().unwrap_or_default();
@@ -224,7 +231,7 @@ impl Bodies {
         fetch.requested_from.and_then(after).or_else(|| peers.first().copied())
     }
 
-    /// Notes a request to `peer`, and returns the parts to request.
+    /// Records a request to `peer`, and returns the bitmap of the parts to request.
     pub fn request(&mut self, height: Height, id: &Hash, peer: PeerId, now: Duration) -> u128 {
         let Some(fetch) = self.fetches.get_mut(&(height, *id)) else { return 0 };
         fetch.requested_from = Some(peer);
@@ -241,7 +248,7 @@ impl Bodies {
             return Arrived::Ignored;
         }
         if !pushed {
-            // Without room, the parts of other peers make way for requested ones.
+            // If there is no room, drop the parts of other peers in favour of the requested ones.
             fetch.parts.retain(|peer, _| *peer == from || room);
         }
         let pieces = match fetch.parts.entry(from) {

@@ -1,5 +1,5 @@
-//! The checks of certificates. The core adds up the power of whatever a certificate lists, so signers that
-//! are unknown or named twice must be refused here.
+//! Verification of certificates. Malachite's core adds up the power of whatever signers a certificate lists,
+//! so unknown and duplicate signers must be refused here.
 
 use malachitebft_core_types::{RoundCertificateType, ThresholdParam, VoteType};
 use netsplit_core::{Address, Commit, Hash, ValidatorSet};
@@ -15,7 +15,7 @@ pub(crate) struct Checker<'a> {
     pub chain_id: &'a Hash,
     pub set: &'a ValidatorSet,
     pub verifier: &'a dyn Verifier,
-    /// Votes that were verified before need no second check.
+    /// The votes that were verified before, which need no second check.
     pub pool: &'a Pool,
 }
 
@@ -35,7 +35,8 @@ impl Checker<'_> {
         known || self.verifier.verify(&vote.validator, &vote.sign_bytes(self.chain_id), &vote.signature)
     }
 
-    /// Known signers, none twice, every signature good, enough power.
+    /// Checks that all signers are known, that none appears twice, that they have enough power, and that
+    /// every signature is valid.
     fn check(&self, votes: impl Iterator<Item = Vote>, threshold: ThresholdParam) -> Result<(), Flaw> {
         let (mut seen, mut signed) = (0u128, 0u64);
         let mut votes: Vec<Vote> = votes.collect();
@@ -52,7 +53,7 @@ impl Checker<'_> {
         if !threshold.is_met(signed, total) {
             return Err(Flaw::Power { signed, expected: threshold.min_expected(total) });
         }
-        // Signatures last: they cost the most.
+        // Check the signatures last, because they cost the most.
         match votes.iter_mut().find(|vote| !self.verify_vote(vote)) {
             Some(vote) => Err(Flaw::Signature(vote.validator)),
             None => Ok(()),
@@ -75,7 +76,8 @@ impl Checker<'_> {
         self.check(votes, ThresholdParam::TWO_F_PLUS_ONE)
     }
 
-    /// A skip certificate needs f+1 (votes of either kind), one for the next round 2f+1 precommits.
+    /// Checks a round certificate. A skip certificate needs f+1 votes of either kind, and a certificate for
+    /// the next round needs 2f+1 precommits.
     pub fn round(&self, certificate: &CoreRoundCertificate) -> Result<(), Flaw> {
         let threshold = match certificate.cert_type {
             RoundCertificateType::Skip => ThresholdParam::F_PLUS_ONE,

@@ -10,9 +10,9 @@ use netsplit_core::{Hash, SecretKey, ValidatorSet};
 use crate::message::limits;
 use crate::signing::{Ed25519Verifier, Verifier};
 
-/// How long a round waits in each step: `base + delta * round`, at most `max`. All of these are for
-/// neighbours close by: measured round trips
-/// ([`Engine::note_round_trip`](crate::Engine::note_round_trip)) are added.
+/// How long a round waits in each step: `base + delta * round`, at most `max`. All values assume nearby
+/// neighbours. The measured round-trip times ([`Engine::note_round_trip`](crate::Engine::note_round_trip))
+/// are added to them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     pub propose: Duration,
@@ -21,7 +21,7 @@ pub struct Timeouts {
     pub prevote_delta: Duration,
     pub precommit: Duration,
     pub precommit_delta: Duration,
-    /// Upper bound of each of the above.
+    /// The upper bound of the propose, prevote and precommit timeouts.
     pub max: Duration,
     /// Time between two status messages to each neighbour, while a block is late.
     pub status: Duration,
@@ -33,7 +33,7 @@ pub struct Timeouts {
 }
 
 impl Default for Timeouts {
-    /// For block times of 100 to 500 ms.
+    /// Returns timeouts that suit block times of 100 to 500 ms.
     fn default() -> Self {
         let ms = Duration::from_millis;
         Self {
@@ -60,42 +60,47 @@ impl Timeouts {
             TimeoutKind::Propose => linear(self.propose, self.propose_delta),
             TimeoutKind::Prevote => linear(self.prevote, self.prevote_delta),
             TimeoutKind::Precommit => linear(self.precommit, self.precommit_delta),
-            // The core's rebroadcast repeats bytes that were sent already; the status
-            // exchange repairs losses.
+            // The core's rebroadcast would only repeat bytes that were already sent. Lost messages are
+            // recovered by the status exchange instead.
             TimeoutKind::Rebroadcast => self.max,
             TimeoutKind::FinalizeHeight(after) => after,
         }
     }
 }
 
-/// What an [`Engine`](crate::Engine) is made of, beside its application and its log.
+/// The settings of an [`Engine`](crate::Engine), which is everything it needs apart from its application and
+/// its log.
 #[derive(Clone)]
 pub struct EngineConfig {
     /// The genesis hash, which every signature covers.
     pub chain_id: Hash,
-    /// `None`: a full node, which follows and relays but never signs.
+    /// The key that signs votes and proposals. It is `None` for a full node, which follows and relays but
+    /// never signs.
     pub validator_key: Option<SecretKey>,
-    /// A full node takes votes as a validator does. That costs more than decisions, but it is ready as a path at once.
+    /// Whether a full node receives votes as a validator does. That costs more than receiving only decisions,
+    /// but the node can relay votes between validators without delay.
     pub takes_all_votes: bool,
     /// The validators of the height after the application's last one.
     pub validators: ValidatorSet,
     pub timeouts: Timeouts,
     /// Time between two proposals of consecutive heights.
     pub block_time: Duration,
-    /// Largest encoded block, in bytes; at most `limits::PARTS * limits::PART_BYTES`.
+    /// The maximum size of an encoded block, in bytes. It must not exceed
+    /// `limits::PARTS * limits::PART_BYTES`.
     pub max_block_bytes: usize,
-    /// Bytes of a block sent in one message; at most `limits::PART_BYTES`.
+    /// The number of a block's bytes that are sent in one message. It must not exceed `limits::PART_BYTES`.
     pub part_bytes: usize,
-    /// Decides the choice among peers that can serve the same thing.
+    /// The seed for choosing among peers that can serve the same data.
     pub seed: u64,
-    /// Checks signatures; a simulator of many nodes caches results.
+    /// The signature verifier. A simulator of many nodes supplies one that caches results.
     pub verifier: Arc<dyn Verifier>,
     #[doc(hidden)]
     pub mutations: Mutations,
 }
 
 impl EngineConfig {
-    /// A full node with default timeouts, 500 ms block time and blocks of up to 4 MiB.
+    /// Returns the configuration of a full node with default timeouts, a block time of 500 ms and blocks of
+    /// up to 4 MiB.
     pub fn new(chain_id: Hash, validators: ValidatorSet) -> Self {
         Self {
             chain_id,
@@ -124,8 +129,8 @@ impl fmt::Debug for EngineConfig {
     }
 }
 
-/// Defects that a test switches on to prove that it detects them. All off, always, outside
-/// the simulator's tests.
+/// Defects that a test switches on to prove that it detects them. They are never enabled outside the
+/// simulator's tests.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mutations {
@@ -133,6 +138,6 @@ pub struct Mutations {
     pub no_certificate_check: bool,
     /// The log is not replayed at boot.
     pub no_replay: bool,
-    /// What a neighbour was once sent is never sent to it again.
+    /// A message that was once sent to a neighbour is never sent to it again.
     pub no_reexchange: bool,
 }

@@ -1,5 +1,5 @@
-//! The core's type parameters, over the chain's own types. The value that is voted on is a block's id; blocks
-//! travel beside the core.
+//! The type parameters of Malachite's core, implemented with the chain's own types. Validators vote on a
+//! block's id. The blocks themselves are distributed outside the core.
 
 use std::fmt;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl core_types::Proposal<Ctx> for CoreProposal {
     }
 }
 
-/// Never used: the core requires a type for parts, and does not use it.
+/// A placeholder: the core requires a type for proposal parts, but does not use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NoPart;
 impl core_types::ProposalPart<Ctx> for NoPart {
@@ -98,7 +98,7 @@ impl core_types::ProposalPart<Ctx> for NoPart {
     }
 }
 
-/// Vote extensions are off: `extension` is always `None`.
+/// A vote as the core sees it. Vote extensions are disabled, so `extension` always returns `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CoreVote {
     pub kind: VoteType,

@@ -1,5 +1,5 @@
-//! Conversion between messages on the wire and the core's types. Both carry the same facts; the core's allow
-//! a missing round, which never reaches a message.
+//! Conversion between wire messages and the core's types. Both carry the same information, except that the
+//! core's types allow a nil round, which never appears in a message.
 
 use malachitebft_core_types::{
     CommitSignature, NilOrVal, PolkaSignature, Round, RoundCertificateType, RoundSignature, VoteType,
@@ -38,7 +38,8 @@ pub(crate) fn block(ballot: &Ballot) -> Option<Hash> {
     }
 }
 
-/// No round is "nil" once a height has begun, and the core signs nothing before.
+/// Returns the number of a round. No round is nil once a height has begun, and the core signs nothing before
+/// that.
 pub(crate) fn round(round: Round) -> u32 {
     round.as_u32().unwrap_or(0)
 }
@@ -154,7 +155,7 @@ impl RoundCertificate {
         }
     }
 
-    /// The votes as their signers sent them.
+    /// Returns the certificate's votes in the form in which their signers sent them.
     pub(crate) fn to_votes(&self) -> impl Iterator<Item = Vote> + '_ {
         self.votes.iter().map(|v| Vote {
             kind: v.kind,

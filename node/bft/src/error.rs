@@ -18,14 +18,14 @@ pub enum Fatal {
         #[source]
         source: std::io::Error,
     },
-    /// A record that was durable is damaged. Starting without it could sign two different votes.
+    /// A record that was durable is damaged. A node that started without it could sign two different votes.
     #[error(
         "consensus log: segment {segment} is damaged at byte {offset} ({detail}), before data that was written after it; \
          a validator that lost part of its log must not vote again: restore the log, or start this node from an empty \
          data directory with a new validator key"
     )]
     Damaged { segment: u64, offset: u64, detail: String },
-    /// The log is of a schema that this version does not read.
+    /// The log has a schema version that this program cannot read.
     #[error("consensus log: segment {segment} has schema version {found}, this node reads {supported}")]
     Schema { segment: u64, found: u32, supported: u32 },
     /// The log and the application do not belong together.
@@ -49,7 +49,7 @@ pub enum Fatal {
 }
 
 impl Fatal {
-    /// An application's failure, for implementors of [`Application`](crate::Application).
+    /// Wraps an application's error. It is meant for implementors of [`Application`](crate::Application).
     pub fn application(
         action: &'static str,
         height: Height,

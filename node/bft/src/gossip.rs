@@ -8,34 +8,37 @@ use netsplit_core::{Address, Height};
 use crate::io::{Output, PeerId};
 use crate::message::Message;
 
-/// Status messages answered at once, and the time after which one more is.
+/// The number of status messages from one peer that are answered in a burst. One more is allowed after each
+/// `STATUS_REFILL`.
 const STATUS_BURST: u32 = 8;
 const STATUS_REFILL: Duration = Duration::from_millis(100);
-/// Bytes of blocks served to one peer in one second.
+/// The maximum number of block bytes that are served to one peer per second.
 const SERVED_BYTES: usize = 48 * 1024 * 1024;
 
-/// Names a message for deduplication: its height, and a hash of its content.
+/// The key by which messages are deduplicated: the height and a hash of the content.
 type Key = (Height, [u8; 16]);
 
 /// The state of a session.
 #[derive(Debug)]
 pub(crate) struct Peer {
     known: HashSet<Key>,
-    /// The height that it reports to be deciding.
+    /// The height that the peer reports to be deciding.
     pub height: Height,
-    /// The block that it was asked for as the proof of that height, and when.
+    /// The height of the block that was requested as proof of the peer's height, and the time of the request.
     pub proof: Option<(Height, Duration)>,
-    /// The validator that it claims to be; not verified.
+    /// The validator that the peer claims to be. The claim is not verified.
     pub validator: Option<Address>,
-    /// The measured round trip to it.
+    /// The measured round-trip time to the peer.
     pub round_trip: Duration,
-    /// Its last [`Message::Mute`]; `None` from a node of protocol version 1.
+    /// The content of the peer's last [`Message::Mute`], or `None` for a node of protocol version 1.
     pub mute: Option<(u128, Height)>,
-    /// Its last [`Message::Follow`]; `None` from a node of a protocol version below 3.
+    /// The content of the peer's last [`Message::Follow`], or `None` for a node of a protocol version
+    /// below 3.
     pub follows_until: Option<Height>,
-    /// Of its last [`Message::Decision`] that was news; not verified.
+    /// The height of the peer's last [`Message::Decision`] that this node had not decided yet. It is not
+    /// verified.
     pub pushed_height: Height,
-    /// It has delivered a valid vote or a decided block.
+    /// Whether the peer has delivered a valid vote or a decided block.
     pub has_served: bool,
     status_tokens: u32,
     status_at: Duration,
@@ -45,7 +48,7 @@ pub(crate) struct Peer {
 #[derive(Debug)]
 enum To {
     One(PeerId),
-    /// Those of them that are not known to have the message.
+    /// The listed peers, except those that are known to have the message.
     Lacking(Vec<PeerId>),
 }
 
@@ -70,8 +73,8 @@ fn key(message: &Message) -> Option<Key> {
         Message::Vote(v) => (v.height, hash(&[b"vote", &message.to_bytes()])),
         Message::Proposal(p) => (p.height, hash(&[b"proposal", &message.to_bytes()])),
         Message::BlockPart(p) => (p.height, hash(&[b"part", p.id.as_ref(), &[p.index]])),
-        // A certificate is known by what it proves and not by its signers: else one bad peer could make any
-        // number of "new" ones to relay.
+        // A certificate is identified by what it proves, not by its signers. Otherwise one faulty peer could
+        // create any number of "new" certificates to relay.
         Message::PolkaCertificate(c) => {
             (c.height, hash(&[b"polka", &c.round.to_be_bytes(), c.block.as_ref()]))
         }
@@ -91,12 +94,13 @@ fn key(message: &Message) -> Option<Key> {
 }
 
 impl Gossip {
-    /// `no_reexchange` is a mutation: deduplication also stops what a status requests.
+    /// Creates the state without neighbours. `no_reexchange` is an injected defect that makes deduplication
+    /// also suppress the messages that a status requests.
     pub fn new(no_reexchange: bool) -> Self {
         Self { no_reexchange, ..Self::default() }
     }
 
-    /// Sessions are not limited here: the network does that.
+    /// Starts a session with `peer`. The number of sessions is limited by the network layer, not here.
     pub fn up(&mut self, peer: PeerId, now: Duration) {
         let fresh = Peer {
             known: HashSet::new(),
@@ -135,7 +139,7 @@ impl Gossip {
         self.peers.len()
     }
 
-    /// The neighbour that claims to be this validator.
+    /// Returns the neighbour that claims to be this validator.
     pub fn neighbour_of(&self, validator: &Address) -> Option<PeerId> {
         self.peers.iter().find(|(_, peer)| peer.validator == Some(*validator)).map(|(id, _)| *id)
     }
@@ -144,7 +148,8 @@ impl Gossip {
         self.peers.entry(*peer).and_modify(|peer| peer.has_served = true);
     }
 
-    /// Notes that `peer` has a message, which was verified: unverified ones must not fill the memory.
+    /// Records that `peer` has a message. The message must have been verified, so that unverified ones cannot
+    /// fill the memory.
     pub fn mark(&mut self, peer: &PeerId, message: &Message) {
         if let (Some(peer), Some(key)) = (self.peers.get_mut(peer), key(message)) {
             peer.known.insert(key);
@@ -156,7 +161,7 @@ impl Gossip {
         self.spread_to(message, |id, _| Some(*id) != except);
     }
 
-    /// As [`Self::spread`], for the neighbours that `fit`.
+    /// Queues a message like [`Self::spread`], but only for the neighbours that `fit` selects.
     pub fn spread_to(&mut self, message: Message, fit: impl Fn(&PeerId, &Peer) -> bool) {
         let peers = self.peers.iter().filter(|(id, peer)| fit(id, peer)).map(|(id, _)| *id);
         let peers: Vec<PeerId> = peers.collect();
@@ -165,7 +170,8 @@ impl Gossip {
         }
     }
 
-    /// Queues a message for one neighbour, even if it has it: after a heal it may need the same bytes again.
+    /// Queues a message for one neighbour, even if it is known to have it. After a partition heals, it may
+    /// need the same bytes again.
     pub fn direct(&mut self, to: PeerId, message: Message) {
         self.outbox.push((To::One(to), message));
     }
@@ -200,7 +206,7 @@ impl Gossip {
         }
     }
 
-    /// Once each second.
+    /// Resets each peer's allowance of served bytes. Call this once a second.
     pub fn tick(&mut self) {
         self.peers.values_mut().for_each(|peer| peer.served = 0);
     }
@@ -211,17 +217,19 @@ impl Peer {
         self.mute.filter(|(_, until)| height < *until).map_or(0, |(validators, _)| validators)
     }
 
-    /// Whether it takes the votes and blocks of the validator with this index from this node.
+    /// Returns whether the peer wants this node to send it the votes and blocks of the validator with this
+    /// index.
     pub fn listens(&self, validator: Option<usize>, height: Height) -> bool {
         validator.is_none_or(|index| self.muted(height) & 1 << index == 0)
     }
 
-    /// As [`Self::listens`], for this node's own votes and blocks: only a follower is better off without them.
+    /// Returns the same as [`Self::listens`] for this node's own votes and blocks, except that only a
+    /// follower can mute those. Any other peer is better off receiving them.
     pub fn listens_to_signer(&self, validator: Option<usize>, height: Height) -> bool {
         self.validator.is_some() || self.follows_until.is_none() || self.listens(validator, height)
     }
 
-    /// Whether it wants the decision of this height from this node.
+    /// Returns whether the peer wants the decision of this height from this node.
     pub fn follows(&self, height: Height) -> bool {
         self.follows_until.is_some_and(|until| height < until)
     }
@@ -230,7 +238,8 @@ impl Peer {
         key(message).is_some_and(|key| self.known.contains(&key))
     }
 
-    /// An answer to a status can be a thousand times its size, so answers are limited.
+    /// Returns whether the peer's rate limit allows another answer, and counts that answer. Answers are
+    /// limited because one can be a thousand times the size of the status that asked for it.
     pub fn may_ask(&mut self, now: Duration) -> bool {
         let refill = (now.saturating_sub(self.status_at).as_millis() / STATUS_REFILL.as_millis()) as u32;
         if refill > 0 {
@@ -242,7 +251,7 @@ impl Peer {
         may
     }
 
-    /// Whether this many more bytes of blocks may be served to the peer in this second.
+    /// Counts `bytes` against the peer's allowance for this second, and returns whether they may be served.
     pub fn may_serve(&mut self, bytes: usize) -> bool {
         self.served = self.served.saturating_add(bytes);
         self.served <= SERVED_BYTES

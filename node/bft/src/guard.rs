@@ -1,5 +1,6 @@
-//! The sign guard: what this node has signed, by (height, round, kind), rebuilt from the log at boot. It
-//! stands between the core and the key: for each place the key signs one message, whatever the core requests.
+//! The sign guard, which records what this node has signed and is rebuilt from the log at boot. It stands
+//! between the core and the key. Whatever the core requests, the key signs only one message for each place,
+//! which is a combination of height, round and kind.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,8 @@ type ProposalPlace = (Height, i64);
 pub(crate) struct Guard {
     votes: BTreeMap<VotePlace, SignedVote>,
     proposals: BTreeMap<ProposalPlace, SignedProposal>,
-    /// Times that the core requested a second, different message. Never, if replay is sound.
+    /// The number of times that the core requested a second, different message. It stays 0 if replay is
+    /// correct.
     pub refused: u64,
 }
 
@@ -29,7 +31,8 @@ fn proposal_place(proposal: &CoreProposal) -> ProposalPlace {
 }
 
 impl Guard {
-    /// Notes a vote of this node that the log holds, or is about to hold. The first one stays.
+    /// Records a vote of this node that is in the log, or is about to be logged. The first vote for a place
+    /// is never replaced.
     pub fn note_vote(&mut self, vote: &SignedVote) {
         self.votes.entry(vote_place(vote)).or_insert_with(|| vote.clone());
     }
@@ -50,7 +53,7 @@ impl Guard {
         self.proposals.contains_key(&(height, i64::from(round)))
     }
 
-    /// Signs `vote`, or returns what was signed in its place before.
+    /// Signs `vote`, or returns the vote that was already signed for the same height, round and kind.
     pub fn sign_vote(&mut self, chain_id: &Hash, key: &SecretKey, vote: CoreVote) -> SignedVote {
         if let Some(earlier) = self.votes.get(&vote_place(&vote)) {
             if earlier.message != vote {
@@ -64,7 +67,7 @@ impl Guard {
         signed
     }
 
-    /// Signs `proposal`, or returns what was signed in its place before.
+    /// Signs `proposal`, or returns the proposal that was already signed for the same height and round.
     pub fn sign_proposal(
         &mut self,
         chain_id: &Hash,

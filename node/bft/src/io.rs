@@ -9,15 +9,15 @@ use crate::Message;
 /// A neighbour, named by its node key.
 pub type PeerId = PublicKey;
 
-/// A timer that the engine asked for. Ids are never reused within one engine; one that has lost its purpose
-/// is ignored.
+/// The id of a timer that the engine asked for. Ids are never reused within one engine. A timer that is no
+/// longer needed is ignored when it fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerId(pub u64);
 
 /// An event from outside.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A session with a neighbour exists from now on. A second one for the same peer is a new session.
+    /// A session with a neighbour has started. A second `PeerUp` for the same peer starts a new session.
     PeerUp(PeerId),
     /// The session ended; what was sent on it may be lost.
     PeerDown(PeerId),
@@ -25,7 +25,7 @@ pub enum Input {
     Received { from: PeerId, message: Message },
     /// A timer of [`Output::SetTimer`] elapsed.
     Timer(TimerId),
-    /// Housekeeping, once each second.
+    /// The housekeeping tick, which is due once a second.
     Tick,
 }
 
@@ -37,9 +37,10 @@ pub enum Output {
     Send { to: PeerId, message: Message },
     /// Call back with [`Input::Timer`] after this time. Timers are not cancelled.
     SetTimer { id: TimerId, after: Duration },
-    /// The application holds this block as final. `time_ms` is the block's own time (Unix, milliseconds).
+    /// The application has applied this block as final. `time_ms` is the block's own Unix time in
+    /// milliseconds.
     Decided { height: Height, id: Hash, time_ms: u64 },
-    /// The peer sent what no correct peer sends; the session layer decides what follows.
+    /// The peer sent something that no correct peer sends. The session layer decides on the consequences.
     Misbehaved { peer: PeerId, reason: Misbehaviour },
     /// Proof that a validator signed two different votes or proposals for one height and round.
     Evidence(Evidence),
@@ -48,20 +49,20 @@ pub enum Output {
 /// Why a peer is blamed. A closed set, so that it can label a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Misbehaviour {
-    /// A vote or proposal with a bad signature or whose signer is no validator or not the proposer.
+    /// A vote or proposal that has a bad signature, or whose signer is not a validator or not the proposer.
     ForgedMessage,
     /// A certificate with a bad, duplicate or unknown signer, or too little power.
     ForgedCertificate,
     /// Block parts that do not form the block they were said to form.
     WrongBody,
-    /// An answer to a sync request that does not hold what was requested.
+    /// An answer to a sync request that does not contain what was requested.
     WrongSyncAnswer,
     /// A header, a value or a snapshot that the validators have not vouched for.
     ForgedProof,
 }
 
 impl Misbehaviour {
-    /// Stable label in snake case.
+    /// Returns a stable label in snake case.
     pub fn label(self) -> &'static str {
         match self {
             Self::ForgedMessage => "forged_message",

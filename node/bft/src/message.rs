@@ -12,15 +12,15 @@ use thiserror::Error;
 
 /// Sizes that every node of a network agrees on.
 pub mod limits {
-    /// Validators of one set.
+    /// The maximum number of validators in a set.
     pub const VALIDATORS: usize = netsplit_core::MAX_VALIDATORS;
-    /// Bytes of a block in one [`BlockPart`](super::BlockPart) or [`SyncResponse`](super::SyncResponse).
+    /// The maximum payload of a [`BlockPart`](super::BlockPart) or [`SyncResponse`](super::SyncResponse).
     pub const PART_BYTES: usize = 192 * 1024;
-    /// Parts of one block: a bitmap of missing parts is a `u128`.
+    /// The maximum number of parts of a block, since the bitmap of missing parts is a `u128`.
     pub const PARTS: usize = 128;
-    /// Bytes of one encoded message; the transport's frame limit is 256 KiB.
+    /// The maximum size of an encoded message. The transport's frame limit is 256 KiB.
     pub const MESSAGE_BYTES: usize = 240 * 1024;
-    /// Heights requested in one [`Message::SyncRequest`](super::Message::SyncRequest).
+    /// The most heights that one [`Message::SyncRequest`](super::Message::SyncRequest) may request.
     pub const SYNC_COUNT: u8 = 16;
 }
 
@@ -39,7 +39,7 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// The precommits that a commit is made of.
+    /// Returns the precommits that a commit is made of.
     pub(crate) fn all_in(commit: &Commit) -> impl Iterator<Item = Self> {
         commit.signatures.iter().map(|(validator, signature)| Self {
             kind: VoteKind::Precommit,
@@ -70,7 +70,7 @@ pub struct BlockPart {
     /// The block's id.
     pub id: Hash,
     pub index: u8,
-    /// Parts of the block, 1 to [`limits::PARTS`].
+    /// The number of parts of the block, from 1 to [`limits::PARTS`].
     pub total: u8,
     #[borsh(serialize_with = "write_bytes", deserialize_with = "read_bytes")]
     pub bytes: Bytes,
@@ -94,8 +94,8 @@ pub struct RoundVote {
     pub signature: Signature,
 }
 
-/// Votes that justify a later round: f+1 of any kind in `round` (skip to it), or, with `precommits`, 2f+1
-/// precommits in `round` (go on to the next).
+/// Votes that justify moving to a later round. Votes of any kind by f+1 in `round` justify skipping to it. If
+/// `precommits` is set, 2f+1 precommits in `round` justify moving to the next round.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct RoundCertificate {
     pub height: Height,
@@ -104,30 +104,30 @@ pub struct RoundCertificate {
     pub votes: Vec<RoundVote>,
 }
 
-/// A node's state, by which a neighbour sends what it lacks. Bit `i` of a bitmap is validator `i` of
-/// the set.
+/// A node's state, from which a neighbour works out what the node is missing. Bit `i` of a bitmap stands for
+/// validator `i` of the set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Status {
     /// The height being decided: one above the last final block.
     pub height: Height,
-    /// `None` before the height's first round, and from a follower that wants only blocks.
+    /// The current round. It is `None` before the first round, and for a follower that wants only blocks.
     pub round: Option<u32>,
     pub prevotes: u128,
     pub precommits: u128,
-    /// The round's proposal and its block are held.
+    /// Whether the node has the round's proposal and its block.
     pub has_proposal: bool,
-    /// A polka of this round is held.
+    /// Whether the node has a polka of this round.
     pub has_polka: bool,
-    /// The round's proposal refers to the polka of this earlier round, which is not held.
+    /// The earlier round whose polka the proposal refers to, if the node does not have that polka.
     pub needs_polka: Option<u32>,
     /// The node's own validator address. It shows which neighbour pushes blocks, and is not verified.
     pub validator: Option<Address>,
-    /// Ask for the neighbour's status in return.
+    /// Whether the node asks for the neighbour's status in return.
     pub reply: bool,
 }
 
 impl Status {
-    /// Of a full node that has just begun `height`.
+    /// Returns the status of a full node that has just started `height`.
     pub fn at(height: Height) -> Self {
         Self {
             height,
@@ -147,17 +147,17 @@ impl Status {
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct SyncResponse {
     pub height: Height,
-    /// Piece `index` of `total`; `total` is 0 if the node does not have the block (any more).
+    /// The index of this piece among `total`. `total` is 0 if the node does not have the block (any more).
     pub index: u8,
     pub total: u8,
-    /// With piece 0 only: the commit that decided the block.
+    /// The commit that decided the block. It is sent with piece 0 only.
     pub commit: Option<Commit>,
     #[borsh(serialize_with = "write_bytes", deserialize_with = "read_bytes")]
     pub bytes: Bytes,
 }
 
 impl SyncResponse {
-    /// The node does not have this block.
+    /// Returns the response which says that the node does not have this block.
     pub fn nothing(height: Height) -> Self {
         Self { height, index: 0, total: 0, commit: None, bytes: Bytes::new() }
     }
@@ -167,7 +167,7 @@ impl SyncResponse {
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Decision {
     pub commit: Commit,
-    /// Left out if it is large, or if the receiver has got it with the proposal.
+    /// The block's outline. It is omitted if it is large, or if the receiver already has the block.
     pub outline: Option<Outline>,
 }
 
@@ -180,32 +180,32 @@ pub enum Message {
     PolkaCertificate(Arc<PolkaCertificate>),
     RoundCertificate(Arc<RoundCertificate>),
     Status(Status),
-    /// The sender holds the block of a proposal.
+    /// The sender has the block of a proposal.
     Have {
         height: Height,
         id: Hash,
     },
-    /// Requests these parts (bit `i`: part `i`) of the block.
+    /// A request for parts of a block. Bit `i` of `parts` stands for part `i`.
     Want {
         height: Height,
         id: Hash,
         parts: u128,
     },
-    /// Requests the decided blocks from `from` on, at most `count` of them.
+    /// A request for at most `count` decided blocks, starting at height `from`.
     SyncRequest {
         from: Height,
         count: u8,
     },
     SyncResponse(Arc<SyncResponse>),
-    /// The block of a proposal, compact. A receiver that cannot fill it takes it for a `Have`.
+    /// A proposal's block in compact form. A receiver that cannot fill it treats it as a `Have`.
     Outline(Arc<Outline>),
-    /// Below height `until`, the sender gets the votes and blocks of these validators (bit `i`: validator `i`) from
-    /// others. The first one of a session also shows that it reads outlines.
+    /// Asks not to be sent the votes and blocks of these validators (bit `i`: validator `i`) below height
+    /// `until`, as others supply them. The first `Mute` of a session also signals support for outlines.
     Mute {
         validators: u128,
         until: Height,
     },
-    /// The sender wants each decision below height `until`. The first one of a session shows that it can push them.
+    /// Asks for each decision below height `until`. A session's first `Follow` signals support for them.
     Follow {
         until: Height,
     },
@@ -226,13 +226,13 @@ pub enum MessageError {
 }
 
 impl Message {
-    /// True for answers of value sync, which are large and never urgent; all else belongs on the consensus
-    /// connection.
+    /// Returns `true` for value sync responses, which are large and never urgent. All other messages belong
+    /// on the consensus connection.
     pub fn is_bulk(&self) -> bool {
         matches!(self, Self::SyncResponse(_))
     }
 
-    /// A stable name for metrics.
+    /// Returns a stable name for metrics.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Vote(_) => "vote",
@@ -259,7 +259,7 @@ impl Message {
         out.into()
     }
 
-    /// Strict: trailing bytes, a foreign version and anything beyond [`limits`] are errors.
+    /// Decodes a message. Trailing bytes, another version and anything beyond [`limits`] are errors.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, MessageError> {
         if bytes.len() > limits::MESSAGE_BYTES {
             return Err(MessageError::TooLarge(bytes.len()));
@@ -358,7 +358,7 @@ impl BorshDeserialize for Message {
     }
 }
 
-/// Borsh writes lengths as `u32`; the limit is checked before a buffer of that length exists.
+/// Writes bytes after a `u32` length. `read_bytes` checks that length before it allocates a buffer.
 pub(crate) fn write_bytes<W: Write>(bytes: &Bytes, w: &mut W) -> io::Result<()> {
     bytes.as_ref().serialize(w)
 }

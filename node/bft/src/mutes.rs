@@ -1,12 +1,16 @@
-//! What this node takes from which neighbour.
+//! Chooses which messages this node receives from which neighbour.
 //!
-//! A node that may vote takes a validator's votes and blocks from the two neighbours that were first with its vote.
-//! A follower, which most full nodes are, takes them from the first one, and only while another neighbour takes them
-//! from it. So votes stay on the paths between validators. For itself, a follower gets each decision from its feeders.
+//! A node that may vote receives a validator's votes and blocks from the two neighbours that delivered that
+//! validator's vote first. These are its sources for the validator, and it mutes all other neighbours.
 //!
-//! Liveness does not rest on this. A late block lifts all mutes, and the status exchange ignores them.
-//! Followers off the paths wait longer for a block; for them a [search](crate::search) or a
-//! [slowdown](crate::slowdown) is the sign to choose anew.
+//! Most full nodes are followers. A follower has only one source for each validator, and uses it only while
+//! another neighbour depends on the follower for those messages. Votes therefore stay on the paths between
+//! validators. To advance its own chain, a follower gets each decision pushed by a few neighbours, its
+//! feeders.
+//!
+//! Liveness does not depend on this: a late block lifts all mutes, and the status exchange ignores them.
+//! Followers that are not on a path between validators wait longer before they consider a block late. They
+//! choose again when there is a [search](crate::search) or a [slowdown](crate::slowdown).
 
 use std::collections::BTreeMap;
 
@@ -18,25 +22,27 @@ use crate::message::Message;
 
 const SOURCES: usize = 2;
 const FEEDERS: usize = 2;
-/// Mutes end at multiples of this height. All nodes then choose by the same votes, so their first choices
-/// form a tree.
+/// The length of an epoch in heights. All mutes expire at its multiples. All nodes then choose their sources
+/// by the same votes, so their first choices form a tree.
 const EPOCH: Height = 64;
-/// Heights in which a node that may vote has no mutes after they were lifted.
+/// The number of heights for which a node that may vote sets no mutes after they were lifted.
 const CALM: Height = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Mutes {
     pub is_follower: bool,
-    /// By the validator's index.
+    /// The neighbours that deliver each validator's votes, keyed by the validator's index.
     sources: BTreeMap<usize, Vec<PeerId>>,
-    /// The validators whose sources were complete when this height began. Only they are muted.
+    /// A bitmap of the validators whose sources were complete when this height began. Only these are muted.
     settled: u128,
-    /// They stay until others are chosen: votes that begin to flow within a height may not decide it.
+    /// The neighbours that push decisions to this node. They are kept until others are chosen, because votes
+    /// that only start to arrive in the middle of a height may not be enough to decide it.
     feeders: Vec<PeerId>,
-    /// It is a follower, and no validator is known to take votes from it. Followers that do so do not count: one that
-    /// is late would make its neighbours impatient, and those theirs.
+    /// Whether this node is a follower from which no validator is known to receive votes. Followers that
+    /// receive votes from it do not count. Otherwise one late follower would make its neighbours time out
+    /// sooner, and they would do the same to theirs.
     pub is_passive: bool,
-    /// What each neighbour was told in this epoch.
+    /// What this node has requested from each neighbour in this epoch.
     told: BTreeMap<PeerId, Wish>,
     lifted_until: Height,
 }
@@ -56,7 +62,7 @@ impl Mutes {
         if self.is_follower { 1 } else { SOURCES }
     }
 
-    /// `peer` has sent a valid vote of `height`.
+    /// Records that `peer` has sent a valid vote of `height`, which may make it a source for that validator.
     pub fn heard(&mut self, peer: PeerId, validator: usize, height: Height) {
         let wanted = self.wanted_sources();
         let sources = self.sources.entry(validator).or_default();
@@ -71,15 +77,17 @@ impl Mutes {
         self.lifted_until = height + if self.is_follower { 1 } else { CALM };
     }
 
-    /// A follower without mutes keeps its choice. Among many nodes the flood of votes is what makes a block late,
-    /// and it would never end.
+    /// Lifts the mutes because a block is late. A follower that has no mutes yet keeps the sources that it
+    /// has chosen. In a large network the flood of votes is itself what makes blocks late, so starting over
+    /// each time would never end the flood.
     pub fn late(&mut self, height: Height) {
         if !self.is_follower || self.settled != 0 {
             self.lift(height);
         }
     }
 
-    /// A source that is behind this follower may have no other way left to get votes than through it.
+    /// Treats the block as late if `peer`, which has fallen behind, is a source of this follower. The
+    /// follower may be the only remaining way for that peer to get votes.
     pub fn behind(&mut self, peer: &PeerId, height: Height) {
         if self.is_follower && self.is_source(peer) {
             self.late(height);
@@ -111,8 +119,9 @@ impl Mutes {
         settled.flat_map(|(validator, sources)| sources.iter().map(|source| (*validator, source)))
     }
 
-    /// The first feeder is the source of the lowest validator, so a chain of first feeders ends at a validator and
-    /// has no loop. Empty if that neighbour cannot feed.
+    /// Chooses a follower's feeders among its sources. The first feeder is the source of the validator with
+    /// the lowest index, so a chain of first feeders ends at a validator and has no loop. The result is empty
+    /// if that neighbour cannot push decisions.
     fn choose_feeders(&self, gossip: &Gossip) -> Vec<PeerId> {
         let can_feed = |source: &&PeerId| gossip.get(source).is_some_and(|peer| peer.follows_until.is_some());
         let mut feeders = Vec::new();
@@ -124,7 +133,7 @@ impl Mutes {
         feeders
     }
 
-    /// What neighbours have to be told.
+    /// Updates the mutes and feeders, and returns the messages that inform neighbours of the changes.
     pub fn take_news(&mut self, gossip: &Gossip, height: Height) -> Vec<(PeerId, Message)> {
         let feeders = self.choose_feeders(gossip);
         let is_fed = !feeders.is_empty();

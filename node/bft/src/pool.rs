@@ -1,6 +1,6 @@
-//! Verified votes and proposals of the current height and the next. They are sent to neighbours that
-//! lack them, and fed to the core once their height begins. Bounded by the rounds the engine admits
-//! and the size of the set.
+//! Verified votes and proposals of the current height and the next. They are sent to neighbours that are
+//! missing them, and fed to the core once their height begins. The pool is bounded by the number of rounds
+//! that the engine admits and by the size of the validator set.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use netsplit_core::{Commit, Hash, Height, ValidatorSet};
 
 use crate::message::{Proposal, Vote};
 
-/// Height, round, kind, validator's index.
+/// The key of a vote: its height, round and kind, and the validator's index.
 type Place = (Height, u32, VoteKind, usize);
 
 #[derive(Debug)]
@@ -23,9 +23,10 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     votes: BTreeMap<Place, Entry>,
-    /// At most two for a round: the second one proves that the proposer equivocates.
+    /// The proposals by height and round. At most two are kept for a round, since the second one already
+    /// proves that the proposer equivocates.
     proposals: BTreeMap<(Height, u32), Vec<Proposal>>,
-    /// When the first proposal of a height's latest round arrived.
+    /// The latest round of each height, and the time at which that round's first proposal arrived.
     proposed_at: BTreeMap<Height, (u32, Duration)>,
 }
 
@@ -33,11 +34,11 @@ pub(crate) struct Pool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Novelty {
     New,
-    /// The same vote is held, with this or another signature.
+    /// The pool contains the same vote, with this or another signature.
     Held,
-    /// The first vote that conflicts with the one held.
+    /// The vote is the first that conflicts with the one in the pool.
     Conflicting,
-    /// It proves nothing new.
+    /// The vote is a further conflicting one, which proves nothing new.
     Redundant,
 }
 
@@ -52,7 +53,7 @@ impl Pool {
         }
     }
 
-    /// True if exactly this vote, signature included, is held.
+    /// Returns whether the pool contains exactly this vote, including its signature.
     pub fn holds(&self, vote: &Vote, index: usize) -> bool {
         self.votes
             .get(&(vote.height, vote.round, vote.kind, index))
@@ -70,7 +71,8 @@ impl Pool {
         }
     }
 
-    /// Votes of a round that `prevotes` and `precommits` (bit `i`: validator `i`) do not have.
+    /// Returns the votes of a round that are not set in the bitmaps `prevotes` and `precommits`, where bit
+    /// `i` stands for validator `i`.
     pub fn missing(
         &self,
         height: Height,
@@ -94,8 +96,7 @@ impl Pool {
             .flat_map(|(_, entry)| std::iter::once(entry.vote).chain(entry.conflicting))
     }
 
-    /// What proves that a block is decided: the precommits for it, if those of one round are a quorum of
-    /// `validators`.
+    /// Returns a commit for `block` if the precommits for it in one round form a quorum of `validators`.
     pub fn commit_of(&self, height: Height, block: &Hash, validators: &ValidatorSet) -> Option<Commit> {
         let mut rounds: BTreeMap<u32, (u64, Vec<_>)> = BTreeMap::new();
         let precommits = self.votes_at(height).filter(|vote| vote.kind == VoteKind::Precommit);
@@ -112,7 +113,7 @@ impl Pool {
         self.proposals(proposal.height, proposal.round).contains(proposal)
     }
 
-    /// True if a round has as many proposals as are kept.
+    /// Returns whether a round already has the maximum number of proposals.
     pub fn proposals_full(&self, height: Height, round: u32) -> bool {
         self.proposals(height, round).len() >= 2
     }
@@ -142,12 +143,12 @@ impl Pool {
         self.proposals.range((height, 0)..=(height, u32::MAX)).flat_map(|(_, held)| held)
     }
 
-    /// The earliest round's proposal of a block.
+    /// Returns the proposal of `block` from the earliest round.
     pub fn proposal_of(&self, height: Height, block: &Hash) -> Option<&Proposal> {
         self.proposals_at(height).find(|proposal| proposal.block == *block)
     }
 
-    /// When the latest round's proposal of a height was first seen.
+    /// Returns when the proposal of a height's latest round was first seen.
     pub fn proposed_at(&self, height: Height) -> Option<Duration> {
         self.proposed_at.get(&height).map(|(_, at)| *at)
     }
@@ -159,7 +160,8 @@ impl Pool {
         self.proposed_at.retain(|at, _| *at >= height);
     }
 
-    /// Forgets everything from `height` on, since its validators are others than expected.
+    /// Forgets the votes and proposals from `height` on, because its validators differ from the expected
+    /// ones.
     pub fn forget_from(&mut self, height: Height) {
         self.votes.retain(|place, _| place.0 < height);
         self.proposals.retain(|place, _| place.0 < height);

@@ -1,29 +1,31 @@
-//! When a follower joins the search for a path between validators that do not hear each other.
+//! Decides when a follower joins the search for a path between validators that cannot reach each other.
 //!
-//! A node that is late and holds votes, but no quorum of them, gives them to all neighbours ahead of its status.
-//! A follower that gets such a status is late at once, and does the same. So the votes cross any open path at the
-//! speed of its links.
+//! If a block is late and a node has some votes but no quorum, it sends those votes to all neighbours,
+//! followed by its status. A follower that receives such a status considers the block late at once, and does
+//! the same. The votes therefore cross any open path at the speed of its links.
 
 use netsplit_core::{Height, ValidatorSet};
 
 use crate::message::Status;
 
-/// Searches that may follow each other without a rest. Each floods two heights with votes. On a busy host that causes
-/// the next one, and slow links or a lying neighbour would ask for one at each height.
+/// The maximum number of searches that may follow each other without a rest. Each search floods two heights
+/// with votes, which on a busy host causes the next search. Slow links or a lying neighbour would also
+/// request one at every height.
 const BURST: u32 = 4;
-/// So many heights in a row without a request are a rest.
+/// The number of consecutive heights without a search request that count as a rest.
 const REST: Height = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Searches {
-    /// The last height at which one was asked for.
+    /// The last height at which a search was requested.
     asked_at: Height,
-    /// At how many heights since the last rest.
+    /// The number of heights at which a search was requested since the last rest.
     streak: u32,
 }
 
 impl Searches {
-    /// Whether a search begins: there is none at this height yet, and not too many came before.
+    /// Records a request for a search, and returns whether one begins. It does if this is the first request
+    /// at this height and not too many came before it.
     pub fn begin(&mut self, height: Height) -> bool {
         if height == self.asked_at {
             return false;
@@ -39,7 +41,8 @@ impl Searches {
     }
 }
 
-/// Whether the sender holds votes of a kind, but too few. One that only waits for a proposal holds none.
+/// Returns whether the sender of `status` has some prevotes or precommits, but fewer than a quorum. A node
+/// that is only waiting for a proposal has none.
 pub(crate) fn lacks_quorum(status: &Status, validators: &ValidatorSet) -> bool {
     let is_short = |held: u128| {
         let voters = validators.iter().enumerate().filter(|(index, _)| held & 1 << index != 0);

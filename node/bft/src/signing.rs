@@ -11,7 +11,7 @@ pub trait Verifier: Send + Sync {
     fn verify(&self, key: &PublicKey, message: &[u8], signature: &Signature) -> bool;
 }
 
-/// The rule of the chain: ZIP-215, as for transactions.
+/// The verifier that applies the chain's rule, ZIP-215, which also applies to transactions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ed25519Verifier;
 
@@ -22,14 +22,14 @@ impl Verifier for Ed25519Verifier {
 }
 
 impl Vote {
-    /// The bytes that the validator signs.
+    /// Returns the bytes that the validator signs.
     pub fn sign_bytes(&self, chain_id: &Hash) -> Vec<u8> {
         sign_bytes::vote(chain_id, self.kind, self.height, self.round, self.block.as_ref())
     }
 }
 
 impl Proposal {
-    /// The bytes that the proposer signs.
+    /// Returns the bytes that the proposer signs.
     pub fn sign_bytes(&self, chain_id: &Hash) -> Vec<u8> {
         sign_bytes::proposal(chain_id, self.height, self.round, &self.block, self.pol_round)
     }

@@ -1,24 +1,26 @@
 //! Notices that the chain has become slower, which may be the fault of the paths that votes take.
 //!
-//! It reads the times in the headers, not this node's clock. So all nodes notice it at the same height, and a node
-//! that is slow itself notices nothing.
+//! The detection uses the times in the headers, not this node's clock. All nodes therefore notice a slowdown
+//! at the same height, and a node that is merely slow itself notices nothing.
 
 use std::time::Duration;
 
 use netsplit_core::Height;
 
-/// So many blocks in a row must be slow. A lost round or a healed partition delays only one.
+/// The number of consecutive blocks that must be slow. A lost round or a healed partition delays only one.
 const SLOW_BLOCKS: usize = 3;
-/// Slow is a quarter longer than usual, and at least this.
+/// The minimum delay of a slow block. A block is slow if its interval exceeds the usual one both by more than
+/// a quarter and by more than this.
 const MARGIN_MS: u64 = 50;
-/// Heights between two slowdowns. The search for other paths floods two heights with votes, which slows a busy host.
+/// The minimum number of heights between two slowdowns. The search for other paths floods two heights with
+/// votes, which slows down a busy host.
 const REST: Height = 16;
 
 #[derive(Debug)]
 pub(crate) struct Slowdown {
     block_time_ms: u64,
     last_ms: Option<u64>,
-    /// Between the last blocks.
+    /// The intervals between the most recent blocks, newest first.
     intervals_ms: [u64; SLOW_BLOCKS],
     /// The shortest interval since the last slowdown, and no less than the block time.
     usual_ms: u64,
@@ -36,7 +38,8 @@ impl Slowdown {
         }
     }
 
-    /// Takes the next block's time, and tells whether the chain has slowed down. The new pace is then the usual one.
+    /// Records the next block's time, and returns whether the chain has slowed down. If it has, the new pace
+    /// becomes the usual one.
     pub fn see(&mut self, height: Height, time_ms: u64) -> bool {
         let Some(last_ms) = self.last_ms.replace(time_ms) else { return false };
         self.intervals_ms.rotate_right(1);
@@ -57,7 +60,7 @@ impl Slowdown {
 mod tests {
     use super::*;
 
-    /// The heights of the slowdowns among blocks with these intervals.
+    /// Returns the heights at which a slowdown is noticed among blocks with these intervals.
     fn noticed(intervals_ms: &[&[u64]]) -> Vec<Height> {
         let mut slowdown = Slowdown::new(Duration::from_millis(400));
         let mut time_ms = 0;

@@ -3,8 +3,9 @@
 //! A block is proven by its commit, which is checked when its turn comes, since its validators are known only
 //! then. Until then a limit in bytes bounds what is kept.
 //!
-//! Blocks are applied in order, so one peer that is slow with the next block holds up all. It loses its
-//! requests to an idle peer, and is then asked only for what no better peer has.
+//! Blocks are applied in order, so one peer that is slow to deliver the next block delays all the others.
+//! Such a peer loses its requests to an idle peer and gets a strike. After that it is asked only for blocks
+//! that no peer with fewer strikes has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,18 +18,19 @@ use crate::bodies::Pieces;
 use crate::io::PeerId;
 use crate::message::{SyncResponse, limits};
 
-/// Heights fetched ahead at most, and bytes kept for them.
+/// The maximum number of heights that are fetched ahead. `WINDOW_BYTES` limits the bytes kept for them.
 const WINDOW: u64 = 128;
 const WINDOW_BYTES: usize = 32 * 1024 * 1024;
-/// Heights requested from one peer at a time.
+/// The maximum number of heights that are requested from one peer at a time.
 const IN_FLIGHT: usize = 32;
-/// A peer that did not answer, or answered wrongly, gets no requests for so long.
+/// How long a peer gets no requests after it failed to answer. `WRONG` is the same for a wrong answer.
 const SILENT: Duration = Duration::from_secs(1);
 const WRONG: Duration = Duration::from_mins(1);
-/// The next block may take this many timeouts, however steadily its pieces arrive, if another peer is idle.
-/// Each strike of that peer adds one, so that where all links are slow the patience grows until it is enough.
+/// The number of timeout periods that the next block may take while another peer is idle, however steadily
+/// its pieces arrive. Each strike of the idle peer adds one period. If all links are slow, the allowed time
+/// therefore grows until it is enough.
 const PATIENCE: u32 = 2;
-/// One strike is forgiven in this time.
+/// The time after which one strike is forgiven.
 const STRIKE_LASTS: Duration = Duration::from_secs(30);
 const MAX_STRIKES: u32 = 30;
 
@@ -54,16 +56,17 @@ pub(crate) struct Sync {
     fetches: BTreeMap<Height, Fetch>,
     ready: BTreeMap<Height, Ready>,
     left_out: BTreeMap<PeerId, Duration>,
-    /// The peer has pruned the heights up to this one.
+    /// The height up to which each peer has pruned its blocks.
     floors: BTreeMap<PeerId, Height>,
-    /// When all strikes of a peer are forgiven. It gets one for each time that it has not delivered.
+    /// The time at which all strikes of each peer will be forgiven. A peer gets a strike each time that it
+    /// fails to deliver.
     forgiven: BTreeMap<PeerId, Duration>,
     turn: usize,
     /// Size of the largest recent block, an estimate for those in flight.
     block_bytes: usize,
 }
 
-/// Ask `peer` for `count` blocks from `from` on.
+/// A request to `peer` for `count` blocks, starting at height `from`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     pub peer: PeerId,
@@ -72,12 +75,12 @@ pub(crate) struct Request {
 }
 
 impl Sync {
-    /// `seed` decides which peer comes first.
+    /// Creates the state. `seed` determines which peer is asked first.
     pub fn new(seed: u64) -> Self {
         Self { turn: seed as usize, ..Self::default() }
     }
 
-    /// The next requests, given the height being decided and the heights that neighbours decide.
+    /// Returns the next requests to send, given the heights that this node and its neighbours are deciding.
     pub fn requests(
         &mut self,
         height: Height,
@@ -97,7 +100,7 @@ impl Sync {
             if self.fetches.contains_key(&at) || self.ready.contains_key(&at) {
                 continue;
             }
-            // A run of heights goes to one peer, as far as one request reaches.
+            // Consecutive heights go to one peer, as many as fit into one request.
             let last = requests
                 .last_mut()
                 .filter(|r| r.from + u64::from(r.count) == at && r.count < limits::SYNC_COUNT);
@@ -145,7 +148,7 @@ impl Sync {
         left.as_millis().div_ceil(STRIKE_LASTS.as_millis()) as u32
     }
 
-    /// The peers that claim to have this block, and are not left out.
+    /// Returns the peers that claim to have this block and are not temporarily excluded.
     fn holders(&self, at: Height, peers: &[(PeerId, Height)]) -> impl Iterator<Item = PeerId> {
         let has = move |(peer, top): &&(PeerId, Height)| {
             *top > at
@@ -163,7 +166,7 @@ impl Sync {
         self.holders(at, peers).any(|holder| holder == peer) && self.in_flight(peer) < IN_FLIGHT
     }
 
-    /// The peers with the fewest strikes take turns.
+    /// Chooses the peer to ask for a block. The peers with the fewest strikes take turns.
     fn next_peer(&mut self, at: Height, peers: &[(PeerId, Height)], now: Duration) -> Option<PeerId> {
         self.turn = self.turn.wrapping_add(1);
         let fewest = self.holders(at, peers).map(|peer| self.strikes(&peer, now)).min()?;
@@ -172,7 +175,7 @@ impl Sync {
         Some(free[self.turn.checked_rem(free.len())?])
     }
 
-    /// The next moment at which [`Self::expire`] has something to do.
+    /// Returns the next time at which [`Self::expire`] has something to do.
     pub fn deadline(&self) -> Option<Duration> {
         self.fetches.values().map(|fetch| fetch.deadline).min()
     }
@@ -188,7 +191,7 @@ impl Sync {
         }
     }
 
-    /// Takes an answer. One that was not requested from this peer is ignored.
+    /// Handles a response. It is ignored unless it was requested from this peer.
     pub fn response(
         &mut self,
         from: PeerId,
@@ -204,7 +207,7 @@ impl Sync {
             self.fetches.remove(&response.height);
             let floor = self.floors.entry(from).or_default();
             *floor = (*floor).max(response.height);
-            // It may have pruned many blocks in good faith: they are one strike.
+            // The peer may have pruned many blocks in good faith, so they count as a single strike.
             if self.strikes(&from, now) == 0 {
                 self.strike(from, now);
             }
@@ -244,7 +247,7 @@ impl Sync {
         self.ready.contains_key(&height)
     }
 
-    /// The peer answered wrongly: its blocks are dropped, and it gets no requests for a while.
+    /// Penalizes a peer that answered wrongly: its blocks are dropped, and it gets no requests for a while.
     pub fn blame(&mut self, peer: PeerId, now: Duration) {
         self.ready.retain(|_, ready| ready.peer != peer);
         self.fetches.retain(|_, fetch| fetch.peer != peer);
@@ -316,8 +319,8 @@ mod tests {
         assert_ne!(first[0].peer, second[0].peer);
     }
 
-    /// The time until 1,000 blocks are fetched from peer 1, which answers within 100 ms, and from peer 2,
-    /// whose next answer to its oldest request comes just in time.
+    /// Returns the time needed to fetch 1,000 blocks from two peers. Peer 1 answers within 100 ms. Peer 2
+    /// always answers its oldest request just before the timeout.
     fn fetch_beside(lie: impl Fn(Height, u8) -> SyncResponse) -> Duration {
         let (mut sync, mut height) = (Sync::default(), 1);
         let peers = [(peer(1), 1001), (peer(2), u64::MAX)];

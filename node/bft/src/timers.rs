@@ -12,15 +12,15 @@ use crate::io::{Output, TimerId};
 pub(crate) enum Purpose {
     /// A timeout of the core, at this height.
     Core(Timeout),
-    /// The block interval has passed: propose.
+    /// The block interval has passed, so it is time to propose.
     Build(Height, u32),
-    /// Send this node's status to all neighbours.
+    /// It is time to send this node's status to all neighbours, if a block is late.
     Status,
     /// The wait for parts of a block is over.
     Body(Height, Hash),
     /// A sync request has waited long enough.
     Sync,
-    /// Continue with what the last step left over.
+    /// The last step has left work to continue with.
     Continue,
 }
 

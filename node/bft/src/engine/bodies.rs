@@ -18,13 +18,15 @@ use crate::timers::Purpose;
 use crate::wal::record::Record;
 use crate::{Application, Fatal, LogStorage, Verdict};
 
-/// A larger outline is not worth receiving twice, and its block is announced instead.
+/// The maximum size of a relayed outline. A larger one is not worth receiving twice, so its block is
+/// announced instead.
 pub(super) const RELAYED_OUTLINE_BYTES: usize = 32 << 10;
-/// What reading a block counts against a peer's rate limit, beside its bytes.
+/// The amount that reading a block counts against a peer's rate limit, in addition to the block's size in
+/// bytes.
 const READ_COST: usize = 16 << 10;
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// Builds and offers a block, if the core still waits for it.
+    /// Builds and proposes a block, if the core is still waiting for one.
     pub(super) fn propose(&mut self, height: Height, round: u32) -> Result<(), Fatal> {
         let host = &mut self.host;
         let current = self.core.height().0 == height && self.core.round() == Round::new(round);
@@ -44,8 +46,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         host.log.append(&Record::Body { height, id, bytes: bytes.clone() })?;
         host.bodies.hold(height, id, Body { block, valid: Some(true), logged: true });
-        // The core returns the proposal after all that follows from it, even the decision,
-        // so it is noted here.
+        // The core returns the proposal only after everything that follows from it, even the decision. The
+        // time of the proposal is therefore recorded here.
         host.pool.note_proposal(height, round, host.now);
         let value = LocallyProposedValue::new(At(height), Round::new(round), Id(id));
         host.queue.push_back(CoreInput::Propose(value));
@@ -59,9 +61,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
-    /// Fetches the block of a proposal, or tells the core of a block that is held. Blocks of rounds further
-    /// ahead wait until their round begins: a bad proposer could offer many. `fresh`: the proposal has just
-    /// arrived, and its proposer may be pushing the block.
+    /// Fetches the block of a proposal or, if the block is already here, passes it to the core. Blocks of
+    /// rounds further ahead are not fetched until their round begins, because a faulty proposer could offer
+    /// many. `fresh` means that the proposal has just arrived, so its proposer may be pushing the block.
     pub(super) fn seek_body(&mut self, proposal: &Proposal, fresh: bool) {
         let (height, id) = (proposal.height, proposal.block);
         let current = self.core.round().as_u32().unwrap_or(0);
@@ -139,7 +141,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// Takes a block that matches its id, and passes it on.
+    /// Stores a block that matches its id, and relays it.
     fn take_body(&mut self, from: PeerId, height: Height, id: Hash, block: WholeBlock) -> Result<(), Fatal> {
         let host = &mut self.host;
         host.timers.cancel(Purpose::Body(height, id));
@@ -156,7 +158,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         if height == self.height() { self.check_body(height, id) } else { Ok(()) }
     }
 
-    /// Lets the application check a block of the current height, and tells the core.
+    /// Lets the application check a block of the current height, and passes the result to the core.
     pub(super) fn check_body(&mut self, height: Height, id: Hash) -> Result<(), Fatal> {
         let host = &mut self.host;
         let Some(proposal) = host.pool.proposal_of(height, &id).copied() else { return Ok(()) };
@@ -184,8 +186,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// A refused block may only have been ahead of this node's clock. Validators that are locked on it vote
-    /// for no other one, so it is checked again at its next proposal, before the core handles that.
+    /// Checks a refused block again when it is proposed again, before the core handles that proposal. The
+    /// block may only have been ahead of this node's clock, and validators that are locked on it vote for no
+    /// other block.
     pub(super) fn reconsider(&mut self, proposal: &Proposal) -> Result<(), Fatal> {
         let (height, id) = (proposal.height, proposal.block);
         let refused = self.host.bodies.get(height, &id).is_some_and(|body| body.valid == Some(false));
@@ -230,7 +233,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.queue.push_back(CoreInput::ProposedValue(value, ValueOrigin::Consensus));
     }
 
-    /// Pushes this node's block to the neighbours that `fit`.
+    /// Pushes this node's own block to the neighbours that `fit` selects.
     pub(super) fn push_body(&mut self, height: Height, id: &Hash, fit: impl Fn(&PeerId, &Peer) -> bool) {
         let Some(body) = self.bodies.get(height, id).map(|body| body.block.clone()) else { return };
         let is_outlined = self.push_outline(&body, limits::PART_BYTES, &fit);
@@ -240,7 +243,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
-    /// To those neighbours that `fit` and read outlines. False if there are none, or if it is too large.
+    /// Pushes the block's outline to the neighbours that `fit` selects and that support outlines. Returns
+    /// `false` if there are none, or if the outline is too large.
     fn push_outline(
         &mut self,
         block: &Block,
@@ -253,7 +257,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         true
     }
 
-    /// `None` if no neighbour does `fit`, or if it is too large.
+    /// Builds the block's outline for the neighbours that `fit` selects. Returns `None` if there are none, or
+    /// if the outline is too large.
     pub(super) fn outline_for(
         &self,
         block: &Block,
@@ -263,7 +268,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         let round_trips =
             self.gossip.iter().filter(|(id, peer)| fit(id, peer)).map(|(_, peer)| peer.round_trip);
         let farthest = round_trips.max()?;
-        // Before the mempool is asked about each.
+        // Rule out an oversized outline before looking up each transaction in the mempool.
         if block.transactions.len() * size_of::<u64>() > max_bytes {
             return None;
         }
@@ -273,8 +278,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         fits.then_some(outline)
     }
 
-    /// Requests the missing parts of a block from a neighbour that has it. Without such a neighbour, the next
-    /// announcement leads to the request.
+    /// Requests the missing parts of a block from a neighbour that has it. If there is no such neighbour, the
+    /// next announcement triggers the request.
     fn ask_for_body(&mut self, height: Height, id: Hash) {
         let proposer = self.pool.proposal_of(height, &id).map(|proposal| proposal.proposer);
         let pusher = proposer.and_then(|proposer| self.gossip.neighbour_of(&proposer));
@@ -285,15 +290,16 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.set_timer(Purpose::Body(height, id), timeout);
     }
 
-    /// How long to wait for a part of a block that is pushed, or that was requested.
+    /// Returns how long to wait for a pushed or requested part of a block.
     fn body_timeout(&self, requested_from: Option<&PeerId>) -> Duration {
         let round_trip = |peer| self.gossip.get(peer).map_or(Duration::ZERO, |peer| peer.round_trip);
         let timeout = self.config.timeouts.body;
-        // Twice the time: a request travels both ways.
+        // A request gets twice the time, because it travels both ways.
         requested_from.map_or(timeout, |peer| 2 * timeout + round_trip(peer))
     }
 
-    /// The wait for parts is over. If some arrived meanwhile, it continues; else they are requested again.
+    /// Handles the timeout for the parts of a block. If some have arrived in the meantime, the wait
+    /// continues. Otherwise they are requested again.
     pub(super) fn body_overdue(&mut self, height: Height, id: Hash) {
         let Some(fetch) = self.bodies.fetch(height, &id) else { return };
         let timeout = self.body_timeout(fetch.requested_from.as_ref());
@@ -314,7 +320,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     ) -> Result<(), Fatal> {
         let mut body = self.bodies.get(height, &id).map(|body| body.block.bytes().clone());
         let Some(peer) = self.gossip.get_mut(&from) else { return Ok(()) };
-        // This node may have decided it while the request was on its way.
+        // This node may have decided the block while the request was on its way.
         if id == self.last_commit.block
             && height == self.last_commit.height
             && peer.may_serve(self.config.max_block_bytes)

@@ -1,5 +1,5 @@
-//! Booting from the log: decisions that the application lost are applied again, then the unfinished height is
-//! replayed, which restores lock, valid block, round, polkas and own votes.
+//! Booting from the log. Decisions that the application lost are applied again. Then the unfinished height is
+//! replayed, which restores the lock, the valid block, the round, the polkas and this node's own votes.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -22,8 +22,11 @@ fn logged_block(bytes: bytes::Bytes, height: Height) -> Result<WholeBlock, Fatal
 }
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// The order is: decisions; guard and pools from the log; the height's start; its inputs, each as if it
-    /// had just arrived; blocks whose check was not logged; the proposal that the core requested meanwhile.
+    /// Restores the engine from the log.
+    ///
+    /// It first applies the logged decisions and refills the sign guard and the pools. It then starts the
+    /// height and feeds the core each logged input as if it had just arrived. Finally it checks the blocks
+    /// whose check was not logged, and schedules the proposal that the core requested during the replay.
     pub(super) fn replay(&mut self) -> Result<(), Fatal> {
         self.check_pieces()?;
         let records = self.open_log()?;
@@ -59,8 +62,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.host.replaying = Some(known);
         let start = self.host.start_input(height);
         self.run(start)?;
-        // Without the index, own votes would be signed anew, and votes of rounds far ahead dropped. It has to
-        // be made after the height's start, and only for the replay.
+        // Without the index, this node's votes would be signed again, and votes of rounds far ahead would be
+        // dropped. The index has to be built after the height has started, and only for the replay.
         self.core.index_wal_entries(inputs.iter());
         self.host.certificate_checked = true;
         for input in inputs {
@@ -86,14 +89,14 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 self.host.schedule_build();
             }
         }
-        // Messages that the replay derived anew may be sent only once they are durable.
+        // Messages that the replay has newly produced may be sent only once they are durable.
         self.host.must_sync = true;
         let every = self.host.config.timeouts.status;
         self.host.set_timer(Purpose::Status, every.min(Duration::from_millis(500)));
         Ok(())
     }
 
-    /// Whether the largest block can be sent in parts.
+    /// Checks that the largest allowed block can be sent in parts.
     fn check_pieces(&self) -> Result<(), Fatal> {
         let (part, block) = (self.host.config.part_bytes, self.host.config.max_block_bytes);
         if part == 0 || part > limits::PART_BYTES || block > limits::PARTS * limits::PART_BYTES {
@@ -108,7 +111,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         let host = &mut self.host;
         let height = host.app.height();
         if let Some(contents) = host.log.open()? {
-            // Only a snapshot leaves a block without its parent: the node has crashed before `skip_to`.
+            // Only a snapshot leaves a block without its parent, so the node restored one and crashed before
+            // `skip_to`.
             if contents.decided < height && height > 1 && host.app.block(height - 1)?.is_none() {
                 host.log.rotate(height + 1)?;
                 return Ok(Vec::new());
@@ -173,7 +177,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// Adds a logged input to guard and pools, and returns it for the core.
+    /// Adds a logged input to the sign guard and the pools, and converts it into an input for the core.
     fn restore(&mut self, height: Height, input: LoggedInput) -> CoreInput<Ctx> {
         let host = &mut self.host;
         match input {

@@ -1,5 +1,5 @@
-//! Decisions: made durable, applied, and followed by the next height. From the core's votes, or from value
-//! sync.
+//! Handles decisions: each is made durable and applied, and then the next height starts. A decision comes
+//! from the core's votes or from value sync.
 
 use malachitebft_core_consensus::Input as CoreInput;
 use malachitebft_core_votekeeper::EvidenceMap;
@@ -15,12 +15,12 @@ use crate::timers::Purpose;
 use crate::wal::record::Record;
 use crate::{Application, Fatal, LogStorage};
 
-/// Blocks of value sync applied in one step. Messages and queries wait for a step, and a full block takes
-/// tens of milliseconds.
+/// The maximum number of blocks from value sync that one step applies. Messages and queries have to wait for
+/// the step, and a full block takes tens of milliseconds.
 pub(super) const SYNCED_PER_STEP: u32 = 4;
 
 impl<A: Application, L: LogStorage> Host<A, L> {
-    /// Makes a decision durable, then applies it. No message may reveal the new height before.
+    /// Makes a decision durable, then applies it. No message may reveal the new height before that.
     pub(super) fn decide(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         if self.app.height() + 1 != commit.height {
             return Err(Fatal::Consensus(format!(
@@ -52,10 +52,10 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         Ok(())
     }
 
-    /// Decides without the core, and lets the next height begin.
+    /// Decides the current height without the core, and queues the start of the next one.
     pub(super) fn end_height(&mut self, block: &WholeBlock, commit: Commit) -> Result<(), Fatal> {
         let next = commit.height + 1;
-        // A node that fetches the block of a decision may get the next one meanwhile.
+        // While a node fetches the block of a decision, the next decision may already arrive.
         let is_news =
             self.gossip.iter().any(|(_, peer)| (commit.height..=next).contains(&peer.pushed_height));
         if is_news {
@@ -97,7 +97,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     /// Leaves the decided height behind and begins the next one.
     pub(super) fn start_height(&mut self, height: Height) -> Result<(), Fatal> {
         let host = &mut self.host;
-        // A height that value sync ended has evidence in the core still.
+        // If value sync ended the last height, that height's evidence is still in the core.
         let evidence = self.core.driver.take_vote_evidence();
         host.report(&evidence);
         if host.log.is_full() {
@@ -106,7 +106,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         host.pool.prune(height);
         if let Some(next) = host.next_members.take().filter(|next| next.set != host.members.set) {
-            // They were checked against other validators.
+            // The pooled messages were checked against a different validator set.
             host.pool.forget_from(height);
             host.members = next;
             host.mutes.lift(height);
@@ -127,7 +127,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// Messages of this height that arrived during the last one.
+    /// Feeds the core the messages of this height that arrived during the previous one.
     fn feed_pools(&mut self) -> Result<(), Fatal> {
         let height = self.height();
         let host = &mut self.host;
@@ -146,12 +146,12 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// Decides this height with a block and a commit of value sync.
+    /// Decides the current height with a block and a commit from value sync.
     ///
-    /// The core takes no part: a commit proves a decision by itself. Fed to the core, a commit of a later
-    /// round would lift the node to that round, where it would vote, and the core does not log commits: after
-    /// a crash it would be in the earlier round again, and could vote differently in the later one. So a
-    /// commit has no effect before its block is here, and then it ends the height in the same step.
+    /// The core is not involved, because a commit proves a decision by itself. If the core were fed a commit
+    /// of a later round, it would move to that round and vote there. The core does not log commits, so after
+    /// a crash it would be back in the earlier round, and could vote differently in the later one. A commit
+    /// therefore has no effect until its block has arrived, and then it ends the height in the same step.
     pub(super) fn apply_synced(&mut self) -> Result<(), Fatal> {
         let height = self.height();
         let Some(Ready { bytes, commit, peer }) = self.host.sync.take(height) else { return Ok(()) };
@@ -165,13 +165,13 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             return Ok(());
         };
         host.gossip.commend(&peer);
-        // Not checked like a proposal: its time may be ahead of this node's clock.
+        // The block is not checked like a proposal, because its time may be ahead of this node's clock.
         host.end_height(&block, commit)
     }
 
-    /// Decides this height with a block that this node has refused, once the others have decided it: the
-    /// node's clock may be behind theirs. The core never decides a block that was reported as invalid. True
-    /// if there was such a block.
+    /// Decides the current height with a block that this node refused but the others have decided, and
+    /// returns whether there was such a block. This node's clock may be behind theirs, and the core never
+    /// decides a block that was reported as invalid.
     pub(super) fn accept_refused(&mut self) -> Result<bool, Fatal> {
         let height = self.height();
         let host = &mut self.host;

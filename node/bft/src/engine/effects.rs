@@ -1,4 +1,4 @@
-//! The core's effects.
+//! Performs the effects that the core requests.
 
 use std::time::Duration;
 
@@ -30,7 +30,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 self.timers.cancel(Purpose::Core(timeout));
                 r.resume_with(())
             }
-            // A replay schedules them too, from the restart on: without them the node would not continue.
+            // Timeouts are also scheduled during a replay, counted from the restart. Without them the node
+            // would not continue.
             Effect::ScheduleTimeout(timeout, r) => {
                 self.schedule(timeout);
                 r.resume_with(())
@@ -39,13 +40,14 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 self.round_started = Some((height.0, convert::round(round)));
                 r.resume_with(())
             }
-            // The core publishes its prevote after all that follows from it, a precommit and even a decision.
-            // Hence one outbox for each step, released after one sync at its end.
+            // The core publishes its prevote after everything that follows from it: a precommit, and even a
+            // decision. Each step therefore has one outbox, which is released after a single sync at the end
+            // of the step.
             Effect::PublishConsensusMsg(message, r) => {
                 self.publish(message);
                 r.resume_with(())
             }
-            // Certificates hold own votes, so they wait for the sync, too.
+            // Certificates contain this node's own votes, so they also wait for the sync.
             Effect::PublishLivenessMsg(message, r) => {
                 self.must_sync = true;
                 let message = match message {
@@ -60,14 +62,15 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 self.gossip.spread(message, None);
                 r.resume_with(())
             }
-            // The same bytes again, which neighbours were sent already: the status exchange repairs what was
-            // lost. And the core gets no blocks of value sync, see `Engine::apply_synced`.
+            // Republishing would repeat bytes that the neighbours were already sent, and the status exchange
+            // recovers lost messages. The sync effects are unused because the core gets no blocks from value
+            // sync (see `Engine::apply_synced`).
             Effect::RepublishVote(_, r)
             | Effect::RepublishRoundCertificate(_, r)
             | Effect::CertVerifiedSyncValue(_, _, r)
             | Effect::CertRejectedSyncValue(_, _, _, r) => r.resume_with(()),
-            // Comes out of StartHeight before the log is replayed. Answered at once, it would make a second
-            // proposal for a round that was proposed in before the crash.
+            // `StartHeight` produces this effect before the log is replayed. Answering it at once could
+            // create a second proposal for a round in which this node proposed before the crash.
             Effect::GetValue(height, round, _, r) => {
                 self.build = Some((height.0, convert::round(round)));
                 if self.replaying.is_none() {
@@ -89,7 +92,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 self.decided_at = Some(self.now);
                 r.resume_with(())
             }
-            // StartHeight is a later input, never fed from within this effect.
+            // `StartHeight` is queued as a later input. It is never fed from within this effect.
             Effect::Finalize(certificate, _, evidence, r) => {
                 self.report(&evidence.votes);
                 let next = self.start_input(certificate.height.0 + 1);
@@ -126,7 +129,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
                 };
                 r.resume_with(valid)
             }
-            // Only for a certificate that the core built itself; it panics when that is refused.
+            // The core requests this only for a certificate that it built itself, and panics if that is
+            // refused.
             Effect::VerifyCommitCertificate(certificate, _, _, r) => {
                 let result = self.checker().core_commit(&certificate);
                 r.resume_with(self.verdict(result))
@@ -168,7 +172,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.set_timer(Purpose::Core(timeout), after);
     }
 
-    /// How long the proposer of a height's first round has to wait.
+    /// Returns how long the proposer of a height's first round still has to wait.
     pub(super) fn until_next_block(&self) -> Duration {
         self.previous_proposal
             .map_or(Duration::ZERO, |at| (at + self.config.block_time).saturating_sub(self.now))
@@ -226,9 +230,9 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         result.map_err(|flaw| flaw.to_core(self.members.set.total_power()))
     }
 
-    /// Logs an input of the core. During replay the core asks to log what the log holds: that is skipped. But
-    /// a vote that is derived anew at the end of a replay is not in the log yet, so not everything may be
-    /// skipped.
+    /// Logs an input of the core. During a replay the core asks to log records that are already in the log,
+    /// and those are skipped. Not everything may be skipped, however: a vote that is first produced at the
+    /// end of a replay is not in the log yet.
     fn log_input(&mut self, height: u64, input: &CoreInput<Ctx>) -> Result<(), Fatal> {
         let logged = match input {
             CoreInput::Vote(vote) => {

@@ -1,4 +1,5 @@
-//! Decisions that are pushed to followers, which then need no vote. [`Mutes`](crate::mutes::Mutes) chooses who feeds whom.
+//! Pushes decisions to followers, which then need no votes. [`Mutes`](crate::mutes::Mutes) chooses which
+//! neighbours (its feeders) a follower gets them from.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ use crate::message::{Decision, Message, Vote};
 use crate::{Application, Fatal, LogStorage, Verdict};
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// As in value sync, the core takes no part. That also fetches a block which cannot be filled, or is a later one.
+    /// Handles a pushed decision. As in value sync, the core is not involved. If the outline cannot be
+    /// filled, or the decision is for a later height, the block is fetched by value sync.
     pub(super) fn on_decision(&mut self, from: PeerId, decision: &Decision) -> Result<(), Fatal> {
         let commit = &decision.commit;
         let height = self.height();
@@ -22,7 +24,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         };
         peer.height = commit.height.saturating_add(1);
         peer.pushed_height = commit.height;
-        // Before the outline is filled, which costs more.
+        // Verify the commit before filling the outline, which costs more.
         if commit.height == height && !host.is_proof(commit) {
             host.blame(from, Misbehaviour::ForgedCertificate);
             return Ok(());
@@ -44,7 +46,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
         let outline = outline.as_ref().filter(|outline| outline.header().id() == commit.block);
         let block = outline.and_then(|it| it.fill(self.config.max_block_bytes, |id| self.app.waiting(id)));
-        // The application counts the arrival of a new block here, and keeps the result for the decision.
+        // This call lets the application record the arrival of a new block. It keeps the result for the
+        // decision.
         if let Some(block) = &block
             && let Verdict::Invalid { reason } = self.app.check(block)?
         {
@@ -56,14 +59,15 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     pub(super) fn on_follow(&mut self, from: PeerId, until: Height) {
         let Some(peer) = self.gossip.get_mut(&from) else { return };
         peer.follows_until = Some(until);
-        // It may have muted the votes of a height that this node has decided meanwhile.
+        // The peer may have muted the votes of a height that this node has decided in the meantime.
         if self.last_commit.height > 0 && peer.follows(self.last_commit.height) && peer.may_ask(self.now) {
             let decision = Decision { commit: self.last_commit.clone(), outline: None };
             self.gossip.direct(from, Message::Decision(Arc::new(decision)));
         }
     }
 
-    /// To be called before the block's transactions leave the mempool.
+    /// Pushes a decision to the neighbours that follow this node. It must be called before the block's
+    /// transactions leave the mempool.
     pub(super) fn push_decision(&mut self, block: &WholeBlock, commit: &Commit) {
         let waits = |peer: &Peer| peer.follows(commit.height) && peer.height <= commit.height;
         if !self.gossip.iter().any(|(_, peer)| waits(peer)) {
@@ -77,7 +81,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.gossip.spread_to(with(None), |_, peer| waits(peer) && peer.knows(&have));
     }
 
-    /// A decision may overtake votes that this node relays, and that it drops once their height is over.
+    /// Relays the votes of a commit, and announces its block. A decision may overtake the votes that this
+    /// node is meant to relay, and the node drops those once their height is over.
     pub(super) fn relay_commit(&mut self, commit: &Commit) {
         let listens = |peer: &Peer, index| peer.height <= commit.height && peer.listens(index, commit.height);
         if let Some(proposal) = self.pool.proposal_of(commit.height, &commit.block) {

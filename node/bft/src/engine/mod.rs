@@ -41,16 +41,18 @@ use crate::{Application, EngineConfig, Fatal, LogStorage};
 
 type Core = State<Ctx>;
 
-/// Consensus of one node: the core, its host, the application and the log.
+/// The consensus engine of one node. It consists of Malachite's core, the core's host, the application and
+/// the log.
 pub struct Engine<A, L> {
     core: Core,
     host: Host<A, L>,
-    /// Set while an input is handled: an error leaves it set, and the engine refuses from then on.
+    /// Whether the engine refuses inputs. It is set while an input is handled, so an error leaves it set for
+    /// good.
     stopped: bool,
     booted: bool,
 }
 
-/// All but the core. The core's effects are performed on it.
+/// All of the engine's state except the core. The core's effects are performed on it.
 struct Host<A, L> {
     config: EngineConfig,
     address: Address,
@@ -60,11 +62,12 @@ struct Host<A, L> {
     /// The validators of the next height, once this one is decided.
     next_members: Option<Members>,
     last_commit: Commit,
-    /// The highest block that a neighbour has proven final by its commit.
+    /// The height of the highest block that a neighbour has proven to be final by sending its commit.
     proven_height: Height,
-    /// When the last height was decided by votes or by a feeder; `None` after value sync, and after a start.
+    /// The time at which the last height was decided by votes or by a pushed decision. It is `None` after
+    /// value sync and after a start.
     decided_at: Option<Duration>,
-    /// When it was decided in any way.
+    /// The time at which the last height was decided by any means, including value sync.
     advanced_at: Option<Duration>,
     now: Duration,
     timers: Timers,
@@ -77,26 +80,27 @@ struct Host<A, L> {
     slowdown: Slowdown,
     /// The validators of `last_commit`; `None` after a start or a snapshot.
     last_members: Option<Members>,
-    /// This step sends a message that this node signed: sync the log first.
+    /// Whether this step sends a message that this node signed, in which case the log must be synced first.
     must_sync: bool,
     pool: Pool,
     bodies: Bodies,
     sync: Sync,
     guard: Guard,
-    /// Hashes of the records being replayed. The core asks to log them again; what is new must be logged.
+    /// The hashes of the records being replayed. The core asks to log these again, and only new records must
+    /// be written.
     replaying: Option<HashSet<Hash>>,
-    /// The core waits for a block to propose.
+    /// The height and round for which the core is waiting for a block to propose.
     build: Option<(Height, u32)>,
-    /// When the block before was proposed, as far as this node saw it.
+    /// The time at which this node saw the proposal of the previous block.
     previous_proposal: Option<Duration>,
-    /// The certificate that the core is being fed was checked already.
+    /// Whether the certificate that is being fed to the core has already been checked.
     certificate_checked: bool,
-    /// The core entered a round, whose proposals may have arrived before.
+    /// The height and round that the core has just entered. The round's proposals may have arrived earlier.
     round_started: Option<(Height, u32)>,
 }
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// Touches neither log nor application; [`Self::boot`] does.
+    /// Creates an engine without changing the log or the application. Call [`Self::boot`] to start it.
     pub fn new(config: EngineConfig, app: A, log: L) -> Self {
         // A full node needs an address that no validator has.
         let unused =
@@ -140,7 +144,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Self { core, host, stopped: false, booted: false }
     }
 
-    /// Starts, or restarts from the log. To be called once, before any [`Self::step`].
+    /// Starts the engine, or restarts it from the log. Call this once, before any [`Self::step`].
     pub fn boot(&mut self, now: Duration) -> Result<Vec<Output>, Fatal> {
         self.begin(now)?;
         self.replay()?;
@@ -148,7 +152,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.settle()
     }
 
-    /// Handles one input. The outputs must be performed in their order; all they reveal is durable.
+    /// Handles one input. The outputs must be performed in order. Everything that they reveal is already
+    /// durable.
     pub fn step(&mut self, now: Duration, input: Input) -> Result<Vec<Output>, Fatal> {
         self.begin(now)?;
         if !self.booted {
@@ -175,7 +180,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.settle()
     }
 
-    /// Goes on after the application has durably restored a snapshot, whose block `commit` has decided.
+    /// Continues after the application has durably restored a snapshot. `commit` is the commit that decided
+    /// the snapshot's block.
     pub fn skip_to(
         &mut self,
         now: Duration,
@@ -191,24 +197,26 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.settle()
     }
 
-    /// The blocks by which a neighbour has proven to be ahead.
+    /// Returns the number of blocks by which a neighbour has proven to be ahead of this node.
     pub fn lag(&self) -> u64 {
         (self.host.proven_height + 1).saturating_sub(self.height())
     }
 
-    /// Sets the measured round trip to a neighbour, which is added to the time that its answers may take.
+    /// Sets the measured round-trip time to a neighbour. It is added to the time that the neighbour's answers
+    /// may take.
     pub fn note_round_trip(&mut self, peer: &PeerId, round_trip: Duration) {
         if let Some(peer) = self.host.gossip.get_mut(peer) {
             peer.round_trip = round_trip;
         }
     }
 
-    /// Whether a neighbour has delivered a valid vote or a decided block in this session.
+    /// Returns whether a neighbour has delivered a valid vote or a decided block in its current session.
     pub fn has_served(&self, peer: &PeerId) -> bool {
         self.host.gossip.get(peer).is_some_and(|peer| peer.has_served)
     }
 
-    /// False once the timer is cancelled or replaced; its end then has no effect.
+    /// Returns whether the timer is still pending. A timer that was cancelled or replaced has no effect when
+    /// it fires.
     pub fn awaits(&self, timer: crate::TimerId) -> bool {
         self.host.timers.is_pending(timer)
     }
@@ -221,7 +229,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         &mut self.host.app
     }
 
-    /// The log's storage, for tests and metrics.
+    /// Returns the log's storage, for tests and metrics.
     pub fn log_storage(&self) -> &L {
         self.host.log.storage()
     }
@@ -288,7 +296,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         let mut outputs = std::mem::take(&mut self.host.outputs);
         self.host.gossip.release(&mut outputs);
-        // Only now: the step's last messages may be of the height that it has ended.
+        // Prune only after the release, because the step's last messages may belong to the height that it has
+        // ended.
         if self.height() > height {
             self.host.gossip.prune(self.height());
         }
@@ -305,9 +314,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 
     /// Runs the core on one input.
     ///
-    /// The core's own macro for this resumes with `Continue` when an effect fails, so that a vote would be
-    /// published although its log entry was not synced. Driven by hand, an error drops the generator
-    /// half-way, and `stopped` makes sure that the core's state is never used again.
+    /// The core's own macro for this resumes with `Continue` when an effect fails, so a vote would be
+    /// published although its log entry was not synced. This function drives the generator manually instead.
+    /// An error drops the generator halfway, and `stopped` ensures that the core's state is never used again.
     fn run(&mut self, input: CoreInput<Ctx>) -> Result<(), Fatal> {
         let (core, host) = (&mut self.core, &mut self.host);
         let mut generator = Gen::new(|co| handle(co, core, &(), input));
@@ -324,9 +333,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
-    /// Ends a wait for votes that cannot change the result any more: all missing votes together would not
-    /// make a quorum for any one block. So after a partition the halves reach the next round at the speed of
-    /// the network, without waiting for their timeouts.
+    /// Ends the wait for votes that can no longer change the result, because even all missing votes together
+    /// would not give any block a quorum. Returns whether it ended a wait. After a partition, this lets both
+    /// halves reach the next round at the speed of the network, without waiting for their timeouts.
     fn end_hopeless_wait(&mut self) -> bool {
         let round = self.core.driver.round();
         let Some(votes) = self.core.driver.votes().per_round(round) else { return false };
@@ -363,8 +372,9 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.timers.set(purpose, after, &mut self.outputs);
     }
 
-    /// The round trip within which this node and its neighbours are a quorum; if they are none, that of the
-    /// farthest one. One validator that is far away adds nothing: the others decide without it.
+    /// Returns the shortest round-trip time within which this node reaches enough neighbours to form a quorum
+    /// with them. If they cannot form one, it returns that of the farthest neighbouring validator. A single
+    /// distant validator adds nothing, because the others decide without it.
     fn reach(&self) -> Duration {
         let set = &self.members.set;
         let power = |address: &Address| set.get(address).map_or(0, |validator| validator.power);
@@ -382,7 +392,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         farthest
     }
 
-    /// How long an answer to a sync request may take.
+    /// Returns how long an answer to a sync request may take.
     fn sync_timeout(&self) -> Duration {
         let farthest = self.gossip.iter().map(|(_, peer)| peer.round_trip).max().unwrap_or_default();
         self.config.timeouts.sync + farthest
@@ -397,7 +407,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
-    /// Whether the validators of this height have signed it.
+    /// Returns whether the validators of the current height have signed the commit.
     fn is_proof(&self, commit: &Commit) -> bool {
         self.config.mutations.no_certificate_check || self.checker().commit(commit).is_ok()
     }
@@ -421,14 +431,15 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
-    /// The input that begins a height. `target_time` stays `None`: with one the core reads the real clock.
-    /// The block interval is kept by the proposer.
+    /// Returns the input that starts a height. `target_time` stays `None`, because the core would otherwise
+    /// read the real clock. The proposer enforces the block interval instead.
     fn start_input(&self, height: Height) -> CoreInput<Ctx> {
         CoreInput::StartHeight(At(height), self.members.clone(), false, None, VoteExtensionPolicy::Disabled)
     }
 }
 
-/// `ProposalAndParts`: with `ProposalOnly` the core takes every proposal for valid without a check.
+/// Creates the core. It uses `ProposalAndParts`, because with `ProposalOnly` the core treats every proposal
+/// as valid without a check.
 fn new_core(address: Address, height: Height, members: Members) -> Core {
     let params = Params {
         address: Addr(address),

@@ -1,5 +1,5 @@
-//! Messages from neighbours. Everything is verified before it is kept or passed on: pools and the memory of
-//! what neighbours have are bounded by what validators can sign.
+//! Handles messages from neighbours. Everything is verified before it is stored or relayed. The pools and the
+//! record of what each neighbour has are therefore bounded by what validators can sign.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::message::{Message, PolkaCertificate, Proposal, RoundCertificate, Vote
 use crate::pool::Novelty;
 use crate::{Application, Fatal, LogStorage, VoteKind};
 
-/// Messages of rounds further ahead are ignored; the core has the same bound.
+/// The number of rounds that a message may be ahead before it is ignored. The core has the same bound.
 const ROUNDS_AHEAD: u32 = 10;
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
@@ -51,7 +51,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         Ok(())
     }
 
-    /// This height and the next one only, and rounds not too far ahead.
+    /// Returns whether a message is for the current height or the next, and for a round that is not too far
+    /// ahead.
     pub(super) fn is_near(&self, height: Height, round: u32) -> bool {
         let current = self.core.round().as_u32().unwrap_or(0);
         (height == self.height() && round <= current.saturating_add(ROUNDS_AHEAD))
@@ -87,14 +88,14 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 }
                 host.pool.add_vote(vote, index);
                 host.gossip.mark(&from, &message);
-                // A conflicting vote is evidence, which all get.
+                // A conflicting vote is evidence, so all neighbours get it regardless of their mutes.
                 let muted_by = (novelty == Novelty::New).then_some(index);
                 host.gossip.spread_to(message, |_, peer| peer.listens(muted_by, vote.height));
             }
         }
         host.gossip.commend(&from);
         host.mutes.heard(from, index, vote.height);
-        // Also what the pool holds already: the core may have dropped it.
+        // Feed the vote even if it was already in the pool, because the core may have dropped it.
         if current {
             let vote = vote.to_core();
             if !self.core.driver.votes().has_vote(&vote) {
@@ -147,7 +148,8 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             return Ok(());
         }
         let core = certificate.to_core();
-        // Each neighbour relays it. One that still lacks it says so in its status.
+        // Ignore a duplicate, since each neighbour relays the certificate. A neighbour that is still missing
+        // it reports that in its status.
         if self.core.polka_certificate(core.round, &core.value_id).is_some() {
             return Ok(());
         }
@@ -199,8 +201,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
 }
 
 impl<A: Application, L: LogStorage> Host<A, L> {
-    /// Completes the last commit, so that the next block shows who was not away. And a neighbour that has muted this
-    /// node for some validators has not got the quorum by which this node has decided, and may need the others.
+    /// Adds a late precommit to the last commit, so that the next block shows that its signer was present.
+    /// The vote is also relayed to neighbours that have muted this node for some validators. They did not
+    /// receive from it the whole quorum with which it decided, and may need the remaining votes.
     fn take_late_vote(&mut self, from: PeerId, vote: Vote) {
         let Commit { height, round, block, .. } = self.last_commit;
         let index = self.last_members.as_ref().and_then(|last| last.set.index_of(&vote.validator));
@@ -220,7 +223,8 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         }
     }
 
-    /// If not, a neighbour that is a block behind may relay in good faith what a former validator has signed.
+    /// Returns whether the current height has the same validators as the previous one. If not, a neighbour
+    /// that is one block behind may relay in good faith what a former validator has signed.
     fn has_same_validators(&self) -> bool {
         self.last_commit.height == 0
             || self.last_members.as_ref().is_some_and(|last| last.set == self.members.set)

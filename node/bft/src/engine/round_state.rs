@@ -1,4 +1,4 @@
-//! What the engine tells of its current round.
+//! What the engine reports about its current round.
 
 use malachitebft_core_types::VoteType;
 use netsplit_core::{Address, Height};
@@ -11,27 +11,29 @@ use crate::{Application, LogStorage, convert};
 pub struct RoundState {
     /// The height being decided.
     pub height: Height,
-    /// `None` before the height's first round.
+    /// The current round, or `None` before the height's first round.
     pub round: Option<u32>,
-    /// `unstarted`, `propose`, `prevote`, `precommit` or `commit`.
+    /// The current step: `unstarted`, `propose`, `prevote`, `precommit` or `commit`.
     pub step: &'static str,
     pub proposer: Address,
-    /// Power of the prevotes and precommits held for this round, and the set's total.
+    /// The voting power of the prevotes received in this round. The next two fields give the same for the
+    /// precommits, and the total power of the validator set.
     pub prevote_power: u64,
     pub precommit_power: u64,
     pub total_power: u64,
-    /// Rounds of the locked and the valid block.
+    /// The round of the locked block. The next field gives the round of the valid block.
     pub locked_round: Option<u32>,
     pub valid_round: Option<u32>,
-    /// Neighbours with a session, and the greatest height that one of them has proven to decide.
+    /// The number of neighbours with a session. The next field gives the greatest height that one of them has
+    /// proven to be deciding.
     pub peers: usize,
     pub best_peer_height: Height,
-    /// Times that the sign guard refused a second message. Anything but 0 is a defect.
+    /// The number of times that the sign guard refused to sign a second message. Anything but 0 is a defect.
     pub guard_refusals: u64,
 }
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// Height, round and step as in [`RoundState`], cheap enough to ask after every input.
+    /// Returns the height, round and step as in [`RoundState`]. It is cheap enough to call after every input.
     pub fn position(&self) -> (Height, Option<u32>, &'static str) {
         (self.height(), self.core.driver.round().as_u32(), step_name(&self.core))
     }

@@ -1,5 +1,6 @@
-//! The status exchange, which repairs losses. Neighbours send each other their state, on connecting and
-//! while a block is late, and each sends what the other lacks, even if it sent that before.
+//! The status exchange, which recovers lost messages. Neighbours send each other their state when they
+//! connect and while a block is late. Each then sends what the other is missing, even if it has sent that
+//! before.
 
 use malachitebft_core_types::Round;
 use malachitebft_core_votekeeper::keeper::PerRound;
@@ -14,11 +15,12 @@ use crate::search::lacks_quorum;
 use crate::timers::Purpose;
 use crate::{Application, LogStorage};
 
-/// In status intervals; longer than a lost round. Many followers that listened to all whenever a block is late
-/// would make the next one late, too.
+/// The number of status intervals that a passive follower waits before it considers a block late. This is
+/// longer than a lost round takes. If many followers listened to all their neighbours whenever a block is
+/// late, they would make the next block late, too.
 const PASSIVE_GRACE: u32 = 3;
 
-/// Validators, by the kind of vote that has not arrived from them.
+/// The validators whose votes have not arrived, grouped by the kind of vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingVotes {
     pub prevotes: Vec<Address>,
@@ -26,9 +28,10 @@ pub struct MissingVotes {
 }
 
 impl<A: Application, L: LogStorage> Engine<A, L> {
-    /// It is a passive follower that is only slow: its height is decided already, or its feeders keep it going. Votes
-    /// would slow it further, and each neighbour that fetches them for it. This ends when no block comes,
-    /// since validators may then need it as a path.
+    /// Returns whether this node is a passive follower that is merely slow: its height is already decided, or
+    /// its feeders still push decisions to it. Votes would slow it down further, along with each neighbour
+    /// that fetches them for it. This stops being true when no block arrives, since validators may then need
+    /// the node to relay their votes.
     fn needs_no_votes(&self) -> bool {
         let host = &self.host;
         let patience = host.config.block_time + PASSIVE_GRACE * host.config.timeouts.status;
@@ -44,9 +47,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     fn status(&self, reply: bool) -> Status {
         let (height, round) = (self.height(), self.core.round());
         let host = &self.host;
-        // What the core holds, not what the pool does: the core drops a superseded round certificate
-        // with its votes. If the status claimed them, no neighbour would send them again, and the height
-        // could stall for ever.
+        // Report the votes in the core, not those in the pool. The core drops a superseded round certificate
+        // together with its votes. If the status claimed those votes, no neighbour would send them again, and
+        // the height could stall for ever.
         let (mut prevotes, mut precommits) = (0u128, 0u128);
         for vote in self.core.driver.votes().per_round(round).into_iter().flat_map(PerRound::received_votes) {
             if let Some(index) = host.members.set.index_of(&vote.validator.0) {
@@ -74,7 +77,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
-    /// The validators whose votes of the current round this node does not have.
+    /// Returns the validators whose votes of the current round this node does not have.
     pub fn missing_votes(&self) -> MissingVotes {
         let status = self.status(false);
         let missing = |held: u128| {
@@ -92,7 +95,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         self.host.gossip.direct(peer, Message::Status(status));
     }
 
-    /// While votes decide each block in time, nothing was lost, and a status would tell no neighbour anything.
+    /// Sends this node's status to all neighbours if a block is late, and sets the timer for the next check.
+    /// As long as votes decide each block in time, nothing was lost, and a status would be of no use to any
+    /// neighbour.
     pub(super) fn send_status_if_late(&mut self) {
         let host = &self.host;
         let every = host.config.timeouts.status;
@@ -128,7 +133,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
     fn join_search(&mut self, status: &Status) {
         let height = self.height();
         let host = &mut self.host;
-        // A new session exchanges statuses at any time, also in the middle of a sound round.
+        // A new session exchanges statuses at any time, even in the middle of a healthy round.
         let due_at = host.advanced_at.map(|at| at + host.config.block_time);
         let is_due = due_at.is_some_and(|at| host.now >= at);
         let is_asked = status.height == height && !status.reply && lacks_quorum(status, &host.members.set);
@@ -166,13 +171,14 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             if theirs <= ours {
                 self.supply(from, status, theirs, ours);
             } else if !status.reply {
-                // It is ahead, and can send what this node lacks.
+                // The neighbour is ahead, and can send what this node is missing.
                 self.send_status(from, false);
             }
         }
     }
 
-    /// A height in a status is only a claim. This node counts as behind once it has seen that block's commit.
+    /// Asks a neighbour to prove the height that it claims. A height in a status is only a claim, so this
+    /// node counts as behind only once it has seen that block's commit.
     fn request_proof_of_height(&mut self, from: PeerId, claimed: Height) {
         let (height, timeout) = (self.height(), self.host.sync_timeout());
         let host = &mut self.host;
@@ -186,7 +192,9 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
-    /// A commit that fails blames no peer: a later height may have other validators.
+    /// Records a neighbour's height as proven if the response contains the requested commit and enough known
+    /// validators have signed it. The peer is not blamed if that check fails, because a later height may have
+    /// different validators.
     pub(super) fn on_proof_of_height(&mut self, from: PeerId, response: &SyncResponse) {
         let host = &mut self.host;
         let (Some(peer), Some(commit)) = (host.gossip.get_mut(&from), &response.commit) else { return };
@@ -199,7 +207,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
     }
 
-    /// Sends what a neighbour at this height, in this round or an earlier one, lacks.
+    /// Sends the missing messages to a neighbour that is at this height, in the same round or an earlier one.
     fn supply(&mut self, to: PeerId, status: &Status, theirs: u32, ours: u32) {
         let height = self.height();
         let host = &self.host;
@@ -209,7 +217,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             .map(Message::Vote)
             .collect();
         if theirs < ours {
-            // Votes alone do not always move a node to a later round, the round certificate does.
+            // Votes alone do not always move a node to a later round, but the round certificate does.
             let certificate = self.core.round_certificate().map(|entered| &entered.certificate);
             if let Some(certificate) = certificate.filter(|certificate| certificate.height.0 == height) {
                 messages.push(Message::RoundCertificate(RoundCertificate::from_core(certificate).into()));

@@ -1,4 +1,4 @@
-//! Segments as files in one directory, which one process holds at a time.
+//! Stores segments as files in one directory, which only one process can use at a time.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
@@ -6,18 +6,19 @@ use std::path::{Path, PathBuf};
 
 use super::LogStorage;
 
-/// The real log: `wal-0000000001.log` and so on, beside a file `lock` that the process holds.
+/// The log on disk. Its segments are named `wal-0000000001.log` and so on, and lie next to a file named
+/// `lock` that the process keeps locked.
 #[derive(Debug)]
 pub struct FileStorage {
     directory: PathBuf,
-    /// Held for its lock, which ends with the process.
+    /// The lock file, which is kept open for its lock. The lock is released when the process exits.
     _lock: File,
     current: Option<File>,
 }
 
 impl FileStorage {
-    /// Opens `directory`, which is made if it does not exist. Fails with [`io::ErrorKind::WouldBlock`] if
-    /// another process (or another value of this type) holds it.
+    /// Opens `directory`, and creates it if it does not exist. Fails with [`io::ErrorKind::WouldBlock`] if
+    /// another process (or another value of this type) has locked it.
     pub fn open(directory: &Path) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         let lock =
@@ -44,7 +45,7 @@ impl FileStorage {
     }
 }
 
-/// A file's name is durable when its directory is.
+/// Syncs a directory, which makes the names of its files durable.
 fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }

@@ -1,10 +1,12 @@
-//! The write-ahead log: every message that this node signed, and its reasons, durable before it is sent.
+//! The write-ahead log. Every message that this node signs, and the inputs that led to it, are made durable
+//! before the message is sent.
 //!
-//! One log of numbered segments holds the core's inputs, block bodies and decisions in the order in which
-//! they happened, so that one sync orders all of them. Layouts: [`segment`], [`record`].
+//! A single log of numbered segments contains the core's inputs, block bodies and decisions in the order in
+//! which they happened, so one sync covers all of them. The layouts are described in [`segment`] and
+//! [`record`].
 //!
-//! Damage to the last records, with nothing written after them, counts as a torn write: a reader cannot tell
-//! it from a fault of the disk.
+//! Damage to the last records, with nothing written after them, counts as a torn write, because a reader
+//! cannot distinguish that from a fault of the disk.
 
 pub mod file;
 pub mod record;
@@ -21,13 +23,15 @@ use crate::Fatal;
 ///
 /// Nothing is durable before [`Self::sync`], except where a method says so.
 pub trait LogStorage {
-    /// Numbers of the segments that exist, ascending.
+    /// Returns the numbers of the existing segments in ascending order.
     fn segments(&mut self) -> io::Result<Vec<u64>>;
-    /// The whole content of a segment.
+    /// Returns the whole content of a segment.
     fn read(&mut self, segment: u64) -> io::Result<Vec<u8>>;
-    /// Cuts the last segment to `len` bytes and goes on appending there. Durable on return.
+    /// Truncates the last segment to `len` bytes, and continues appending there. The change is durable on
+    /// return.
     fn resume(&mut self, segment: u64, len: u64) -> io::Result<()>;
-    /// Starts a new segment, above all others, with this content. Durable on return, its name too.
+    /// Starts a new segment with this content and a number above all others. Both the content and the name
+    /// are durable on return.
     fn create(&mut self, segment: u64, content: &[u8]) -> io::Result<()>;
     /// Appends to the last segment.
     fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
@@ -37,14 +41,15 @@ pub trait LogStorage {
     fn remove(&mut self, segment: u64) -> io::Result<()>;
 }
 
-/// The log rotates at the next height boundary beyond either limit.
+/// The size at which the log rotates at the next height boundary. `SEGMENT_HEIGHTS` is the same limit in
+/// heights.
 const SEGMENT_BYTES: u64 = 4 * 1024 * 1024;
 const SEGMENT_HEIGHTS: u32 = 64;
 
-/// What a log held when it was opened.
+/// The contents of a log at the time it was opened.
 #[derive(Debug)]
 pub(crate) struct Contents {
-    /// The last height that it knows to be decided.
+    /// The last height that the log shows to be decided.
     pub decided: Height,
     pub records: Vec<Record>,
 }
@@ -55,19 +60,20 @@ pub(crate) struct Log<L> {
     storage: L,
     chain_id: Hash,
     segment: u64,
-    /// Bytes of the segment, and how many of them are durable.
+    /// The length of the current segment in bytes. The first `durable` bytes of it have been synced.
     len: u64,
     durable: u64,
     heights: u32,
 }
 
 impl<L: LogStorage> Log<L> {
-    /// Touches nothing; [`Self::open`] does.
+    /// Creates the log without accessing the storage. Call [`Self::open`] next.
     pub fn new(storage: L, chain_id: Hash) -> Self {
         Self { storage, chain_id, segment: 0, len: 0, durable: 0, heights: 0 }
     }
 
-    /// Reads the log and makes it ready for appending; `None` if there is none yet (then [`Self::begin`] it).
+    /// Reads the log and prepares it for appending. Returns `None` if there is no log yet, in which case the
+    /// caller must call [`Self::begin`].
     pub fn open(&mut self) -> Result<Option<Contents>, Fatal> {
         let numbers = self.storage.segments().map_err(|e| Fatal::log("listing segments", e))?;
         let mut records = Vec::new();
@@ -143,13 +149,13 @@ impl<L: LogStorage> Log<L> {
         Ok(())
     }
 
-    /// Whether to [`Self::rotate`] at the coming height boundary.
+    /// Returns whether to [`Self::rotate`] at the coming height boundary.
     pub fn is_full(&self) -> bool {
         self.len >= SEGMENT_BYTES || self.heights >= SEGMENT_HEIGHTS
     }
 
-    /// Goes on in a new segment, at the height that is to be decided, and drops the old ones. Everything in
-    /// them must be durable elsewhere.
+    /// Continues in a new segment, at the height that is to be decided, and deletes the old segments.
+    /// Everything in them must be durable elsewhere.
     pub fn rotate(&mut self, height: Height) -> Result<(), Fatal> {
         self.sync()?;
         self.create(self.segment + 1, height)?;

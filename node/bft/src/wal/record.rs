@@ -1,14 +1,16 @@
-//! What the log holds, and the frame around each record.
+//! The records of the log, and the frame around each record.
 //!
 //! ```text
 //! frame   = magic u16 | payload length u32 | durable u64 | crc32 u32 | payload      (integers little-endian)
 //! payload = borsh(Record)
 //! ```
 //!
-//! `durable` is the number of bytes of the segment that were durable when the record was written: a record
-//! proves that everything below its `durable` had been synced. So a bad frame with such a record behind it is
-//! damage, while one with none is the torn end of the last write. The checksum also covers the segment's
-//! number and the frame's offset, so that bytes inside a block, which others choose, never pass for a frame.
+//! `durable` is the number of the segment's bytes that were durable when the record was written. A record
+//! therefore proves that everything below its `durable` had been synced. A bad frame is damage if a later
+//! record proves that it had been synced. Otherwise it is the torn end of the last write.
+//!
+//! The checksum also covers the segment's number and the frame's offset. This way, bytes inside a block,
+//! which others choose, never pass for a frame.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
@@ -32,7 +34,7 @@ pub enum Record {
     Decided(Commit),
 }
 
-/// The core's inputs, as far as they are logged.
+/// An input of the core that is logged.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum LoggedInput {
     Vote(Vote),
@@ -70,10 +72,11 @@ impl Record {
 
 const MAGIC: [u8; 2] = [0xB7, 0x5E];
 const HEAD: usize = 2 + 4 + 8 + 4;
-/// No record is larger than this: a block with its id.
+/// The maximum size of a record. The largest record is a block with its id.
 const MAX_PAYLOAD: usize = 64 * 1024 * 1024;
 
-/// The frame of `record`, to be appended at `offset` of a segment of which `durable` bytes are durable.
+/// Returns the frame of `record`, to be appended at `offset` of a segment of which `durable` bytes are
+/// durable.
 pub(crate) fn frame(record: &Record, segment: u64, offset: u64, durable: u64) -> Vec<u8> {
     let mut out = vec![0; HEAD];
     record.serialize(&mut out).expect("writing to memory does not fail");
@@ -86,7 +89,7 @@ pub(crate) fn frame(record: &Record, segment: u64, offset: u64, durable: u64) ->
     out
 }
 
-/// Over the frame without its checksum field, and its position.
+/// Computes the checksum over the frame's position and its bytes, excluding the checksum field.
 fn checksum(frame: &[u8], segment: u64, offset: u64) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&segment.to_le_bytes());
@@ -96,14 +99,14 @@ fn checksum(frame: &[u8], segment: u64, offset: u64) -> u32 {
     hasher.finalize()
 }
 
-/// A frame whose checksum holds.
+/// A frame whose checksum is correct.
 pub(crate) struct Frame<'a> {
     pub durable: u64,
     pub payload: &'a [u8],
     pub len: usize,
 }
 
-/// The frame at `offset` of a segment's content, if one is whole there.
+/// Returns the frame at `offset` of a segment's content, if there is an intact one.
 pub(crate) fn unframe(content: &[u8], segment: u64, offset: usize) -> Option<Frame<'_>> {
     let rest = content.get(offset..)?;
     if rest.len() < HEAD || rest[..2] != MAGIC {

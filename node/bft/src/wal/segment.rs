@@ -11,7 +11,7 @@ use netsplit_core::{Hash, Height};
 use super::record::{Record, unframe};
 use crate::Fatal;
 
-/// Grows with any change of a record's form.
+/// The version of the log's format. It must be increased whenever the encoding of a record changes.
 pub const SCHEMA: u32 = 1;
 const MAGIC: &[u8; 8] = b"nsbftwal";
 pub(crate) const HEADER: usize = 8 + 4 + 8 + 8 + 32 + 4;
@@ -27,17 +27,19 @@ pub(crate) fn header(number: u64, height: Height, chain_id: &Hash) -> Vec<u8> {
     out
 }
 
-/// What a segment's bytes hold.
+/// The decoded contents of a segment.
 #[derive(Debug)]
 pub(crate) struct Segment {
-    /// The height that was being decided when it began.
+    /// The height that was being decided when the segment began.
     pub height: Height,
     pub records: Vec<Record>,
-    /// Bytes up to the end of the last whole record. Less than the content's length if its end is torn.
+    /// The number of bytes up to the end of the last whole record. It is less than the content's length if
+    /// the end is torn.
     pub len: usize,
 }
 
-/// Reads a segment. `Ok(None)`: its creation was torn, so that nothing was ever written to it.
+/// Reads a segment. Returns `Ok(None)` if its creation was interrupted, so that no record was ever written to
+/// it.
 pub(crate) fn read(content: &[u8], number: u64, chain_id: &Hash) -> Result<Option<Segment>, Fatal> {
     let damaged = |offset: usize, detail: &str| Fatal::Damaged {
         segment: number,
@@ -66,7 +68,7 @@ pub(crate) fn read(content: &[u8], number: u64, chain_id: &Hash) -> Result<Optio
     let (mut records, mut at) = (Vec::new(), HEADER);
     while at < content.len() {
         let Some(frame) = unframe(content, number, at) else {
-            // Does anything behind prove that this place was durable once?
+            // Look for a later frame which proves that this offset was once durable.
             let proof = (at + 1..content.len())
                 .any(|later| unframe(content, number, later).is_some_and(|frame| frame.durable > at as u64));
             return if proof {

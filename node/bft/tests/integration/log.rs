@@ -1,5 +1,5 @@
-//! The log on real files: reopened after a kill, torn, damaged, rotated, shared; and a node that keeps to its
-//! votes after a restart.
+//! Tests of the log on real files: reopened after a kill, torn, damaged, rotated and shared. They also check
+//! that a node stands by its votes after a restart.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -68,7 +68,7 @@ impl<L: LogStorage> Lone<L> {
         self.now = until;
     }
 
-    /// The votes that this node sent, by height, round and kind.
+    /// Returns the votes that this node sent, by height, round and kind.
     fn votes(&self, me: &SecretKey) -> BTreeMap<(Height, u32, VoteKind), Option<Hash>> {
         let mut votes = BTreeMap::new();
         for message in &self.sent {
@@ -112,7 +112,7 @@ fn only_segment(directory: &Path) -> PathBuf {
     logs.remove(0)
 }
 
-/// A chain of one validator, run for a while on files.
+/// Runs a chain of one validator for a while, with its log in files.
 fn run_alone(
     directory: &Path,
     app: ListApp,
@@ -144,7 +144,7 @@ fn decisions_survive_a_kill() {
     assert_eq!(second.engine.app().blocks[..blocks.len()], blocks);
 }
 
-/// The blocks that the committed log of schema 1 holds, at least.
+/// The minimum number of blocks in the committed log of schema 1.
 const FIXTURE_BLOCKS: usize = 10;
 
 fn fixture() -> PathBuf {
@@ -199,7 +199,7 @@ fn damage_in_the_middle_stops_the_node() {
         assert!(error.to_string().contains("must not vote again"), "{error}");
         assert_eq!(fs::read(&path).unwrap(), damaged, "a damaged log stays as it is");
     }
-    // The header, too.
+    // Damage to the header also stops the node.
     let mut damaged = whole.clone();
     damaged[20] ^= 1;
     fs::write(&path, &damaged).unwrap();
@@ -224,7 +224,7 @@ fn segments_rotate_and_old_ones_are_deleted() {
     let second = run_alone(directory.path(), app, 21_000 * MS, 1000 * MS).unwrap();
     assert!(second.engine.app().blocks.len() > height);
     drop(second);
-    // An application older than what the log still holds: the blocks in between are gone.
+    // The application is older than the oldest block in the log, so the blocks in between are gone.
     let error = run_alone(directory.path(), new_app(), 30_000 * MS, MS).err().expect("refuses to start");
     assert!(matches!(error, Fatal::Inconsistent(_)), "{error}");
 }
@@ -241,7 +241,7 @@ fn a_validator_without_its_log_does_not_start() {
     assert!(error.to_string().contains("new validator key"), "{error}");
 }
 
-/// As after restoring a backup: the log lacks the votes of later heights.
+/// This happens after a backup is restored: the votes of later heights are missing from the log.
 #[test]
 fn a_log_older_than_the_chain_is_refused() {
     let directory = tempfile::tempdir().unwrap();
@@ -308,7 +308,7 @@ fn a_commit_ahead_of_its_block_casts_no_vote() {
     let before = lone.votes(&validator_key(me));
     assert!(before.keys().all(|place| place.1 != 3), "{before:?}");
 
-    // Crash; then the same round comes by as proposal, block and votes.
+    // The node crashes, and then receives the proposal, block and votes of the same round.
     let log = lone.engine.log_storage().clone();
     let mut again = Lone::boot(config(me, &powers), app, log, lone.now).unwrap();
     again.sent.extend(lone.sent.iter().cloned());
@@ -329,7 +329,7 @@ fn a_commit_ahead_of_its_block_casts_no_vote() {
     assert_eq!(again.engine.app().blocks.len(), 1);
 }
 
-/// Votes cast in several rounds come back from the log, and the node stays with them.
+/// Votes cast in several rounds are restored from the log, and the node stands by them.
 #[test]
 fn a_restart_repeats_its_votes() {
     let powers = [1, 1, 1, 1];

@@ -22,13 +22,13 @@ fn blocks_come_at_the_block_time() {
         let interval = pair[1] - pair[0];
         assert!((460 * MS..600 * MS).contains(&interval), "block after {interval:?}");
     }
-    // A round trip and a half after the proposal: push, prevotes, precommits.
+    // The block is final one and a half round trips after the proposal: push, prevotes, precommits.
     assert!(times[0] <= 80 * MS, "first block after {:?}", times[0]);
     assert!(net.blamed.is_empty());
 }
 
-/// Halves that were apart finalise the next block at the speed of the network, wherever in a round the cut
-/// fell.
+/// After a partition heals, the halves finalise the next block at the speed of the network, wherever in a
+/// round the partition began.
 #[test]
 fn halves_resume_within_300_ms_of_their_sessions() {
     for offset in 0..50 {
@@ -71,7 +71,7 @@ fn every_leaf_of_a_large_star_follows() {
     net.agree();
 }
 
-/// Blocks of many parts: every part goes from the proposer to each neighbour once, and to those behind it on
+/// The proposer sends each part of a large block to each neighbour once. Nodes further away get the parts on
 /// request.
 #[test]
 fn large_blocks_travel_in_parts() {
@@ -87,8 +87,8 @@ fn large_blocks_travel_in_parts() {
     ring.agree();
 }
 
-/// One node is away for 600 blocks. What it missed it fetches ahead; the network costs nothing here, so this
-/// measures the engine: hundreds of blocks a second, far more than the chain makes.
+/// One node is away for 600 blocks, and then fetches them ahead. The network costs nothing here, so this
+/// measures the engine. It handles hundreds of blocks a second, far more than the chain produces.
 #[test]
 fn an_absent_node_catches_up_fast() {
     let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, |config, _| config.block_time = 100 * MS), 5 * MS);
@@ -121,8 +121,8 @@ fn links_of_two_seconds_still_decide_blocks() {
     assert!(net.blamed.is_empty());
 }
 
-/// A far validator that is down costs the others the rounds that it should propose in, and
-/// no longer timeouts.
+/// When a distant validator is down, the others lose the rounds in which it should propose, but their
+/// timeouts do not get longer.
 #[test]
 fn one_far_validator_does_not_lengthen_timeouts() {
     let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, |_, _| {}), 10 * MS);
@@ -135,8 +135,8 @@ fn one_far_validator_does_not_lengthen_timeouts() {
     net.run_until(net.now + 15_000 * MS, |net| net.heights().iter().all(|height| *height >= goal));
 }
 
-/// It votes for none of the others' blocks, and has each as soon as the others decide it; what it missed it
-/// fetches.
+/// The node votes for none of the others' blocks, but has each one as soon as the others decide it. It
+/// fetches the blocks that it missed.
 #[test]
 fn a_node_that_refuses_blocks_still_follows_decisions() {
     let refuses =

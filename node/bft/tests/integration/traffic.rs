@@ -9,7 +9,8 @@ use netsplit_core::{Commit, Outline};
 const SECOND: Duration = Duration::from_secs(1);
 const FILLING: usize = 50_000;
 
-/// Twelve nodes in a mesh, whose last one lacks the transaction of all blocks.
+/// Returns a mesh of twelve nodes. The last node's mempool is missing the transaction that all blocks
+/// contain.
 fn settled() -> Net<MemoryLog> {
     let engines = engines(&[1; 4], 8, |_, app| {
         app.filling = FILLING;
@@ -43,7 +44,7 @@ fn a_follower_gets_no_vote_and_a_whole_block_only_if_it_lacks_a_transaction() {
 #[test]
 fn a_node_whose_sources_fall_silent_listens_to_all_again() {
     let mut net = settled();
-    // Its own ends of the sessions stay up.
+    // Node 10 still considers its sessions to be up.
     net.connect(|from, to| to != 10 || from == 9);
     net.run_until(net.now + 4 * SECOND, |net| net.heights() == [16; 12]);
     net.sent.clear();
@@ -54,7 +55,7 @@ fn a_node_whose_sources_fall_silent_listens_to_all_again() {
 #[test]
 fn votes_stay_on_the_path_between_validators_and_find_another_one() {
     const PATH: [[usize; 2]; 5] = [[0, 1], [1, 4], [4, 5], [5, 2], [2, 3]];
-    // Node 8 hangs on a longer way, and 9 and 10 on no way at all.
+    // Node 8 is on a longer path between the validators, and nodes 9 and 10 are on no such path.
     const OTHERS: [[usize; 2]; 6] = [[4, 6], [6, 8], [8, 7], [7, 5], [8, 9], [9, 10]];
     let is_link = |i, j| PATH.iter().chain(&OTHERS).any(|link| *link == [i, j] || *link == [j, i]);
     let mut net = Net::mesh(engines(&[1; 4], 7, |_, _| {}), Duration::from_millis(5));
@@ -75,7 +76,8 @@ fn votes_stay_on_the_path_between_validators_and_find_another_one() {
     assert!(net.blamed.is_empty() && net.sent.iter().all(|sent| sent.2.kind() != "status"));
 }
 
-/// Nodes 4 and 5 each join the two pairs of validators, and so does the line from 6 to 9.
+/// Returns a network in which two pairs of validators are connected through node 4, through node 5, and
+/// through the line of nodes 6 to 9.
 fn settled_relays() -> Net<MemoryLog> {
     const PATHS: [&[usize]; 3] = [&[0, 1, 4, 2, 3], &[1, 5, 2], &[1, 6, 7, 8, 9, 2]];
     let links = || PATHS.iter().flat_map(|path| path.windows(2));
@@ -85,8 +87,8 @@ fn settled_relays() -> Net<MemoryLog> {
     net
 }
 
-/// The time to two more blocks on all nodes, once the links between the two pairs of validators fall silent or break
-/// this long after a block. A line of 16 full nodes joins the pairs, too.
+/// Returns the time until all nodes have two more blocks, once the links between the two pairs of validators
+/// fall silent or break. That happens `after` a block. A line of 16 full nodes also connects the pairs.
 fn blocks_over_spare_path(takes_all_votes: bool, after: Duration, is_silent: bool) -> Duration {
     let is_spare = |i: usize, j: usize| match (i.min(j), i.max(j)) {
         (0 | 1, 4) | (2 | 3, 19) => true,
@@ -134,7 +136,8 @@ fn votes_leave_relays_that_become_slow_for_a_longer_path() {
     net.run_until(net.now + 16 * SECOND, |net| net.heights()[0] == 19 + 30);
 }
 
-/// The validators are a mesh, and the followers a line that begins at validator 3.
+/// Returns whether two nodes are linked, where the validators form a mesh and the followers a line that
+/// begins at validator 3.
 fn is_in_line(i: usize, j: usize) -> bool {
     i.max(j) < 4 || i.abs_diff(j) == 1
 }
@@ -151,7 +154,7 @@ fn a_lost_round_does_not_make_all_followers_listen() {
     let mut net = settled_line(6);
     net.keep_sent = true;
     net.connect(|i, j| is_in_line(i, j) && i.min(j) >= 1);
-    // As from the last follower, when it is late.
+    // The last follower sends this message when it considers a block late.
     net.input(8, Input::Received { from: peer(9), message: Message::Mute { validators: 0, until: 64 } });
     net.run_to(net.now + 8 * SECOND);
     let is_late = |node| net.sent.iter().any(|sent| sent.0 == node && sent.2.kind() == "status");
@@ -165,7 +168,7 @@ fn a_slow_follower_asks_for_votes_only_once_no_block_comes() {
     net.run_until(net.now + 2 * SECOND, |net| net.heights()[5] == 15);
     net.keep_sent = true;
 
-    // It learns of block 15 from its feeder, and fetches block 13.
+    // The follower learns of block 15 from its feeder, and fetches block 13.
     let blocks = &net.engines[5].as_ref().unwrap().app().blocks;
     let decision = Decision { commit: blocks[14].1.clone(), outline: None };
     let (bytes, commit) = blocks[12].clone();

@@ -38,9 +38,9 @@ pub fn validators(powers: &[u64]) -> ValidatorSet {
 pub struct ListApp {
     pub validators: ValidatorSet,
     pub proposer: usize,
-    /// Bytes of filling in each block.
+    /// The number of filler bytes in each block.
     pub filling: usize,
-    /// Refuses whatever others propose, as a node does whose clock is far behind.
+    /// Whether it refuses every block that others propose, like a node whose clock is far behind.
     pub refuses: bool,
     pub blocks: Vec<(Bytes, Commit)>,
     pub proposals: u64,
@@ -67,7 +67,7 @@ impl ListApp {
         self.blocks[height as usize - 1].1.block
     }
 
-    /// The next block, a different one for each number.
+    /// Builds the next block. Each `number` gives a different one.
     pub fn build(&self, proposer: usize, last_commit: Commit, number: u64) -> Block {
         let parent = self.blocks.last().map_or(chain_id(), |(_, commit)| commit.block);
         let filling = |index: usize, len: usize| {
@@ -204,16 +204,16 @@ pub struct Net<L> {
     pub engines: Vec<Option<Engine<ListApp, L>>>,
     pub now: Duration,
     pub latency: Duration,
-    /// What these nodes send takes this long in its place.
+    /// The latency of the messages from these nodes, which replaces `latency`.
     pub slow: BTreeMap<usize, Duration>,
-    /// What is sent over these links is lost, and their sessions stay up.
+    /// The links that lose all messages while their sessions stay up.
     pub silent: Vec<(usize, usize)>,
     ids: Vec<PeerId>,
     links: Vec<(usize, usize)>,
     up: Vec<(usize, usize)>,
     queue: BTreeMap<(Duration, u64), Event>,
     sequence: u64,
-    /// Node, height, time.
+    /// The node, height and time of each decision.
     pub decided: Vec<(usize, Height, Duration)>,
     pub blamed: Vec<(usize, PeerId)>,
     pub evidence: Vec<netsplit_core::Evidence>,
@@ -222,7 +222,7 @@ pub struct Net<L> {
 }
 
 impl<L: LogStorage> Net<L> {
-    /// Engines in a mesh, not booted yet.
+    /// Connects engines that have not been booted yet in a mesh.
     pub fn mesh(engines: Vec<Engine<ListApp, L>>, latency: Duration) -> Self {
         let n = engines.len();
         let links = (0..n).flat_map(|i| (0..n).filter(move |j| *j != i).map(move |j| (i, j))).collect();
@@ -235,7 +235,7 @@ impl<L: LogStorage> Net<L> {
         Self::new(engines, links, latency)
     }
 
-    /// The first one is the only neighbour of all others.
+    /// Connects the engines in a star, in which the first one is the only neighbour of all others.
     pub fn star(engines: Vec<Engine<ListApp, L>>, latency: Duration) -> Self {
         let links = (1..engines.len()).flat_map(|i| [(0, i), (i, 0)]).collect();
         Self::new(engines, links, latency)
@@ -268,7 +268,7 @@ impl<L: LogStorage> Net<L> {
         net
     }
 
-    /// Sessions along exactly those links that `open` allows.
+    /// Starts and ends sessions so that exactly the links that `open` allows have one.
     pub fn connect(&mut self, open: impl Fn(usize, usize) -> bool) {
         for (i, j) in self.links.clone() {
             let (is, was) = (open(i, j), self.up.contains(&(i, j)));
@@ -310,7 +310,7 @@ impl<L: LogStorage> Net<L> {
             match output {
                 Output::Send { to, message } => {
                     let to = self.ids.iter().position(|id| *id == to).unwrap();
-                    // Through the wire form.
+                    // Pass the message through its wire encoding.
                     let message =
                         Message::from_bytes(&message.to_bytes()).expect("an own message is well formed");
                     if self.keep_sent {
