@@ -1,6 +1,6 @@
 //! The chain's types and rules, without any input or output: keys, hashes, transactions, blocks, commits,
-//! validator sets, the rules of the ledger and the mempool. Clock, randomness and stored state enter as
-//! arguments, so that every result can be repeated.
+//! validator sets, the rules of the ledger and the mempool. The clock, randomness and stored state are passed
+//! as arguments, so that every result can be reproduced.
 //!
 //! Encodings are borsh, fixed in their field order and decoded strictly: a trailing byte is an error. What is
 //! hashed or signed is the bytes as they were sent, never a re-encoding.

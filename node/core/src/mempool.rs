@@ -1,11 +1,11 @@
 //! The mempool: transactions that wait for a block, bounded in number and bytes, in total
 //! and for each sender.
 //!
-//! A sender's transactions are held by nonce. Those that follow the account's nonce without a gap are
-//! *ready*; later ones wait, at most `max_nonce_gap` ahead. [`Mempool::take`] goes over the ready senders in
-//! turns, one transaction each, so that no sender's burst delays the others; a sender whose transaction was
-//! committed goes to the end of the line. Each operation takes logarithmic time for each transaction that it
-//! touches, and never scans the pool.
+//! A sender's transactions are ordered by nonce. Those that follow the account's nonce without a gap are
+//! *ready*. Later ones wait, and may be at most `max_nonce_gap` ahead. [`Mempool::take`] serves the ready
+//! senders round-robin, one transaction each, so that no sender's burst delays the others. A sender whose
+//! transaction was committed goes to the end of the line. Each operation takes logarithmic time for each
+//! transaction that it touches, and never scans the pool.
 //!
 //! The pool does not verify signatures: callers check [`Mempool::precheck`], verify in
 //! batches, and then insert.
@@ -19,21 +19,23 @@ use serde::{Deserialize, Serialize};
 use crate::ledger::Account;
 use crate::{Address, DecodeError, Hash, Height, SignedTransaction, TransactionBody};
 
-/// A block counts as full after so many transactions that do not fit the rest of it.
+/// The number of transactions that may fail to fit into a block's remaining space before the block counts as
+/// full.
 const MISFITS: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MempoolLimits {
     pub max_transactions: usize,
-    /// Of encoded transactions.
+    /// The maximum total size of the encoded transactions.
     pub max_bytes: usize,
     pub max_transactions_per_sender: usize,
     /// How far a nonce may be ahead of the account's.
     pub max_nonce_gap: u64,
-    /// Lower fees are refused by this node; blocks that hold them are still valid.
+    /// The lowest fee that this node accepts. Blocks that contain transactions with lower fees are still
+    /// valid.
     pub min_fee: u64,
-    /// A transaction that was in no block for so many heights is dropped.
+    /// The number of heights after which a transaction that has not been included in a block is dropped.
     pub max_age_blocks: u64,
 }
 
@@ -50,7 +52,7 @@ impl Default for MempoolLimits {
     }
 }
 
-/// Why a transaction was not taken, in a sentence for its sender.
+/// Why a transaction was refused. Each message is written for the transaction's sender.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     #[error("mempool is full: {0} transactions; try again after the next block")]
@@ -87,7 +89,7 @@ struct Entry {
     transaction: Arc<SignedTransaction>,
     cost: u128,
     size: usize,
-    /// Key of [`Mempool::arrivals`].
+    /// The entry's key in [`Mempool::arrivals`].
     arrival: u64,
 }
 
@@ -96,9 +98,9 @@ struct Sender {
     /// The account's latest known nonce; lower ones were applied.
     floor: u64,
     waiting: BTreeMap<u64, Entry>,
-    /// Sum over `waiting`.
+    /// The total cost of the transactions in `waiting`.
     cost: u128,
-    /// Key of [`Mempool::line`] while the transaction at `floor` is here.
+    /// The sender's key in [`Mempool::line`], while its transaction with the nonce `floor` is in the pool.
     ticket: Option<u64>,
 }
 
@@ -106,14 +108,14 @@ struct Sender {
 pub struct Mempool {
     chain_id: Hash,
     limits: MempoolLimits,
-    /// Only senders with something waiting.
+    /// The senders that have at least one waiting transaction.
     senders: HashMap<Address, Sender>,
     ids: HashMap<Hash, Arc<SignedTransaction>>,
     bytes: usize,
     /// Ready senders in the order of their turns, by ticket.
     line: BTreeMap<u64, Address>,
     next_ticket: u64,
-    /// Everything held, oldest first: height of arrival, sender, nonce.
+    /// The height of arrival, sender and nonce of every transaction in the pool, oldest first.
     arrivals: BTreeMap<u64, (Height, Address, u64)>,
     next_arrival: u64,
 }
@@ -133,7 +135,7 @@ impl Mempool {
         }
     }
 
-    /// Empties it; returns what it held, the oldest first.
+    /// Empties the pool and returns its transactions, oldest first.
     pub fn drain(&mut self) -> Vec<Arc<SignedTransaction>> {
         let old = std::mem::replace(self, Self::new(self.chain_id, self.limits));
         old.arrivals
@@ -144,7 +146,7 @@ impl Mempool {
             .collect()
     }
 
-    /// Transactions held.
+    /// Returns the number of transactions in the pool.
     pub fn len(&self) -> usize {
         self.ids.len()
     }
@@ -153,7 +155,7 @@ impl Mempool {
         self.ids.is_empty()
     }
 
-    /// Encoded bytes held.
+    /// Returns the total encoded size of the transactions in the pool.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -162,19 +164,20 @@ impl Mempool {
         self.ids.contains_key(id)
     }
 
-    /// The transaction `id`, for a peer or user that asks.
+    /// Returns the transaction with this id, to answer a peer or a user.
     pub fn get(&self, id: &Hash) -> Option<&Arc<SignedTransaction>> {
         self.ids.get(id)
     }
 
-    /// Whether the pool holds `transaction`, whose id is `id`, with this very signature, which was verified
-    /// then. A block may carry another signature under the same id; taking that one for verified would make
-    /// nodes disagree about the block.
+    /// Returns whether the pool contains `transaction`, whose id is `id`, with exactly this signature. If so,
+    /// the signature has already been verified. A block may carry another signature under the same id, and
+    /// treating that one as verified would make nodes disagree about the block.
     pub fn holds(&self, id: &Hash, transaction: &SignedTransaction) -> bool {
         self.ids.get(id).is_some_and(|held| held.signature == transaction.signature)
     }
 
-    /// The next nonce that `sender` should use: after its ready transactions, given its account's nonce.
+    /// Returns the next nonce that `sender` should use, which is the one after its ready transactions, given
+    /// its account's nonce.
     pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
         let mut next = account_nonce;
         if let Some(sender) = self.senders.get(sender) {
@@ -188,13 +191,15 @@ impl Mempool {
         next
     }
 
-    /// Refuses what [`Mempool::insert`] would refuse, without taking the transaction. It is cheap, so it
-    /// comes before verifying the signature. `account` is the signer's as of the last decided block.
+    /// Checks whether [`Mempool::insert`] would refuse the transaction, without inserting it. The check is
+    /// cheap, so run it before verifying the signature. `account` is the signer's account as of the last
+    /// decided block.
     pub fn precheck(&self, transaction: &SignedTransaction, account: &Account) -> Result<(), Refusal> {
         self.admit(&transaction.id(), transaction, account).map(|_| ())
     }
 
-    /// Takes a transaction whose signature was verified. `height` is the last decided one. Returns the id.
+    /// Inserts a transaction whose signature was verified, and returns its id. `height` is the last decided
+    /// height.
     pub fn insert(
         &mut self,
         transaction: Arc<SignedTransaction>,
@@ -218,14 +223,16 @@ impl Mempool {
         Ok(id)
     }
 
-    /// Transactions for the next block, at most `max_count` and `max_bytes` encoded, each sender's in the
-    /// order of nonces. They stay here until they are committed or removed: a proposal may fail.
+    /// Returns transactions for the next block: at most `max_count`, with an encoded size of at most
+    /// `max_bytes`. Each sender's transactions are in nonce order. They stay in the pool until they are
+    /// committed or removed, because a proposal may fail.
     pub fn take(&self, max_count: usize, max_bytes: usize) -> Vec<Arc<SignedTransaction>> {
         let mut taken = Vec::with_capacity(max_count.min(self.len()));
         let mut room = max_bytes;
         let mut misfits = 0;
         let mut line = self.line.values();
-        // Senders that had a turn, with their next nonce; served again when the line has ended.
+        // The senders that have had a turn, with their next nonce. They are served again once the line is
+        // exhausted.
         let mut again: VecDeque<(&Sender, u64)> = VecDeque::new();
         while taken.len() < max_count && misfits < MISFITS {
             let turn = match line.next() {
@@ -245,8 +252,9 @@ impl Mempool {
         taken
     }
 
-    /// Drops what a decided block made obsolete: its transactions, others with nonces that they used, and
-    /// those that expire at `height`. To be called once a height, also for an empty block.
+    /// Drops what a decided block has made obsolete: its transactions, other transactions with the nonces
+    /// that they used, and transactions that expire at `height`. Call this once for each height, even for an
+    /// empty block.
     pub fn remove_committed(&mut self, height: Height, transactions: &[Arc<SignedTransaction>]) {
         for transaction in transactions {
             if !self.senders.contains_key(&transaction.signer) {
@@ -259,7 +267,8 @@ impl Mempool {
         self.expire(height);
     }
 
-    /// Sets the nonce of `sender`'s account: lower transactions are dropped, the next may become ready.
+    /// Sets the nonce of `sender`'s account. Transactions with lower nonces are dropped, and the next one may
+    /// become ready.
     pub fn set_nonce(&mut self, sender: &Address, nonce: u64) {
         if self.senders.contains_key(sender) {
             self.raise_floor(sender, nonce, false);
@@ -354,7 +363,8 @@ impl Mempool {
         self.senders.get(address)?.waiting.first_key_value().map(|(nonce, _)| *nonce)
     }
 
-    /// The only place where a transaction leaves. The sender must be settled afterwards.
+    /// Removes one transaction. This is the only place where that happens. The caller must call `settle` for
+    /// the sender afterwards.
     fn remove_entry(&mut self, address: &Address, nonce: u64) {
         let Some(sender) = self.senders.get_mut(address) else { return };
         let Some(entry) = sender.waiting.remove(&nonce) else { return };
@@ -364,8 +374,8 @@ impl Mempool {
         self.arrivals.remove(&entry.arrival);
     }
 
-    /// Puts a sender into the line, out of it, or, after it was served, to its end; drops a sender
-    /// without transactions.
+    /// Updates a sender's place in the line. A ready sender joins the line, or moves to its end if it was
+    /// just `served`. Any other sender leaves the line, and a sender without transactions is dropped.
     fn settle(&mut self, address: &Address, served: bool) {
         let Some(sender) = self.senders.get_mut(address) else { return };
         let ready = sender.waiting.contains_key(&sender.floor);

@@ -1,14 +1,15 @@
-//! A binary Merkle tree over a list, shaped as in RFC 6962: the left part holds the largest power of two
-//! below the count. Leaves and inner nodes hash under different tags, so neither can pose as the other.
+//! A binary Merkle tree over a list, shaped as in RFC 6962: the size of the left subtree is the largest power
+//! of two below the number of leaves. Leaves and inner nodes hash under different tags, so neither can pose
+//! as the other.
 
 use crate::{Domain, Hash};
 
-/// A leaf over the parts joined, whose lengths the caller's encoding fixes.
+/// Returns the leaf hash of the concatenated parts. The caller's encoding must determine the parts' lengths.
 pub fn leaf(parts: &[&[u8]]) -> Hash {
     Hash::of_parts(Domain::MerkleLeaf, parts)
 }
 
-/// The root over `leaves` in their order; [`Hash::ZERO`] for none.
+/// Returns the root over `leaves` in their order, or [`Hash::ZERO`] if there are none.
 pub fn root(leaves: impl IntoIterator<Item = Hash>) -> Hash {
     // A stack of finished subtrees, largest first: (leaves below, hash). Equal sizes merge at once, as
     // carries of a counter do.

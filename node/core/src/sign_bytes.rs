@@ -21,7 +21,8 @@ pub enum VoteKind {
     Precommit = 2,
 }
 
-/// What the sender of a transaction signs. The id covers the body, and so the chain id.
+/// Returns the bytes that the sender of a transaction signs. The id covers the body, and therefore the chain
+/// id.
 pub fn transaction(id: &Hash) -> [u8; 48] {
     let mut bytes = [0; 48];
     bytes[..16].copy_from_slice(TRANSACTION);
@@ -29,17 +30,18 @@ pub fn transaction(id: &Hash) -> [u8; 48] {
     bytes
 }
 
-/// What a node signs to say where it listens. `claim` alone varies in length, and comes last.
+/// Returns the bytes that a node signs to announce where it listens. Only `claim` varies in length, so it
+/// comes last.
 pub fn record(chain_id: &Hash, claim: &[u8]) -> Vec<u8> {
     [RECORD, chain_id.as_ref(), claim].concat()
 }
 
-/// What a node signs to answer a ping.
+/// Returns the bytes that a node signs to answer a ping.
 pub fn pong(chain_id: &Hash, nonce: u64) -> Vec<u8> {
     [PONG, chain_id.as_ref(), &nonce.to_be_bytes()].concat()
 }
 
-/// What a validator signs to vote for `block`, or for nil.
+/// Returns the bytes that a validator signs to vote for `block`, or for nil.
 pub fn vote(chain_id: &Hash, kind: VoteKind, height: Height, round: u32, block: Option<&Hash>) -> Vec<u8> {
     let mut bytes = start(VOTE, chain_id, height, round);
     bytes.push(kind as u8);
@@ -48,7 +50,8 @@ pub fn vote(chain_id: &Hash, kind: VoteKind, height: Height, round: u32, block: 
     bytes
 }
 
-/// What a proposer signs. `pol_round` is the round of the polka that the proposal re-uses, if any.
+/// Returns the bytes that a proposer signs. `pol_round` is the round of the polka that the proposal re-uses,
+/// if any.
 pub fn proposal(
     chain_id: &Hash,
     height: Height,

@@ -12,15 +12,16 @@ use self::batch::batch_valid;
 use crate::sign_bytes;
 use crate::{PublicKey, Signature, SignedTransaction};
 
-/// Largest batch: above this the gain for each signature is small, and the cost of one bad signature grows.
+/// The maximum size of a batch. Above it, the gain for each signature is small, and the cost of one bad
+/// signature grows.
 const BATCH: usize = 2048;
-/// A failed batch is checked again in parts of this size before single signatures are. With it, signatures
-/// that are all bad cost less than three times what single checks would, and one bad signature in a batch
-/// costs 32 single checks.
+/// The size of the parts in which a failed batch is checked again, before falling back to single checks. With
+/// this size, a batch of only bad signatures costs less than three times as much as single checks would, and
+/// one bad signature in a batch costs 32 single checks.
 const PART: usize = 32;
-/// Below this many signatures a batch is not faster than single checks.
+/// The minimum number of signatures for which a batch is faster than single checks.
 const LEAST: usize = 4;
-/// Least number of signatures that is worth another thread (about 4 ms of work on one core).
+/// The minimum number of signatures that justifies another thread (about 4 ms of work on one core).
 const PER_THREAD: usize = 256;
 
 /// One signature to check.
@@ -38,8 +39,8 @@ pub fn verify_one(key: &PublicKey, message: &[u8], signature: &Signature) -> boo
         .is_ok()
 }
 
-/// Which of `items` carry their signer's signature, in the order given. Equal to
-/// [`SignedTransaction::verify`] on each.
+/// Returns for each of `items`, in order, whether it carries its signer's signature. The result is the same
+/// as calling [`SignedTransaction::verify`] on each.
 pub fn verify_batch(items: &[&SignedTransaction]) -> Vec<bool> {
     with_messages(items, |checks| {
         let mut valid = Vec::with_capacity(checks.len());
@@ -50,8 +51,8 @@ pub fn verify_batch(items: &[&SignedTransaction]) -> Vec<bool> {
     })
 }
 
-/// As [`verify_batch`], spread over at most `threads` threads when there are enough signatures to pay for
-/// them.
+/// Verifies signatures like [`verify_batch`], on up to `threads` threads if there are enough signatures to
+/// justify them.
 pub fn verify_batch_threaded(items: &[&SignedTransaction], threads: NonZeroUsize) -> Vec<bool> {
     let threads = threads.get().min(items.len() / PER_THREAD);
     if threads < 2 {
@@ -70,7 +71,8 @@ pub fn verify_batch_threaded(items: &[&SignedTransaction], threads: NonZeroUsize
     })
 }
 
-/// Whether every one of `checks` is valid: in batches, without looking for the bad one.
+/// Returns whether all of `checks` are valid. It verifies them in batches, and does not search for the bad
+/// one.
 pub fn all_valid(checks: &[Check<'_>]) -> bool {
     checks.chunks(BATCH).all(|batch| {
         if batch.len() < LEAST {

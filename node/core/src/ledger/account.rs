@@ -1,4 +1,4 @@
-//! Accounts and where they lie in the state.
+//! Accounts, and their keys in the state.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -8,16 +8,17 @@ use crate::{Address, decode, encode};
 /// The first byte of each account's key; other kinds of state get other bytes.
 const PREFIX: u8 = b'a';
 
-/// An account that never received and never sent is the default one.
+/// The balance and nonce of an address. An account that has never received or sent anything has the default
+/// value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Account {
-    /// In the ledger's smallest unit.
+    /// The balance, in the ledger's smallest unit.
     pub balance: u64,
-    /// Transactions applied so far, and the nonce of the next one.
+    /// The number of the account's transactions applied so far, which is also the nonce of the next one.
     pub nonce: u64,
 }
 
-/// The state key of an account: prefix and encoded address, 34 bytes.
+/// Returns the state key of an account: the prefix and the encoded address, 34 bytes in all.
 pub fn account_key(address: &Address) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + Address::ENCODED_LEN);
     key.push(PREFIX);
@@ -25,7 +26,7 @@ pub fn account_key(address: &Address) -> Vec<u8> {
     key
 }
 
-/// The account at `address`; the default one if there is none.
+/// Returns the account at `address`, or the default account if there is none.
 pub fn read_account(view: &impl StateView, address: &Address) -> Result<Account, StateError> {
     match view.get(&account_key(address))? {
         None => Ok(Account::default()),

@@ -10,9 +10,10 @@ pub type Value = abi::Value<Address>;
 pub type Call = abi::Call<Address>;
 
 pub const CONSTRUCTOR: &str = "init";
-/// Of one transaction. A unit is about one instruction.
+/// The maximum fuel of one transaction. A unit of fuel is about one instruction.
 pub const MAX_FUEL: u64 = 20_000_000;
-/// A block ends once it has burnt so much. Limits do not count, since they cost nothing.
+/// The amount of burnt fuel after which a block takes no more transactions. Only fuel that was burnt counts,
+/// not the transactions' limits, since a high limit costs nothing.
 pub const MAX_BLOCK_FUEL: u64 = 5 * MAX_FUEL;
 pub const FUEL_A_COIN: u64 = 1_000;
 const FUEL_A_DEPLOYED_BYTE: u64 = 100;
@@ -34,12 +35,13 @@ impl Record for Contract {
 }
 
 impl Contract {
-    /// A hash, so that no key signs for it.
+    /// Returns the address of the contract that `creator` deploys with `nonce`. It is a hash, so no key can
+    /// sign for it.
     pub fn address(creator: &Address, nonce: u64) -> Address {
         Address::ed25519(*created_by(creator, nonce).as_bytes())
     }
 
-    /// Contracts with the same code share it.
+    /// Returns the state key of the contract's code. Contracts with the same code share one entry.
     pub fn code_key(&self) -> Vec<u8> {
         [b"w", self.code.as_ref()].concat()
     }
@@ -49,12 +51,12 @@ impl Contract {
     }
 }
 
-/// One action while it runs. If it fails, only `fuel` counts.
+/// The context of one action while it runs. If the action fails, everything but `fuel` is discarded.
 #[allow(missing_debug_implementations, reason = "it holds the whole state")]
 pub struct Run<'a> {
     pub state: Overlay<&'a dyn StateView>,
     pub block: &'a BlockContext,
-    /// What is left.
+    /// The fuel that is left.
     pub fuel: u64,
     pub events: Vec<Event>,
 }
@@ -67,7 +69,8 @@ impl Run<'_> {
 }
 
 pub trait Machine {
-    /// `callers` are the signer and the contracts that wait for this call. Only a deploy calls the constructor.
+    /// Runs a method of a contract. `callers` are the signer and the contracts that are waiting for this
+    /// call. Only a deploy may call the constructor.
     fn enter(&self, run: &mut Run<'_>, callers: &[Address], call: &Call) -> Result<Option<Value>, Failure>;
 
     fn call(&self, run: &mut Run<'_>, callers: &[Address], call: &Call) -> Result<Option<Value>, Failure> {
@@ -76,7 +79,7 @@ pub trait Machine {
     }
 }
 
-/// A deploy returns the contract's address.
+/// Executes a contract action. A deploy returns the new contract's address.
 pub(super) fn execute(
     run: &mut Run<'_>,
     machine: &dyn Machine,

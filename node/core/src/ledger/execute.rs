@@ -1,4 +1,4 @@
-//! How a transaction changes the state: all of it or nothing.
+//! Executes transactions. Each one changes the state either completely or not at all.
 
 use super::account::{Account, read_account, write_account};
 use super::overlay::{Overlay, StateError, StateView};
@@ -6,19 +6,19 @@ use super::stake::{self, StakeError};
 use super::{Diff, FUEL_A_COIN, Failure, Machine, Receipt, Revision, Run, contract, lock, market, token};
 use crate::{Action, Address, Hash, Height, Operation, TransactionBody};
 
-/// What the block gives to each of its transactions.
+/// The information about a block that each of its transactions can use.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockContext {
     pub chain_id: Hash,
     pub height: Height,
     pub time_ms: u64,
-    /// Receives the fees.
+    /// The block's proposer, which receives the fees.
     pub proposer: Address,
     /// The rules that the genesis names.
     pub revision: Revision,
 }
 
-/// A transaction that does not apply to the state. A block that holds one is invalid.
+/// Why a transaction does not apply to the state. A block that contains such a transaction is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     #[error("the transaction is for chain {actual}, this is chain {expected}")]
@@ -33,7 +33,7 @@ pub enum TransactionError {
     Stake(StakeError),
 }
 
-/// Why execution stopped: the transaction's fault, or the store's.
+/// Why execution stopped: either the transaction does not apply, or the store failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecuteError {
     #[error(transparent)]
@@ -78,7 +78,8 @@ pub fn execute_transaction<V: StateView>(
     Ok(receipt)
 }
 
-/// What an operation does, apart from nonce and fees: nothing, if it fails.
+/// Executes an operation, without handling the nonce and the fees. Returns its receipt and its changes, which
+/// are empty if it fails.
 pub fn perform(
     state: &dyn StateView,
     block: &BlockContext,
@@ -87,7 +88,8 @@ pub fn perform(
     operation: &Operation,
     fuel: u64,
 ) -> Result<(Receipt, Diff), StateError> {
-    /// A reason may quote a contract or a sender, and is shown in terminals.
+    /// The maximum number of characters in the reason for a failure. A reason may quote a contract or a
+    /// sender, and is shown in terminals.
     const MAX_REASON: usize = 300;
     let mut run = Run { state: Overlay::new(state), block, fuel, events: Vec::new() };
     let ended = match operation {

@@ -5,10 +5,10 @@ use super::overlay::{Diff, EmptyState, Overlay};
 use super::{Rules, Staking};
 use crate::{Address, Hash, ValidatorSet};
 
-/// Limits of a block; part of the rules, so equal on every node.
+/// The limits of a block. They are part of the rules, so they are the same on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Of the whole encoded block.
+    /// The maximum size of the whole encoded block.
     pub max_block_bytes: usize,
     pub max_block_transactions: usize,
     /// How far a block's time may be ahead of the clock of the validator that checks it, in milliseconds.
@@ -24,7 +24,8 @@ pub struct GenesisParts {
     pub protocol_version: u32,
     pub limits: Limits,
     pub rules: Rules,
-    /// With stake the candidates, whose power is their stake. With work no rule reads them.
+    /// The initial validators. Under proof of stake they are the candidates, and their power is their stake.
+    /// Under proof of work no rule reads them.
     pub validators: ValidatorSet,
     pub accounts: Vec<(Address, u64)>,
 }
@@ -38,7 +39,8 @@ pub enum GenesisError {
 }
 
 impl GenesisParts {
-    /// The state before block 1. The supply fits 64 bits, so no balance can overflow later.
+    /// Returns the state before block 1. It checks that the supply fits 64 bits, so that no balance can
+    /// overflow later.
     pub fn state(&self) -> Result<Diff, GenesisError> {
         let mut state = Overlay::new(EmptyState);
         let mut supply = 0_u64;
@@ -55,7 +57,7 @@ impl GenesisParts {
         Ok(state.into_diff())
     }
 
-    /// Those of block 1.
+    /// Returns the validators of block 1.
     pub fn first_validators(&self) -> ValidatorSet {
         match self.rules {
             Rules::Stake(rules) => Staking::new(rules, &self.validators).validators,

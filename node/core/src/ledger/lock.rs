@@ -1,7 +1,8 @@
 //! Hash time locks: the two halves of a swap between chains.
 //!
-//! The second lock ends by the clock, so a stall of its chain cannot make it outlast the first. The first is refunded
-//! only some blocks after a notice, so a stall of its chain cannot use up the time for a claim.
+//! The second lock of a swap expires by the clock, so a stall of its chain cannot make it outlast the first.
+//! The first lock is refunded only some blocks after a notice, so a stall of its chain cannot use up the time
+//! for a claim.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -13,16 +14,19 @@ use crate::{Address, Domain, Hash, Height, encode};
 pub struct Terms {
     pub to: Address,
     pub amount: Amount,
-    /// Of the secret, in [`Domain::Secret`].
+    /// The hash of the secret, in [`Domain::Secret`].
     pub hash: Hash,
     pub expires_ms: u64,
-    /// Above 0, a claim is valid until the refund, which comes so many blocks after its notice.
+    /// The number of blocks between the notice of a refund and the refund itself. If it is above 0, a claim
+    /// stays valid until the refund, even after the lock has expired.
     pub notice_blocks: u32,
-    /// What the sender wants in return, and the id of that chain. It is for the other party.
+    /// The amount that the sender wants in return, and the id of the chain on which it is to be paid. This is
+    /// only information for the other party.
     pub wants: Option<(Amount, Hash)>,
 }
 
-/// It stays in the state when it has ended: the other party reads the secret there.
+/// A hash time lock. It stays in the state after it is claimed or refunded, because the other party reads the
+/// secret there.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Lock {
     pub from: Address,
@@ -43,7 +47,8 @@ impl Record for Lock {
     type Key = Hash;
 }
 
-/// Anyone may claim or refund: the money goes to the party that the lock names.
+/// An action on a lock. Anyone may claim or refund a lock, since the money goes to the party that the lock
+/// names.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum LockAction {
     Lock(Box<Terms>),

@@ -1,4 +1,5 @@
-//! Offers at a fixed price. Each is one record that holds what it sells, so a fill reads no other offer.
+//! Offers at a fixed price. Each offer is one record that contains the funds for sale, so filling it reads no
+//! other offer.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -9,7 +10,7 @@ use crate::{Address, Hash};
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Offer {
     pub seller: Address,
-    /// As first offered: their ratio is the price.
+    /// The amount that was originally offered. Its ratio to `wants` is the price.
     pub sells: Amount,
     pub wants: Amount,
     pub left: u64,
@@ -28,7 +29,7 @@ pub enum MarketAction {
         wants: Amount,
         expires_ms: u64,
     },
-    /// The buyer signs both amounts, and gets exactly this trade or none.
+    /// Buys from an offer. The buyer signs both amounts, and gets exactly this trade or none.
     Fill {
         offer: Hash,
         gets: Amount,
@@ -39,7 +40,8 @@ pub enum MarketAction {
 }
 
 impl Offer {
-    /// Of `units`, when `sold` units cost `wanted`. Rounded up, so that many small fills are never cheaper than one.
+    /// Returns the price of `units`, given that `sold` units cost `wanted`. It is rounded up, so that many
+    /// small fills are never cheaper than one large fill.
     pub fn price(units: u64, (sold, wanted): (u64, u64)) -> u64 {
         (u128::from(units) * u128::from(wanted)).div_ceil(sold.max(1).into()).try_into().unwrap_or(u64::MAX)
     }

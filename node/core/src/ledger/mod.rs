@@ -1,8 +1,8 @@
 //! The ledger: accounts in a key-value state, and the rules by which transactions change it.
 //!
-//! It executes on a [`StateView`], the stored state, under a stack of diffs, each an [`Overlay`] over the one
-//! below: a transaction over its block, a block over blocks that are not stored yet. Dropping an overlay
-//! undoes it.
+//! Transactions execute on the stored state, a [`StateView`], with a stack of diffs on top. Each diff is an
+//! [`Overlay`] over the one below: a transaction's lies over its block's, and a block's over those of blocks
+//! that are not stored yet. Dropping an overlay undoes its changes.
 
 mod account;
 mod contract;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use ahash::HashMap;
 use bytes::Bytes;
 
-/// This node has failed, and no transaction is to blame. The source has the cause; the node cannot go on.
+/// A failure of this node, for which no transaction is to blame. The error's source gives the cause. The node
+/// cannot continue.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct StateError {
@@ -15,12 +16,12 @@ pub struct StateError {
 }
 
 impl StateError {
-    /// The state could not be read.
+    /// Creates the error for a state that could not be read.
     pub fn new(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { what: "the ledger's state cannot be read", source: source.into() }
     }
 
-    /// The machine lacks what execution needs.
+    /// Creates the error for a machine that does not have the resources to execute a transaction.
     pub fn machine(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { what: "this machine cannot execute a transaction", source: source.into() }
     }
@@ -47,7 +48,7 @@ impl StateView for EmptyState {
     }
 }
 
-/// Changes of some keys, in the order of the keys; `None` removes.
+/// Changes to some keys, which are iterated in key order. A value of `None` removes the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diff {
     changes: HashMap<Vec<u8>, Option<Bytes>>,
@@ -58,7 +59,7 @@ impl Diff {
         self.changes.insert(key, value);
     }
 
-    /// The change of `key`: `None` if it has none, `Some(None)` if it is removed.
+    /// Returns the change to `key`: `None` if it is unchanged, and `Some(None)` if it is removed.
     pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
         self.changes.get(key)
     }
@@ -97,7 +98,7 @@ impl<V: StateView> StateView for Stacked<'_, V> {
     }
 }
 
-/// A diff over a base; itself a view, so overlays stack.
+/// A diff over a base state. It is itself a view, so overlays can be stacked.
 #[derive(Debug)]
 pub struct Overlay<V> {
     base: V,
@@ -109,7 +110,7 @@ impl<V: StateView> Overlay<V> {
         Self::with_diff(base, Diff::default())
     }
 
-    /// An overlay that holds changes made before.
+    /// Creates an overlay that starts with the changes in `diff`.
     pub fn with_diff(base: V, diff: Diff) -> Self {
         Self { base, diff }
     }
@@ -118,7 +119,7 @@ impl<V: StateView> Overlay<V> {
         self.diff.set(key, value);
     }
 
-    /// Takes over the changes of an overlay over this one.
+    /// Applies the changes of an overlay that was stacked on this one.
     pub fn merge(&mut self, upper: Diff) {
         self.diff.merge(upper);
     }

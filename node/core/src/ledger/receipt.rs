@@ -1,4 +1,5 @@
-//! What became of an action that can fail in its block. No header covers it: each node computes its own.
+//! Receipts, which record the outcome of an action that can fail in its block. No header covers them: each
+//! node computes its own.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -7,7 +8,8 @@ use crate::{Address, Hash};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Receipt {
-    /// Why nothing has changed but nonce, fee and the price of the fuel.
+    /// The reason why the action failed, if it did. A failed action only uses up its nonce and pays the fee
+    /// and the price of the fuel.
     pub failure: Option<String>,
     pub fuel: u64,
     pub returned: Option<Value>,
@@ -23,10 +25,11 @@ pub struct Event {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The fault of the node's store or machine, not the transaction's. It never gets into a receipt.
+    /// The node's store or machine failed, and the transaction is not to blame. This never appears in a
+    /// receipt.
     #[error(transparent)]
     State(#[from] StateError),
-    /// Amounts are as [`super::Token::text`] writes them.
+    /// The holder's balance is too low. The amounts are formatted by [`super::Token::text`].
     #[error("{holder} has {held}, and needs {needed}")]
     TooLittle { holder: Address, held: String, needed: String },
     #[error("an amount would exceed 64 bits")]

@@ -1,5 +1,6 @@
-//! Kinds of values in the state. Each has its own first byte of the key; `a`, `d` and `s` are those of accounts and
-//! stake, `g` and `w` those of contracts' globals and code, `C` and `R` those of what code costs.
+//! The kinds of values in the state. The keys of each kind start with a byte of their own. Accounts and stake
+//! use `a`, `d` and `s`, the globals and code of contracts use `g` and `w`, and the costs of code use `C` and
+//! `R`.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -26,13 +27,15 @@ pub trait Record: BorshSerialize + BorshDeserialize {
     }
 }
 
-/// The id of what this transaction creates; its sender knows it in advance.
+/// Returns the id of the object that the transaction with this signer and nonce creates. The sender therefore
+/// knows the id in advance.
 pub fn created_by(signer: &Address, nonce: u64) -> Hash {
     Hash::of(Domain::Created, &encode(&(signer, nonce)))
 }
 
 impl TransactionBody {
-    /// The id of the offer or lock, or the address of the contract, that it creates if it succeeds.
+    /// Returns the id of the offer or lock, or the address of the contract, that this transaction creates if
+    /// it succeeds.
     pub fn creates(&self, signer: &Address) -> Option<String> {
         let Action::Operation(operation) = &self.action else { return None };
         match &**operation {

@@ -10,7 +10,7 @@ use crate::{Block, Height, ValidatorSet};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Rules {
-    /// The validators of the genesis, for the fees alone.
+    /// The validators of the genesis make all blocks, and earn only the fees.
     #[default]
     Fixed,
     Stake(StakeRules),
@@ -20,29 +20,29 @@ pub enum Rules {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, BorshSerialize, BorshDeserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StakeRules {
-    /// So many candidates are elected.
+    /// The number of candidates that are elected as validators.
     pub validators: u32,
-    /// Epochs begin at multiples of it, by the times of blocks.
+    /// The length of an epoch. Epochs begin at its multiples, measured by the times of blocks.
     pub epoch_ms: u64,
     pub unbonding_ms: u64,
-    /// New money for each block.
+    /// The amount of new money that each block creates.
     pub reward: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, BorshSerialize)]
 #[serde(deny_unknown_fields)]
 pub struct WorkRules {
-    /// The hashes that the first block takes, on average.
+    /// The average number of hashes needed to mine the first block.
     pub first_difficulty: u32,
-    /// A block with so many blocks above it is never replaced.
+    /// The number of blocks on top of a block after which it is final and never replaced.
     pub final_depth: u64,
-    /// New money for each block, until the first halving.
+    /// The amount of new money that each block creates until the first halving.
     pub reward: u64,
     pub halving_blocks: u64,
 }
 
 impl WorkRules {
-    /// A mined block travels in one frame.
+    /// The maximum size of a mined block, which must fit into one frame.
     pub const MAX_BLOCK_BYTES: u64 = 240 << 10;
 
     pub fn reward_at(&self, height: Height) -> u64 {
@@ -59,8 +59,9 @@ impl Rules {
         matches!(self, Self::Work(_))
     }
 
-    /// What a block does after its transactions. Its commit and its evidence must have been verified. Returns the
-    /// validators of the next block, if this one has elected them.
+    /// Applies the rules that follow a block's transactions, such as paying the reward. The block's commit
+    /// and evidence must have been verified. Returns the validators of the next block if this block has
+    /// changed them.
     pub fn end_block<V: StateView>(
         &self,
         state: &mut Overlay<V>,

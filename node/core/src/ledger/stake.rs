@@ -1,5 +1,5 @@
-//! Delegated stake. Delegators own shares of their candidate's stake, so a reward or a penalty changes one
-//! number, however many they are.
+//! Delegated stake. Delegators own shares of their candidate's stake, so a reward or a penalty changes only
+//! one number, however many delegators there are.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,18 +15,21 @@ use crate::{Address, Block, Commit, Validator, ValidatorSet, decode, encode};
 
 const STAKING_KEY: &[u8] = b"s";
 const DELEGATION_PREFIX: u8 = b'd';
-/// All of them are read and written for each block.
+/// The maximum number of candidates. All of them are read and written for each block.
 pub const MAX_CANDIDATES: usize = 256;
-/// The proposer keeps one part in so many of a reward; the rest adds to its stake.
+/// The divisor of a reward that gives the proposer's commission. The rest of the reward is added to its
+/// stake.
 const COMMISSION: u64 = 10;
-/// One part in so many is burnt for signing twice.
+/// The divisor of a stake that gives the amount burnt for double signing.
 const SLASH_DIVISOR: u64 = 20;
-/// A validator is away after a whole epoch and so many blocks without its signature: a stalled chain sets none aside.
+/// The number of consecutive blocks that a validator must miss to count as absent. A whole epoch must also
+/// have passed. Counting blocks ensures that a stalled chain sets no validator aside.
 const AWAY_BLOCKS: u32 = 10;
-/// From the second rules on it must also have missed so many turns to propose. A commit holds the first two thirds
-/// of the votes, so the signature of a distant validator is in none.
+/// The number of turns to propose that an absent validator must also have missed, from the second revision
+/// on. A commit contains only the first two thirds of the votes, so the signature of a distant validator may
+/// be in no commit at all.
 const AWAY_TURNS: u32 = 2;
-/// The failed rounds of one height that count, at most.
+/// The maximum number of failed rounds of one height that are counted as missed turns.
 const COUNTED_ROUNDS: u32 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
@@ -34,9 +37,9 @@ pub struct Staking {
     pub rules: StakeRules,
     pub epoch: u64,
     pub candidates: BTreeMap<Address, Candidate>,
-    /// They have decided the last block.
+    /// The validators that decided the last block.
     pub last_validators: ValidatorSet,
-    /// They decide the next one.
+    /// The validators that decide the next block.
     pub validators: ValidatorSet,
 }
 
@@ -48,8 +51,9 @@ pub struct Candidate {
     absence: Absence,
 }
 
-/// A candidate that a stronger one has pushed out of the list. Its delegators still unbond and withdraw, it can
-/// still be slashed, and it returns by a bond of its own.
+/// A candidate is stored as a record of its own once a stronger one has pushed it out of the list. Its
+/// delegators can still unbond and withdraw, and it can still be slashed. It returns to the list by bonding
+/// stake itself.
 impl Record for Candidate {
     const PREFIX: u8 = b'r';
     type Key = Address;
@@ -58,10 +62,11 @@ impl Record for Candidate {
 /// The blocks in a row that a validator has neither signed nor proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 struct Absence {
-    /// Their number. From the second rules on that is in the lower half, and the upper half counts the turns to
-    /// propose that it has missed in them: the encoding of a candidate is the same under all rules.
+    /// The number of missed blocks. From the second revision on, that number is in the lower 16 bits, and the
+    /// upper 16 bits count the turns to propose that the validator missed in those blocks. This keeps the
+    /// encoding of a candidate the same in all revisions.
     missed: u32,
-    /// The time of the first; 0 while it is present.
+    /// The time of the first missed block, or 0 while the validator is present.
     since_ms: u64,
 }
 
@@ -69,13 +74,13 @@ struct Absence {
 pub enum Standing {
     #[default]
     Eligible,
-    /// It was away, and is not elected until it stakes again.
+    /// The candidate was absent, and cannot be elected until it bonds stake again.
     SetAside,
-    /// It has signed twice, and is never elected again.
+    /// The candidate has double-signed, and is never elected again.
     Slashed { at_ms: u64 },
 }
 
-/// What one account has with one candidate.
+/// The stake that one account has delegated to one candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Delegation {
     pub shares: u64,
@@ -85,11 +90,12 @@ pub struct Delegation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum StakeAction {
-    /// Adds to the candidate's stake. With itself as the candidate, an account stands for election.
+    /// Adds to the candidate's stake. An account stands for election by naming itself as the candidate.
     Bond { amount: u64 },
-    /// The amount stops counting at once. All that is unbonding is free after the unbonding time from now.
+    /// Starts to unbond the amount, which stops counting as stake at once. This restarts the unbonding time
+    /// for everything that the delegation is unbonding.
     Unbond { amount: u64 },
-    /// Moves what is free to the account.
+    /// Moves the stake whose unbonding time has passed back to the account.
     Withdraw,
 }
 
@@ -126,12 +132,12 @@ fn read<T: BorshDeserialize>(state: &impl StateView, key: &[u8]) -> Result<Optio
 }
 
 impl Staking {
-    /// `None` on a chain without stake.
+    /// Reads the staking state. Returns `None` on a chain without stake.
     pub fn read(state: &impl StateView) -> Result<Option<Self>, StateError> {
         read(state, STAKING_KEY)
     }
 
-    /// Each of `founders` has its power as its own stake.
+    /// Creates the initial staking state, in which each of `founders` has its power as its own stake.
     pub(super) fn new(rules: StakeRules, founders: &ValidatorSet) -> Self {
         let candidate = |one: &Validator| {
             (one.address, Candidate { stake: one.power, shares: one.power, ..Candidate::default() })
@@ -158,7 +164,7 @@ impl Staking {
         state.set(STAKING_KEY.to_vec(), Some(encode(self)));
     }
 
-    /// The candidate, whether it is in the list or was pushed out.
+    /// Returns the candidate at `address`, whether it is in the list or was pushed out.
     pub fn candidate(
         &self,
         state: &impl StateView,
@@ -170,12 +176,13 @@ impl Staking {
         }
     }
 
-    /// Whether proof that this validator has signed twice would cost it stake.
+    /// Returns whether proof that this validator has double-signed would cost it stake.
     pub fn can_slash(&self, state: &impl StateView, accused: &Address) -> Result<bool, StateError> {
         Ok(self.candidate(state, accused)?.is_some_and(|candidate| !candidate.is_slashed()))
     }
 
-    /// Adds a candidate to the list. If that is full, the weakest one without a seat makes room.
+    /// Adds a candidate to the list. If the list is full, the weakest candidate that is not a validator makes
+    /// room for a stronger one, from the second revision on.
     fn enlist<V: StateView>(
         &mut self,
         state: &mut Overlay<V>,
@@ -203,13 +210,13 @@ impl Staking {
         Ok(())
     }
 
-    /// How many of the rounds before the deciding one this validator should have proposed.
+    /// Returns in how many of the rounds before the deciding one this validator should have proposed.
     fn missed_turns(&self, validator: &Address, commit: &Commit) -> u32 {
         let failed = 0..commit.round.min(COUNTED_ROUNDS);
         failed.map(|round| u32::from(self.last_validators.proposer(commit.height, round) == *validator)).sum()
     }
 
-    /// The absence of a candidate after this block.
+    /// Returns the absence of a candidate after this block.
     fn absence(&self, address: &Address, before: Absence, block: &Block, revision: Revision) -> Absence {
         let commit = &block.last_commit;
         let is_present = *address == block.header.proposer
@@ -228,7 +235,8 @@ impl Staking {
         Absence { missed, since_ms }
     }
 
-    /// Of equal stakes the smaller address wins. Without any eligible candidate the validators stay.
+    /// Elects the eligible candidates with the most stake. If stakes are equal, the smaller address wins. If
+    /// no candidate is eligible, the validators stay the same.
     fn elect(&mut self) {
         let eligible =
             self.candidates.iter().filter(|(_, one)| one.standing == Standing::Eligible && one.stake > 0);
@@ -243,7 +251,7 @@ impl Staking {
 }
 
 impl Absence {
-    /// The most that either half of `missed` counts.
+    /// The maximum value of either half of `missed`.
     const HALF: u32 = 0xFFFF;
 
     fn blocks(self, revision: Revision) -> u32 {
@@ -269,7 +277,7 @@ impl Candidate {
         matches!(self.standing, Standing::Slashed { .. })
     }
 
-    /// The stake that keeps it in a full list.
+    /// Returns the stake that counts when candidates compete for a place in a full list.
     fn strength(&self) -> u64 {
         if self.is_slashed() { 0 } else { self.stake }
     }
@@ -286,7 +294,8 @@ impl Candidate {
         self.absence = Absence::default();
     }
 
-    /// Rounding always favours those who stay.
+    /// Converts an amount into shares. Callers choose `divide` so that rounding always favours the other
+    /// delegators.
     fn shares_for(&self, amount: u64, divide: fn(u128, u128) -> u128) -> u64 {
         if self.stake == 0 || self.shares == 0 {
             amount
@@ -310,7 +319,7 @@ impl Delegation {
     }
 }
 
-/// A bond has been debited already.
+/// Executes a stake action. The amount of a bond must already have been debited.
 pub(super) fn execute<V: StateView>(
     state: &mut Overlay<V>,
     owner: &Address,
@@ -324,7 +333,7 @@ pub(super) fn execute<V: StateView>(
     let known = staking.candidate(state, with)?;
     let mut candidate = known.or(stands.then(Candidate::default)).ok_or(StakeError::NoCandidate(*with))?;
     let mut own = Delegation::read(state, with, owner)?;
-    // Unbonding is no escape from a penalty that comes before its end.
+    // Stake that was still unbonding when the candidate was slashed is penalized, too.
     if let Standing::Slashed { at_ms } = candidate.standing
         && (at_ms + 1..=at_ms + staking.rules.unbonding_ms).contains(&own.free_at_ms)
     {

@@ -1,15 +1,17 @@
-//! The time of a block. It never falls, so after a fault of most clocks it can be far ahead of all of them.
+//! The time of a block. It never decreases, so after a fault has shifted most clocks forward, it can be far
+//! ahead of all of them.
 //!
-//! Under the first rules it then gains 1 ms a block until the clocks have caught up, and all that depends on it
-//! stands still: epochs, unbonding, locks, the difficulty. Under later rules it goes on at seven eighths of real
-//! time, so that the clocks catch up by degrees.
+//! Under the first revision, it then advances by 1 ms for each block until the clocks have caught up.
+//! Everything that depends on it stands still: epochs, unbonding, locks and the difficulty. Under later
+//! revisions, it advances at seven eighths of real time, so that the clocks catch up gradually.
 
 use super::{Limits, Revision};
 
-/// The most that one block adds to a time that is ahead.
+/// The maximum that one block adds to a time that is ahead of the clocks.
 const MAX_STEP_MS: u64 = 60_000;
 
-/// How a chain's time goes on without the wall clock. All `uptime_ms` are of one monotonic clock.
+/// Tracks how a chain's time advances independently of the wall clock. All `uptime_ms` values must come from
+/// the same monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     time_ms: u64,
@@ -17,37 +19,38 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// From a block that this node has had since then.
+    /// Starts from a block with the time `time_ms`, which this node has had since `uptime_ms`.
     pub fn from_block(time_ms: u64, uptime_ms: u64) -> Self {
         Self { time_ms, uptime_ms }
     }
 
-    /// Takes a later block. One that has arrived late does not slow the pace down.
+    /// Records a later block. A block that has arrived late does not slow the pace down.
     pub fn see(&mut self, time_ms: u64, uptime_ms: u64) {
         if time_ms > self.time_at(uptime_ms) {
             *self = Self { time_ms, uptime_ms };
         }
     }
 
-    /// The chain's time at seven eighths of real time.
+    /// Returns the chain's time at `uptime_ms`, assuming that it advances at seven eighths of real time.
     pub fn time_at(&self, uptime_ms: u64) -> u64 {
         let waited_ms = uptime_ms.saturating_sub(self.uptime_ms);
         self.time_ms.saturating_add(waited_ms - waited_ms / 8)
     }
 }
 
-/// What a node knows when it makes a block.
+/// The times that a node knows when it makes a block.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
-    /// By its wall clock.
+    /// The current time according to the node's wall clock.
     pub now_ms: u64,
     pub parent_ms: u64,
-    /// By its [`Pace`].
+    /// The current time according to the node's [`Pace`].
     pub paced_ms: u64,
 }
 
 impl Revision {
-    /// The time for a new block. It is valid on the clock of its maker.
+    /// Returns the time for a new block. The result is valid according to the clock of the node that makes
+    /// the block.
     pub fn block_time(self, limits: &Limits, moment: Moment) -> u64 {
         let Moment { now_ms, parent_ms, paced_ms } = moment;
         let least_ms = parent_ms.saturating_add(1).max(now_ms);
@@ -57,10 +60,11 @@ impl Revision {
         paced_ms.clamp(least_ms, self.latest_time(limits, parent_ms, now_ms))
     }
 
-    /// The latest time that a node with this clock accepts for a child of this parent.
+    /// Returns the latest time that a node whose clock shows `now_ms` accepts for a child of a block with the
+    /// time `parent_ms`.
     ///
-    /// A step beyond the clock's limit needs a parent that is beyond it already, which takes the wrong clocks of a
-    /// quorum. So no minority can push the time ahead.
+    /// A large step beyond the clock's limit is allowed only if the parent is already beyond it, which
+    /// requires a quorum with wrong clocks. No minority can therefore push the time ahead.
     pub fn latest_time(self, limits: &Limits, parent_ms: u64, now_ms: u64) -> u64 {
         let limit_ms = now_ms.saturating_add(limits.max_time_ahead_ms);
         let step_ms = if self > Self::First && parent_ms > limit_ms { MAX_STEP_MS } else { 1 };
@@ -75,8 +79,8 @@ mod tests {
     const LIMITS: Limits =
         Limits { max_block_bytes: 0, max_block_transactions: 0, max_time_ahead_ms: 10_000 };
 
-    /// The chain's time after so many blocks of 400 ms, from a lead of a minute. Each must be valid, and
-    /// arrives only just before the next is made.
+    /// Returns how far the chain's time is ahead after `blocks` blocks of 400 ms, starting from a lead of one
+    /// minute. Each block must be valid, and arrives only just before the next one is made.
     fn lead_after(revision: Revision, blocks: u64) -> u64 {
         let mut parent_ms = 60_000;
         let mut pace = Pace::from_block(parent_ms, 0);

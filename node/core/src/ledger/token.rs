@@ -1,5 +1,5 @@
-//! Tokens. A symbol is taken once, so no token can pose as another. The supply is always the sum of all balances,
-//! offers and locks.
+//! Tokens. Each symbol can be registered only once, so no token can pose as another. A token's supply is
+//! always the sum of all its balances, offers and locks.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -20,7 +20,7 @@ impl Record for Token {
     type Key = String;
 }
 
-/// Units of a token, by holder and symbol; never 0.
+/// The units of a token that one holder has, keyed by holder and symbol. A holding of 0 is never stored.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Holding(pub u64);
 
@@ -31,7 +31,7 @@ impl Record for Holding {
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum TokenAction {
-    /// The signer gets the supply.
+    /// Creates a token. The signer gets its whole supply.
     Create {
         symbol: String,
         token: Token,
@@ -48,16 +48,16 @@ pub enum TokenAction {
 }
 
 impl Token {
-    /// A whole token still fits 64 bits.
+    /// The maximum number of decimals. With this many, one whole token still fits 64 bits.
     pub const MAX_DECIMALS: u8 = 18;
 
-    /// An amount for people, with the decimals that its token has in this state: `12.5 GOLD`.
+    /// Formats an amount for people, with the decimals that its token has in this state, such as `12.5 GOLD`.
     pub fn text(state: &impl StateView, amount: &Amount) -> Result<String, StateError> {
         let decimals = Self::read(state, &amount.symbol)?.map_or(0, |token| token.decimals);
         Ok(Self::text_with_decimals(amount, decimals))
     }
 
-    /// As [`Self::text`], for a token that may not exist yet.
+    /// Formats an amount like [`Self::text`], but for a token that may not exist yet.
     pub fn text_with_decimals(amount: &Amount, decimals: u8) -> String {
         let decimals = usize::from(decimals);
         let digits = format!("{:0width$}", amount.units, width = decimals + 1);
@@ -117,7 +117,7 @@ pub(super) fn execute(
     }
 }
 
-/// Of coins or of a token, as all functions below.
+/// Returns the holder's balance of `symbol`. Like all functions below, it works for both coins and tokens.
 pub fn balance(state: &impl StateView, holder: &Address, symbol: &str) -> Result<u64, StateError> {
     if symbol == COIN {
         return Ok(read_account(state, holder)?.balance);

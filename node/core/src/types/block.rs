@@ -23,15 +23,16 @@ pub struct Header {
     /// The genesis hash.
     pub chain_id: Hash,
     pub height: Height,
-    /// Id of the block before; for height 1 the genesis hash.
+    /// The id of the previous block, or the genesis hash at height 1.
     pub parent: Hash,
     /// Milliseconds since the Unix epoch; strictly greater than the parent's.
     pub time_ms: u64,
-    /// Receives the fees.
+    /// The block's proposer or miner, which receives the fees.
     pub proposer: Address,
     /// Merkle root over the signed transactions.
     pub tx_root: Hash,
-    /// State after the parent, so that votes do not wait for hashing the state.
+    /// The state root after the parent block, so that votes need not wait for this block's state to be
+    /// hashed.
     pub state_root: Hash,
     pub validators_hash: Hash,
     pub next_validators_hash: Hash,
@@ -45,7 +46,7 @@ pub struct Header {
 pub enum Seal {
     /// A commit of the validators, carried by the block after.
     Bft,
-    /// The id is one of the lowest: finding it takes `difficulty` hashes, on average.
+    /// Proof of work: the block's id is so low that finding it takes `difficulty` hashes on average.
     Pow { difficulty: u32, nonce: u64 },
 }
 
@@ -64,7 +65,9 @@ pub struct CertifiedHeader {
 }
 
 impl CertifiedHeader {
-    /// `trusted` are the validators of this height or an earlier one.
+    /// Checks that the commit proves the header final. `trusted` are the validators of this height or an
+    /// earlier one. If they differ from the header's validators, more than a third of their power must have
+    /// signed.
     pub fn verify(&self, chain_id: &Hash, trusted: &ValidatorSet) -> Result<(), CommitError> {
         // The genesis has no header, and its commit needs no signature.
         let height = self.header.height.max(1);
@@ -104,15 +107,17 @@ impl Block {
         encode(self)
     }
 
-    /// Strict. Only the encoding is checked; see [`Block::check_body`] for the roots.
+    /// Decodes a block strictly. Only the encoding is checked; see [`Block::check_body`] for the roots.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode("block", bytes)
     }
 
-    /// Merkle root over the whole encoded transactions, so that the id fixes the signatures too.
+    /// Returns the Merkle root over the whole transactions, so that the block's id also commits to their
+    /// signatures.
     pub fn tx_root(transactions: &[Arc<SignedTransaction>]) -> Hash {
         merkle::root(transactions.iter().map(|transaction| {
-            // The id stands for body and signer: hashing 96 bytes instead of all of them again.
+            // The id already covers the body and the signer, so only 96 bytes are hashed instead of the whole
+            // transaction.
             merkle::leaf(&[transaction.id().as_ref(), transaction.signature.as_bytes()])
         }))
     }
@@ -128,7 +133,7 @@ impl Block {
         self.header.evidence_root = Self::evidence_root(&self.evidence);
     }
 
-    /// Whether the body is the one that the header commits to.
+    /// Checks that the body is the one that the header commits to.
     pub fn check_body(&self) -> Result<(), BodyMismatch> {
         let compare = |field, stated: Hash, actual: Hash| {
             if stated == actual { Ok(()) } else { Err(BodyMismatch { field, stated, actual }) }

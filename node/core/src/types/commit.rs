@@ -14,8 +14,8 @@ pub struct Commit {
     pub height: Height,
     pub round: u32,
     pub block: Hash,
-    /// Strictly ascending by address, so that one set of signatures has one encoding and no signer counts
-    /// twice.
+    /// The signatures, in strictly ascending order of address. This gives each set of signatures one
+    /// encoding, and lets no signer count twice.
     pub signatures: Vec<(Address, Signature)>,
 }
 
@@ -43,19 +43,19 @@ pub enum CommitError {
 }
 
 impl Commit {
-    /// Puts the signatures into their order. Duplicates stay, and fail in [`Commit::verify`].
+    /// Creates a commit and sorts its signatures. Duplicates are kept, and make [`Commit::verify`] fail.
     pub fn new(height: Height, round: u32, block: Hash, mut signatures: Vec<(Address, Signature)>) -> Self {
         signatures.sort_by_key(|(address, _)| *address);
         Self { height, round, block, signatures }
     }
 
-    /// The commit of the genesis block, which has no signatures. `chain_id` is the genesis hash,
-    /// and the block's id.
+    /// Returns the commit of the genesis block, which has no signatures. `chain_id` is the genesis hash,
+    /// which is also that block's id.
     pub fn genesis(chain_id: Hash) -> Self {
         Self { height: 0, round: 0, block: chain_id, signatures: Vec::new() }
     }
 
-    /// Over every byte, signatures included.
+    /// Returns the hash of the whole encoded commit, including the signatures.
     pub fn hash(&self) -> Hash {
         Hash::of(Domain::Commit, &encode(self))
     }
@@ -64,13 +64,13 @@ impl Commit {
         encode(self)
     }
 
-    /// Strict. Only the encoding is checked.
+    /// Decodes a commit strictly. Only the encoding is checked.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode("commit", bytes)
     }
 
-    /// Whether more than a third of `trusted`, the validators of an earlier height, have signed it: then an honest
-    /// one has.
+    /// Returns whether more than a third of the power of `trusted`, the validators of an earlier height, has
+    /// signed this commit. If so, at least one honest validator has signed it.
     pub fn is_vouched_for(&self, chain_id: &Hash, trusted: &ValidatorSet) -> bool {
         let message =
             sign_bytes::vote(chain_id, VoteKind::Precommit, self.height, self.round, Some(&self.block));
@@ -81,8 +81,9 @@ impl Commit {
         signed.map(|validator| validator.power).sum::<u64>() > trusted.total_power() / 3
     }
 
-    /// Whether this proves `block` final at `height` under `validators`, the set of that height. Every
-    /// signature must verify, also those beyond the quorum: a block must not carry invalid bytes.
+    /// Checks that this commit proves `block` final at `height` under `validators`, the set of that height.
+    /// Every signature must verify, even those beyond the quorum, because a block must not carry invalid
+    /// bytes.
     pub fn verify(
         &self,
         chain_id: &Hash,
@@ -93,7 +94,8 @@ impl Commit {
         self.verify_beside(None, chain_id, height, block, validators)
     }
 
-    /// As [`Self::verify`], but trusts the signatures that it shares with a `verified` commit of the same chain.
+    /// Checks the commit like [`Self::verify`], but trusts the signatures that it shares with an already
+    /// `verified` commit of the same chain.
     pub fn verify_beside(
         &self,
         verified: Option<&Self>,

@@ -14,7 +14,7 @@ pub struct SignedVote {
     pub kind: VoteKind,
     pub height: Height,
     pub round: u32,
-    /// `None` is a vote for nil.
+    /// The block that the vote is for, or `None` for a nil vote.
     pub block: Option<Hash>,
     pub validator: Address,
     pub signature: Signature,
@@ -47,7 +47,7 @@ pub struct Evidence {
     pub second: SignedVote,
 }
 
-/// Votes that prove nothing.
+/// Why a pair of votes is not valid evidence.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvidenceError {
     #[error("the votes differ in validator, kind, height or round")]
@@ -61,7 +61,7 @@ pub enum EvidenceError {
 }
 
 impl Evidence {
-    /// Puts the votes into their order; `None` if they are for the same block.
+    /// Creates evidence with the votes in canonical order. Returns `None` if they are for the same block.
     pub fn new(one: SignedVote, other: SignedVote) -> Option<Self> {
         match one.block.cmp(&other.block) {
             std::cmp::Ordering::Less => Some(Self { first: one, second: other }),
@@ -70,7 +70,7 @@ impl Evidence {
         }
     }
 
-    /// `validators` is the set of the height of the votes.
+    /// Checks the evidence against `validators`, the set at the height of the votes.
     pub fn verify(&self, chain_id: &Hash, validators: &ValidatorSet) -> Result<(), EvidenceError> {
         self.verify_with(chain_id, |accused| validators.get(accused).is_some())
     }

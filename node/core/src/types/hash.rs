@@ -13,7 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, BorshSerialize, BorshDeserialize)]
 pub struct Hash([u8; 32]);
 
-/// What is hashed. The tag goes before the bytes; all tags have one length, so no two inputs run together.
+/// The type of the value that is hashed. Its tag is hashed before the value's bytes. All tags have the same
+/// length, so different pairs of tag and bytes never form the same input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Domain {
     Genesis,
@@ -27,17 +28,18 @@ pub enum Domain {
     MerkleNode,
     /// The key of a value in the state tree.
     StateKey,
-    /// Names a seed for a pseudo-random stream.
+    /// The seed of a pseudo-random stream.
     Seed,
-    /// An offer, a lock or a contract.
+    /// The id of a newly created offer, lock or contract.
     Created,
     Code,
-    /// What opens a lock.
+    /// The secret that opens a lock.
     Secret,
 }
 
 impl Domain {
-    /// 16 bytes, different for every variant. Changing one changes every hash of that type: a hard fork.
+    /// Returns the domain's tag, 16 bytes that differ for every variant. Changing a tag changes every hash of
+    /// that type, which is a hard fork.
     pub const fn tag(self) -> &'static [u8; 16] {
         match self {
             Self::Genesis => b"netsplit/genesis",
@@ -57,7 +59,8 @@ impl Domain {
 }
 
 impl Hash {
-    /// Stands for "nothing": the state root before any state, the block of an empty commit.
+    /// The hash that stands for "nothing", such as the state root before any state or the block of an empty
+    /// commit.
     pub const ZERO: Self = Self([0; 32]);
 
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
@@ -68,18 +71,18 @@ impl Hash {
         &self.0
     }
 
-    /// The first 64 bits, for uses in which a collision costs only time.
+    /// Returns the first 64 bits, for uses in which a collision costs only time.
     pub fn short(&self) -> u64 {
         u64::from_le_bytes(std::array::from_fn(|place| self.0[place]))
     }
 
-    /// The hash of `bytes` as a value of `domain`.
+    /// Returns the hash of `bytes` as a value of `domain`.
     pub fn of(domain: Domain, bytes: &[u8]) -> Self {
         Self::of_parts(domain, &[bytes])
     }
 
-    /// As [`Hash::of`] over the parts joined. The parts' lengths are not hashed: the caller's encoding must
-    /// fix them.
+    /// Hashes the concatenated parts like [`Hash::of`]. The parts' lengths are not hashed, so the caller's
+    /// encoding must determine them.
     pub fn of_parts(domain: Domain, parts: &[&[u8]]) -> Self {
         // Setting up a hasher takes as long as hashing a transfer.
         let mut short = [0; 256];

@@ -1,9 +1,10 @@
 //! Keys and signatures. A type byte travels with each key, so that another scheme can be added without a new
 //! format.
 //!
-//! Signing is `ed25519-dalek`; validity is ZIP-215 by `ed25519-zebra` (see [`crate::verify`]), the rule under
-//! which single and batch verification agree by definition. A public key is not checked to be a curve point
-//! when it is read: a key that is none never verifies, and an address only has to be unique.
+//! Signing uses `ed25519-dalek`. Verification uses `ed25519-zebra` and follows ZIP-215 (see
+//! [`crate::verify`]), the rule under which single and batch verification agree by definition. Reading a
+//! public key does not check that it is a curve point: an invalid key never verifies anything, and an address
+//! only has to be unique.
 
 use std::fmt;
 use std::io;
@@ -40,7 +41,8 @@ pub enum KeyError {
     Secret,
 }
 
-/// A public key: type byte and 32 bytes; in borsh these 33 bytes. Shown as bech32m, `ns1...`.
+/// A public key, which consists of a type byte and 32 key bytes. Its borsh encoding is those 33 bytes. It is
+/// shown as bech32m, `ns1...`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey {
     key_type: KeyType,
@@ -51,7 +53,7 @@ pub struct PublicKey {
 pub type Address = PublicKey;
 
 impl PublicKey {
-    /// Bytes of the encoded form: type byte and key.
+    /// The length of the encoded form, which is the type byte and the key.
     pub const ENCODED_LEN: usize = 33;
 
     pub const fn ed25519(bytes: [u8; 32]) -> Self {
@@ -62,12 +64,12 @@ impl PublicKey {
         self.key_type
     }
 
-    /// The key without its type byte.
+    /// Returns the key without its type byte.
     pub const fn raw(&self) -> &[u8; 32] {
         &self.bytes
     }
 
-    /// The type byte and the key.
+    /// Returns the type byte followed by the key.
     pub fn to_bytes(&self) -> [u8; Self::ENCODED_LEN] {
         let mut encoded = [0; Self::ENCODED_LEN];
         encoded[0] = self.key_type as u8;
@@ -75,13 +77,14 @@ impl PublicKey {
         encoded
     }
 
-    /// The inverse of [`PublicKey::to_bytes`]; `None` for another length or an unknown key type.
+    /// Parses the output of [`PublicKey::to_bytes`]. Returns `None` for another length or an unknown key
+    /// type.
     pub fn from_bytes(encoded: &[u8]) -> Option<Self> {
         let (&key_type, key) = encoded.split_first()?;
         Some(Self { key_type: KeyType::from_byte(key_type)?, bytes: key.try_into().ok()? })
     }
 
-    /// Whether `signature` is this key's signature of `message`, by ZIP-215.
+    /// Returns whether `signature` is this key's signature of `message` under ZIP-215.
     pub fn verify(&self, message: &[u8], signature: &Signature) -> bool {
         crate::verify::verify_one(self, message, signature)
     }
@@ -126,7 +129,8 @@ impl FromStr for PublicKey {
         let encoded: Vec<u8> = parsed.byte_iter().collect();
         let key = Self::from_bytes(&encoded)
             .ok_or_else(|| refuse("it does not hold a known key type and 32 bytes".into()))?;
-        // Upper case and stray padding bits have the same bytes; one key has one text.
+        // Upper case and stray padding bits decode to the same bytes. Refuse them, so that each key has
+        // exactly one text form.
         if key.to_string() == text { Ok(key) } else { Err(refuse("it is not in canonical form".into())) }
     }
 }
@@ -152,7 +156,7 @@ impl SecretKey {
         Self(ed25519_dalek::SigningKey::from_bytes(&seed))
     }
 
-    /// The 32 bytes that [`SecretKey::from_seed`] takes. They are as secret as the key.
+    /// Returns the 32 bytes that [`SecretKey::from_seed`] takes. They are as secret as the key.
     pub fn seed(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
@@ -165,12 +169,12 @@ impl SecretKey {
         Signature(self.0.sign(message).to_bytes())
     }
 
-    /// What a key file holds: type byte and seed in hexadecimal, and a line end.
+    /// Returns the content of a key file: the type byte and the seed in hexadecimal, and a newline.
     pub fn to_file_text(&self) -> String {
         format!("{:02x}{}\n", KeyType::Ed25519 as u8, hex::encode(self.seed()))
     }
 
-    /// The inverse of [`SecretKey::to_file_text`]; white space around it is ignored.
+    /// Parses the output of [`SecretKey::to_file_text`], ignoring surrounding white space.
     pub fn from_file_text(text: &str) -> Result<Self, KeyError> {
         let bytes = <[u8; 33]>::from_hex(text.trim()).map_err(|_| KeyError::Secret)?;
         KeyType::from_byte(bytes[0]).ok_or(KeyError::Secret)?;
@@ -178,7 +182,8 @@ impl SecretKey {
         Ok(Self::from_seed(seed))
     }
 
-    /// PKCS #8 version 1 in DER (RFC 8410), the form a TLS library takes: a fixed header and the seed.
+    /// Returns the key as PKCS #8 version 1 in DER (RFC 8410), the form that a TLS library takes. It consists
+    /// of a fixed header and the seed.
     pub fn to_pkcs8_der(&self) -> Vec<u8> {
         let mut der = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20".to_vec();
         der.extend_from_slice(&self.seed());

@@ -26,15 +26,15 @@ pub struct DecodeError {
 }
 
 impl DecodeError {
-    /// An encoding that is well formed, and breaks a rule of `what`.
+    /// Creates the error for an encoding that is well formed but breaks a rule of `what`.
     pub fn invalid(what: &'static str, rule: impl Into<String>) -> Self {
         Self { what, source: std::io::Error::new(std::io::ErrorKind::InvalidData, rule.into()) }
     }
 }
 
-/// The borsh encoding of `value`.
+/// Returns the borsh encoding of `value`.
 pub fn encode(value: &impl BorshSerialize) -> Bytes {
-    // Of the exact size: `Bytes` keeps what a vector has to spare.
+    // Allocate the exact size, because `Bytes` keeps a vector's spare capacity.
     let write = |length| {
         let mut bytes = Vec::with_capacity(length);
         value.serialize(&mut bytes).map(|()| bytes)
@@ -45,7 +45,7 @@ pub fn encode(value: &impl BorshSerialize) -> Bytes {
         .into()
 }
 
-/// Decodes `bytes`, all of which must belong to the value. Errors call it `what`.
+/// Decodes `bytes`, all of which must belong to the value. `what` names the value in errors.
 pub fn decode<T: BorshDeserialize>(what: &'static str, bytes: &[u8]) -> Result<T, DecodeError> {
     borsh::from_slice(bytes).map_err(|source| DecodeError { what, source })
 }

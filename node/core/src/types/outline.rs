@@ -8,9 +8,10 @@ use crate::{Block, Hash, Header, SignedTransaction, WholeBlock};
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Outline {
-    /// With only those transactions that travel whole.
+    /// The block with only the transactions that are sent in full.
     partial: Block,
-    /// For each transaction of the block its short id, or `None` for the next one of `partial`.
+    /// One entry for each transaction of the block: its short id, or `None` for the next transaction of
+    /// `partial`.
     places: Vec<Option<u64>>,
 }
 
@@ -29,8 +30,9 @@ impl Outline {
         &self.partial.header
     }
 
-    /// The block of the header. `None` if a transaction is missing, or if `find` has another one under its
-    /// short id or with another signature: neither is the sender's fault.
+    /// Reconstructs the block by looking up short ids with `find`. Returns `None` if the transactions exceed
+    /// `max_bytes` or do not match the header. That is not the sender's fault if a transaction is missing, or
+    /// if `find` returns one with the same short id but another body or signature.
     pub fn fill(
         &self,
         max_bytes: usize,

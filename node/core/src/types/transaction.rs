@@ -24,9 +24,9 @@ pub struct SignedTransaction {
     /// The borsh encoding of a [`TransactionBody`], as the sender made it.
     body: Bytes,
     pub(crate) signer: PublicKey,
-    /// Of the two above, which is why they cannot be changed.
+    /// The cached hash of `body` and `signer`, which is why those two cannot be changed.
     id: OnceLock<Hash>,
-    /// Of [`sign_bytes::transaction`] over the id.
+    /// The signer's signature of [`sign_bytes::transaction`] for the transaction's id.
     pub signature: Signature,
 }
 
@@ -34,11 +34,11 @@ pub struct SignedTransaction {
 pub struct TransactionBody {
     /// The genesis hash, so that a transaction of one chain means nothing on another.
     pub chain_id: Hash,
-    /// Equals the number of transactions the signer had applied before this one.
+    /// The number of the signer's transactions that were applied before this one.
     pub nonce: u64,
-    /// Paid by the signer to the proposer of the block, in the ledger's smallest unit.
+    /// The fee that the signer pays to the block's proposer, in the ledger's smallest unit.
     pub fee: u64,
-    /// Bounds what a contract call may use; a transfer uses none.
+    /// The limit on the fuel that a contract call may use. A transfer uses none.
     pub gas_limit: u64,
     pub action: Action,
 }
@@ -57,8 +57,8 @@ pub enum Action {
     Operation(Box<Operation>),
 }
 
-/// An action that depends on what others have done before it. If it fails, it is still in its block and pays its
-/// fee, and its receipt says why.
+/// An action whose outcome depends on what others have done before it. If it fails, it is still included in
+/// its block and pays its fee, and its receipt gives the reason.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum Operation {
     Token(TokenAction),
@@ -74,13 +74,13 @@ impl From<Operation> for Action {
 }
 
 impl TransactionBody {
-    /// The most fuel that it may burn.
+    /// Returns the maximum fuel that the transaction may burn.
     pub fn fuel(&self) -> u64 {
         if matches!(self.action, Action::Operation(_)) { self.gas_limit.min(MAX_FUEL) } else { 0 }
     }
 
-    /// What its signer must hold: the fee, and amount or fuel. Wider than a balance, so it
-    /// cannot overflow.
+    /// Returns the balance that the signer needs: the fee, plus the amount or the price of the maximum fuel.
+    /// The type is wider than a balance, so the sum cannot overflow.
     pub fn cost(&self) -> u128 {
         let amount = match self.action {
             Action::Transfer { amount, .. } | Action::Stake { action: StakeAction::Bond { amount }, .. } => {
@@ -118,8 +118,8 @@ impl SignedTransaction {
         Self { body, signer, id: id.into(), signature: key.sign(&sign_bytes::transaction(&id)) }
     }
 
-    /// Over body and signer. The signature is left out, since from one signature another of the same
-    /// message can often be made.
+    /// Returns the transaction's id, the hash of its body and signer. The signature is left out, since a
+    /// second valid signature of the same message can often be derived from the first.
     pub fn id(&self) -> Hash {
         *self.id.get_or_init(|| id_of(&self.body, &self.signer))
     }
@@ -129,12 +129,12 @@ impl SignedTransaction {
         decode("transaction body", &self.body)
     }
 
-    /// Whether the signature is the signer's, by ZIP-215.
+    /// Returns whether the signature is the signer's under ZIP-215.
     pub fn verify(&self) -> bool {
         self.signer.verify(&sign_bytes::transaction(&self.id()), &self.signature)
     }
 
-    /// Length of [`SignedTransaction::to_bytes`] without making it.
+    /// Returns the length of [`SignedTransaction::to_bytes`] without encoding the transaction.
     pub fn encoded_len(&self) -> usize {
         4 + self.body.len() + PublicKey::ENCODED_LEN + 64
     }
@@ -143,7 +143,8 @@ impl SignedTransaction {
         encode(self)
     }
 
-    /// Strict, and no longer than [`MAX_TRANSACTION_BYTES`]. The body is not decoded here.
+    /// Decodes a transaction strictly, and refuses one that is longer than [`MAX_TRANSACTION_BYTES`]. The
+    /// body is not decoded here.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() > MAX_TRANSACTION_BYTES {
             return Err(DecodeError::invalid(

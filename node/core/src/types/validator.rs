@@ -1,5 +1,5 @@
-//! Validator sets: sorted by address, without duplicates, with bounded power, in memory and in every
-//! encoding.
+//! Validator sets. Both in memory and in every encoding, a set is sorted by address, has no duplicates, and
+//! has a bounded total power.
 
 use std::io;
 
@@ -9,18 +9,19 @@ use super::encode;
 use super::hash::{Domain, Hash};
 use super::key::Address;
 
-/// Most validators of a set. Every block carries a signature of each, and peers exchange votes as a
-/// `u128` with a bit for each.
+/// The maximum number of validators in a set. A block carries up to one signature for each, and peers
+/// describe their votes as a `u128` with one bit for each.
 pub const MAX_VALIDATORS: usize = 128;
 
-/// Limit on the sum of powers: three times it still fits an `i64`, which other implementations count in.
+/// The maximum total power. Three times this value still fits an `i64`, the type that other implementations
+/// use for power.
 pub const MAX_TOTAL_POWER: u64 = u64::MAX / 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Validator {
     /// The validator's key, which is not its node's key.
     pub address: Address,
-    /// Weight of its vote; at least 1.
+    /// The weight of the validator's vote, which is at least 1.
     pub power: u64,
 }
 
@@ -79,7 +80,7 @@ impl ValidatorSet {
         self.total_power
     }
 
-    /// The least power that is more than two thirds of the total.
+    /// Returns the smallest power that is more than two thirds of the total.
     pub fn quorum(&self) -> u64 {
         self.total_power * 2 / 3 + 1
     }
@@ -88,18 +89,17 @@ impl ValidatorSet {
         self.index_of(address).map(|index| &self.sorted[index])
     }
 
-    /// Position in the order by address.
+    /// Returns the validator's index in the set, which is sorted by address.
     pub fn index_of(&self, address: &Address) -> Option<usize> {
         self.sorted.binary_search_by_key(address, |validator| validator.address).ok()
     }
 
-    /// By address.
-    /// The index of the proposer of a round.
+    /// Returns the index of a round's proposer in the set, which is sorted by address.
     ///
-    /// Position `height + round` of a golden-ratio sequence, which fills `[0, 1)` evenly, is looked up in the
-    /// running sum of powers, in the order of addresses. So each validator proposes in proportion to its power,
-    /// its turns are spread and not bunched, a failed round goes to another validator than the one before unless
-    /// that holds more than 38 % of the power, and every node computes the same from the set alone.
+    /// Element `height + round` of a golden-ratio sequence, which fills `[0, 1)` evenly, is looked up in the
+    /// running sum of the powers. As a result, each validator proposes in proportion to its power, and its
+    /// turns are evenly spread. After a failed round the proposer changes, unless it has more than 38 % of
+    /// the power. Every node computes the same result from the set alone.
     pub fn proposer_index(&self, height: u64, round: u32) -> usize {
         /// 2^64 divided by the golden ratio, made odd.
         const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
@@ -114,7 +114,7 @@ impl ValidatorSet {
             .expect("a point below the total power falls on a validator")
     }
 
-    /// The proposer of a round; see [`Self::proposer_index`].
+    /// Returns the proposer of a round. See [`Self::proposer_index`].
     pub fn proposer(&self, height: u64, round: u32) -> Address {
         self.as_slice()[self.proposer_index(height, round)].address
     }
@@ -131,7 +131,7 @@ impl ValidatorSet {
         self.sorted.len()
     }
 
-    /// Never true: a set has at least one validator.
+    /// Always returns `false`, because a set has at least one validator.
     pub fn is_empty(&self) -> bool {
         self.sorted.is_empty()
     }
@@ -157,7 +157,7 @@ impl BorshDeserialize for ValidatorSet {
         let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let read = Vec::<Validator>::deserialize_reader(reader)?;
         let set = Self::new(read.clone()).map_err(|error| invalid(error.to_string()))?;
-        // One set has one encoding.
+        // Refuse any other order, so that each set has exactly one encoding.
         if set.sorted == read { Ok(set) } else { Err(invalid("validators are not sorted by address".into())) }
     }
 }

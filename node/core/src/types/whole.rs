@@ -1,4 +1,5 @@
-//! A block is decoded, hashed and encoded once in a node: where it is first whole.
+//! A block together with its encoding, so that a node decodes, hashes and encodes it only once, at the point
+//! where the block is first complete.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -20,13 +21,14 @@ impl WholeBlock {
         Ok(Self { bytes: block.to_bytes(), block: Arc::new(block) })
     }
 
-    /// For a block that is being built: writes the roots of its body into its header.
+    /// Finishes a block that is being built by writing the roots of its body into its header.
     pub fn with_roots(mut block: Block) -> Self {
         block.set_roots();
         Self { bytes: block.to_bytes(), block: Arc::new(block) }
     }
 
-    /// Keeps `bytes`: decoding is strict, so a block has no other encoding.
+    /// Decodes a block and checks its body against its header. `bytes` is kept as the encoding: decoding is
+    /// strict, so a block has no other.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let block = Block::from_bytes(&bytes)?;
         block.check_body().map_err(|mismatch| DecodeError::invalid("block", mismatch.to_string()))?;

@@ -1,7 +1,7 @@
 //! The batch equation of ZIP-215: `8 (sum(z R) + sum(z k A) - sum(z s) B) = 0`, with a random `z` for each signature.
 //!
-//! It is here, and not a library's, since none takes keys that are decompressed already. Tests hold it to the single
-//! verification of `ed25519-zebra`.
+//! It is implemented here because no library accepts keys that are already decompressed. Tests compare it
+//! with the single verification of `ed25519-zebra`.
 
 use std::sync::{LazyLock, PoisonError, RwLock};
 
@@ -15,10 +15,11 @@ use sha2::{Digest as _, Sha512};
 use super::Check;
 use crate::Domain;
 
-/// 1.6 MB; the cache is emptied when it is full.
+/// The maximum number of cached keys, which take 1.6 MB. The cache is emptied when it is full.
 const MAX_KEYS: usize = 7000;
 
-/// Accounts come back. No result depends on what is here.
+/// A cache of decompressed keys, since the same accounts sign again and again. No result depends on its
+/// contents.
 static KEYS: LazyLock<RwLock<HashMap<[u8; 32], EdwardsPoint>>> = LazyLock::new(RwLock::default);
 
 fn point_of(key: &[u8; 32]) -> Option<EdwardsPoint> {
@@ -38,7 +39,8 @@ pub(super) fn batch_valid(checks: &[Check<'_>]) -> bool {
     sum(checks).is_some_and(|sum| sum.mul_by_cofactor().is_identity())
 }
 
-/// `None` if a key or an `R` is no point, or an `s` is not reduced.
+/// Returns the sum in the batch equation, or `None` if a key or an `R` is not a curve point, or an `s` is not
+/// reduced.
 fn sum(checks: &[Check<'_>]) -> Option<EdwardsPoint> {
     let mut scalars = Vec::with_capacity(2 * checks.len() + 1);
     let mut points = Vec::with_capacity(2 * checks.len() + 1);
@@ -65,7 +67,8 @@ fn sum(checks: &[Check<'_>]) -> Option<EdwardsPoint> {
     Some(EdwardsPoint::vartime_multiscalar_mul(scalars, points))
 }
 
-/// From a hash of all that is checked, so that signatures cannot be chosen to fit, and no source of randomness is needed.
+/// Derives the factors `z` from a hash of everything that is checked. This way, signatures cannot be chosen
+/// to fit the factors, and no source of randomness is needed.
 fn blinding(checks: &[Check<'_>]) -> Vec<[u8; 16]> {
     let mut all = Domain::Seed.tag().to_vec();
     for check in checks {
@@ -88,7 +91,7 @@ mod tests {
     use super::*;
     use crate::{SecretKey, Signature};
 
-    /// They would pass a sum without blinding.
+    /// Two signatures with opposite errors would pass if the sum had no blinding factors.
     #[test]
     fn two_errors_do_not_cancel() {
         let secret = SecretKey::from_seed([1; 32]);

@@ -83,7 +83,8 @@ fn a_commit_needs_a_quorum_of_its_validators() {
     let mut reversed = commit_of(&[0, 1, 2], 5, BLOCK);
     reversed.signatures.reverse();
     assert_eq!(check(&reversed), Err(CommitError::Order(5)));
-    // A quorum beside one bad signature: the bytes of a commit are stored and hashed, so none may be invalid.
+    // This commit has a quorum and one bad signature. The bytes of a commit are stored and hashed, so no
+    // signature may be invalid.
     let mut bad = commit_of(&[0, 1, 2, 3], 5, BLOCK);
     bad.signatures[2].1 = Signature::from_bytes([9; 64]);
     assert_eq!(check(&bad), Err(CommitError::Signature(5)));
@@ -213,7 +214,7 @@ fn a_merkle_root_depends_on_each_leaf_its_place_and_their_number() {
             swapped.swap(index - 1, index);
             assert!(roots.insert(merkle::root(swapped)), "{count} leaves, {index} swapped");
         }
-        // The last leaf twice: trees that pad give both lists one root.
+        // Repeat the last leaf. A tree that pads its leaves would give both lists the same root.
         let mut padded = leaves[..count].to_vec();
         padded.push(leaves[count - 1]);
         assert!(roots.insert(merkle::root(padded)), "{count} leaves, padded");

@@ -10,7 +10,8 @@ use netsplit_core::{
 };
 use proptest::prelude::*;
 
-/// Round trip, a trailing byte, a missing byte, and one flipped bit anywhere.
+/// Checks the round trip of `value`, and how decoding handles a trailing byte, a missing byte and one flipped
+/// bit.
 fn strict<T>(value: &T, position: usize, bit: u8) -> Result<(), TestCaseError>
 where
     T: BorshSerialize + BorshDeserialize + PartialEq + Debug,

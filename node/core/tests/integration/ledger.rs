@@ -12,10 +12,10 @@ use netsplit_core::ledger::{
 use netsplit_core::{Action, Address, Hash, TransactionBody, Validator, ValidatorSet};
 use proptest::prelude::*;
 
-/// Accounts 0 to 4 exist, 5 does not; 0 is the proposer.
+/// The balances of accounts 0 to 4. Account 5 does not exist, and account 0 is the proposer.
 const BALANCES: [u64; 5] = [100, 1000, 7, 0, 1 << 40];
 
-/// Nothing is signed here, so any bytes are an address.
+/// Returns the address with this number. Nothing is signed here, so any bytes will do.
 fn address(number: u64) -> Address {
     Address::ed25519([number as u8; 32])
 }
@@ -86,7 +86,8 @@ fn run<V: StateView>(
 
 #[test]
 fn signer_receiver_and_proposer_may_be_one() {
-    // (signer, receiver, proposer) to the balances of 0, 1 and 2 after 1 paid 10 and a fee of 3.
+    // Each case maps (signer, receiver, proposer) to the balances of accounts 0, 1 and 2 after account 1 has
+    // paid 10 and a fee of 3.
     let cases = [
         ((1, 2, 0), [103, 987, 17]),
         ((1, 1, 0), [103, 997, 7]),
@@ -162,7 +163,7 @@ fn a_genesis_supply_fits_64_bits_and_accounts_are_distinct() {
     );
 }
 
-/// Fails on every read.
+/// A state that fails on every read.
 struct Broken;
 
 impl StateView for Broken {
@@ -178,7 +179,8 @@ fn a_state_that_cannot_be_read_is_not_the_transactions_fault() {
     assert!(matches!(result, Err(ExecuteError::State(_))));
 }
 
-/// Signer, nonce (as a difference to the right one), fee, receiver, amount, proposer.
+/// Generates a transfer as its signer, nonce (as an offset from the correct one), fee, receiver, amount and
+/// proposer.
 fn random_transfer() -> impl Strategy<Value = (u64, u64, u64, u64, u64, u64)> {
     let amount = prop_oneof![0..50_u64, any::<u64>(), Just(u64::MAX)];
     let fee = prop_oneof![0..5_u64, Just(u64::MAX)];

@@ -35,7 +35,7 @@ fn insert(pool: &mut Mempool, sender: u64, nonce: u64) -> Result<Hash, Refusal> 
     pool.insert(pay(sender, nonce), &RICH, 0)
 }
 
-/// The turns: sender numbers with nonces.
+/// Returns the sender number and nonce of each transaction that the pool offers for a block, in order.
 fn turns(pool: &Mempool, count: usize) -> Vec<(u64, u64)> {
     let numbers: BTreeMap<PublicKey, u64> = (0..20).map(|number| (key(number).public(), number)).collect();
     let taken = pool.take(count, usize::MAX);
@@ -207,15 +207,15 @@ fn a_large_transaction_does_not_hide_small_ones() {
     assert_eq!(pool.take(0, usize::MAX).len(), 0);
 }
 
-/// Slow machines and unoptimised builds included, a block's worth of work must not grow with the pool. The
-/// bound is 20 times what an unoptimised build needs, and a fifth of what one pass over the pool for each
-/// transaction would.
+/// The work for one block must not grow with the pool. The bound leaves room for slow machines: it is 20
+/// times what an unoptimised build needs, and a fifth of what one pass over the pool for each transaction
+/// would take.
 #[test]
 fn a_block_costs_the_same_from_a_full_pool() {
     let limits = MempoolLimits { max_transactions: 50_000, max_bytes: 64 << 20, ..MempoolLimits::default() };
     let mut pool = pool(limits);
     let template = pay(1, 0);
-    // Signatures are not looked at, and 50,000 real ones would take the time of this test.
+    // The pool does not check signatures, and making 50,000 real ones would dominate the time of this test.
     for sender in 0..50_000_u32 {
         let mut bytes = [0; 32];
         bytes[..4].copy_from_slice(&sender.to_le_bytes());
@@ -260,7 +260,8 @@ proptest! {
     fn the_pool_behaves_like_a_plain_map(steps in proptest::collection::vec(step(), 1..80)) {
         let limits = limits();
         let mut pool = pool(limits);
-        // Accounts as decided, and what waits by sender and nonce.
+        // The model consists of the decided nonce of each account, and the waiting transactions by sender and
+        // nonce.
         let mut nonces = BTreeMap::<u64, u64>::new();
         let mut model = BTreeMap::<(u64, u64), Arc<SignedTransaction>>::new();
         let addresses: BTreeMap<Address, u64> = (0..5).map(|number| (key(number).public(), number)).collect();
@@ -275,7 +276,7 @@ proptest! {
                         && !model.contains_key(&(sender, nonce))
                         && of_sender < limits.max_transactions_per_sender
                         && model.len() < limits.max_transactions;
-                    // Kept young, so that nothing expires: that has its own test.
+                    // The transactions are kept recent so that none expires. Expiry has its own test.
                     let result = pool.insert(Arc::clone(&transaction), &account, height);
                     prop_assert_eq!(result.is_ok(), fits, "{:?}", result);
                     if fits {

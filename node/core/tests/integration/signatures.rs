@@ -1,5 +1,5 @@
-//! The rule for signatures is ZIP-215, one by one and in batches alike. The vectors freeze it: a library that
-//! decides otherwise would split the chain.
+//! Signatures are verified by ZIP-215, both singly and in batches. The test vectors pin that rule, because a
+//! library that decides differently would split the chain.
 
 use std::num::NonZeroUsize;
 
@@ -35,7 +35,7 @@ const SMALL_ORDER: [&str; 14] = [
 const MESSAGE: &[u8] = b"netsplit";
 const HONEST_KEY: &str = "88aa55e6afeed8960a3191de78600347db8acd0a3795412f275f049b86260488";
 
-/// Name, key, signature of [`MESSAGE`], whether it is valid.
+/// The test vectors. Each has a name, a key, a signature of [`MESSAGE`], and whether that signature is valid.
 const VECTORS: [(&str, &str, &str, bool); 4] = [
     (
         "honest",
@@ -63,7 +63,7 @@ const VECTORS: [(&str, &str, &str, bool); 4] = [
     ),
 ];
 
-/// Single and in a batch with honest signatures.
+/// Verifies a signature both singly and in a batch with honest signatures.
 fn valid_both_ways(key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
     let single = verify_one(key, message, signature);
     let honest: Vec<(PublicKey, Signature)> =
@@ -109,7 +109,7 @@ fn a_key_that_is_no_point_never_verifies() {
     assert!(!valid_both_ways(&PublicKey::ed25519(no_point), MESSAGE, &honest));
 }
 
-/// `count` transactions of which those in `bad` are damaged, in body, signature or signer.
+/// Returns `count` transactions. Those whose indexes are in `bad` have a damaged body, signature or signer.
 fn transactions(count: usize, bad: &[usize]) -> Vec<SignedTransaction> {
     let mut transactions: Vec<SignedTransaction> = (0..count)
         .map(|index| transfer(&key(index as u64 % 40), index as u64, 1, key(99).public(), 1))
@@ -162,7 +162,7 @@ fn a_batch_finds_exactly_the_bad_ones() {
     }
 }
 
-/// The sum of their `s` stays right, so only the random factors tell.
+/// The sum of the two `s` values stays correct, so only the random factors reveal the errors.
 #[test]
 fn two_signatures_whose_errors_cancel_are_both_refused() {
     let mut transactions = transactions(4, &[]);
