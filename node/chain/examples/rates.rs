@@ -1,8 +1,8 @@
 //! The cost of building, checking and committing a transfer, in either store: `cargo run
 //! --release --example rates`.
 //!
-//! Transfers between random accounts, all signatures verified on one thread; `known` is a check whose
-//! signatures the mempool had verified.
+//! The transfers are between random accounts, and all signatures are verified on one thread. `known` is the
+//! cost of a check when the mempool has already verified the signatures.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ fn genesis(keys: &[SecretKey]) -> GenesisParts {
     }
 }
 
-/// Signed transfers for `blocks` blocks of `size`.
+/// Returns signed transfers for `blocks` blocks of `size` transfers each.
 fn load(keys: &[SecretKey], blocks: usize, size: usize) -> Vec<Vec<Arc<SignedTransaction>>> {
     let mut nonces = vec![0; keys.len()];
     let mut state = 88_172_645_463_325_252_u64;

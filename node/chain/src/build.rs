@@ -21,15 +21,16 @@ pub struct Draft {
     pub time_ms: u64,
     pub transactions: Vec<Arc<SignedTransaction>>,
     pub last_commit: Commit,
-    /// Verified, and of earlier heights. It is left out unless it costs stake.
+    /// Verified evidence of earlier heights. Evidence is left out of the block unless the accused has stake
+    /// to lose.
     pub evidence: Vec<Evidence>,
     pub seal: Seal,
 }
 
 impl<S: Store> Chain<S> {
-    /// The block after the head with those of `transactions`, in their order, that apply and fit. Their
-    /// signatures must have been verified. `time_ms` is the proposer's clock; the block's time is raised
-    /// above its parent's where the clock is behind.
+    /// Builds the block after the head. It contains those `transactions` that apply and fit, in their given
+    /// order. Their signatures must have been verified. `time_ms` is the proposer's clock. If that clock is
+    /// behind, the block's time is raised above its parent's.
     pub fn build(
         &self,
         proposer: Address,
@@ -42,8 +43,8 @@ impl<S: Store> Chain<S> {
         self.build_on(&self.as_parent(), draft, &mut |_, _| ())
     }
 
-    /// As [`Chain::build`]; calls `refused` for each transaction that does not apply, so that the
-    /// mempool can drop it.
+    /// Builds a block like [`Chain::build`], but on `parent`. Calls `refused` for each transaction that does
+    /// not apply, so that the mempool can drop it.
     pub fn build_on(
         &self,
         parent: &Parent,
@@ -55,8 +56,9 @@ impl<S: Store> Chain<S> {
         Ok(block)
     }
 
-    /// As [`Chain::build_on`] the head and then [`Chain::check`], but each transaction is executed once. A block
-    /// that fails the check is still returned: it costs its proposer a round, which is no reason to stop.
+    /// Builds a block on the head and checks it, like [`Chain::build_on`] followed by [`Chain::check`], but
+    /// executes each transaction only once. A block that fails the check is still returned: it costs its
+    /// proposer a round, which is no reason to stop the node.
     pub fn propose(
         &self,
         draft: Draft,
@@ -71,7 +73,8 @@ impl<S: Store> Chain<S> {
         }
     }
 
-    /// The header lacks the roots of the body.
+    /// Fills a block with transactions and executes them. The roots of the body are not yet set in the
+    /// returned header.
     fn fill(
         &self,
         parent: &Parent,

@@ -1,4 +1,4 @@
-//! Whether a block may follow the head: cheap rules first, then signatures, then execution.
+//! Checks whether a block may follow the head: cheap rules first, then signatures, then execution.
 
 use std::fmt::Display;
 use std::sync::{Arc, PoisonError};
@@ -17,7 +17,7 @@ use crate::{Chain, HeadInfo, Parent, Receipts};
 use netsplit_store::Store;
 use netsplit_store::StoreError;
 
-/// Most evidence in one block.
+/// The maximum number of pieces of evidence in one block.
 pub(crate) const MAX_EVIDENCE: usize = 64;
 
 /// A block that may follow the head it was checked against, with what it does to the state.
@@ -29,7 +29,7 @@ pub struct CheckedBlock {
     pub(crate) ids: Vec<Hash>,
     pub(crate) changes: Arc<Diff>,
     pub(crate) receipts: Receipts,
-    /// The validators of the next block, if they are others.
+    /// The validators of the next block, if they differ from this block's.
     pub(crate) elected: Option<ValidatorSet>,
 }
 
@@ -64,7 +64,7 @@ impl CheckedBlock {
     }
 }
 
-/// What the transactions and the end of a block have done.
+/// The result of executing a block's transactions and its end-of-block rules.
 pub(crate) struct Executed {
     pub changes: Diff,
     pub receipts: Receipts,
@@ -112,7 +112,7 @@ pub enum InvalidBlock {
     },
 }
 
-/// Why a block was not found valid: its own fault, or the store's, which is fatal.
+/// Why a check failed: either the block is invalid, or the store failed, which is fatal.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
     #[error("the block is invalid")]
@@ -124,9 +124,10 @@ pub enum CheckError {
 impl<S: Store> Chain<S> {
     /// Checks `block` as the one after the head.
     ///
-    /// `now_ms` is this node's clock; for a block that was decided already pass `u64::MAX`, since only a vote
+    /// `now_ms` is this node's clock. Pass `u64::MAX` for a block that is already decided, since only a vote
     /// depends on the clock. `already_verified` returns whether the signature of a transaction was verified
-    /// before: see `Mempool::holds`. It takes the transaction too, since the id does not cover the signature.
+    /// before (see `Mempool::holds`). It takes the transaction as well as its id, since the id does not cover
+    /// the signature.
     pub fn check(
         &self,
         block: &Block,
@@ -137,7 +138,8 @@ impl<S: Store> Chain<S> {
         self.check_on(&self.as_parent(), &block, now_ms, already_verified)
     }
 
-    /// As [`Chain::check`]. The work of a mined block is the caller's to check.
+    /// Checks a block like [`Chain::check`], but against `parent`. The caller must check the proof of work of
+    /// a mined block.
     pub fn check_on(
         &self,
         parent: &Parent,
@@ -151,7 +153,7 @@ impl<S: Store> Chain<S> {
         })
     }
 
-    /// All rules but those of the transactions, which are left to `execute`.
+    /// Checks all rules except those of the transactions, which are left to `execute`.
     pub(crate) fn check_with(
         &self,
         parent: &Parent,
@@ -226,7 +228,7 @@ impl<S: Store> Chain<S> {
             .last_commit
             .verify_beside(verified.as_ref(), &self.id, head.height, &head.id, &self.validators(head.height))
             .map_err(InvalidBlock::LastCommit)?;
-        // By the state, since nodes keep the validators of different past heights.
+        // Decide this from the state, because nodes differ in which past validator sets they keep.
         let slashable = self.slashable(&block.evidence)?;
         for (index, evidence) in block.evidence.iter().enumerate() {
             let height = evidence.first.height;
@@ -244,7 +246,8 @@ impl<S: Store> Chain<S> {
         Ok(())
     }
 
-    /// Those of the accused that have stake to lose; `None` on a chain without stake, and without evidence.
+    /// Returns the accused validators that have stake to lose, or `None` if the chain has no stake or there
+    /// is no evidence.
     pub(crate) fn slashable(&self, evidence: &[Evidence]) -> Result<Option<Vec<Address>>, StoreError> {
         if evidence.is_empty() {
             return Ok(None);

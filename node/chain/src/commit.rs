@@ -12,7 +12,7 @@ use crate::{Chain, CheckedBlock, HeadInfo};
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// What a commit led to.
+/// The result of committing a block.
 #[derive(Clone, Debug)]
 pub struct Applied {
     pub head: HeadInfo,
@@ -23,10 +23,11 @@ pub struct Applied {
 }
 
 impl<S: Store> Chain<S> {
-    /// Stores `checked`, decided by `commit`, whose signatures the caller has verified. The batch
-    /// survives a crash of the process, and one of the machine only after [`Chain::sync`]: consensus
-    /// decides lost blocks again from its log. A block that does not follow the head is refused without a
-    /// change; any other error is fatal.
+    /// Stores `checked`, which `commit` decided. The caller must have verified the commit's signatures.
+    ///
+    /// The batch survives a crash of the process. It survives a crash of the machine only after
+    /// [`Chain::sync`], but consensus decides lost blocks again from its log. A block that does not follow
+    /// the head is refused without changing anything. Any other error is fatal.
     pub fn commit(&self, checked: CheckedBlock, commit: &Commit) -> Result<Applied, StoreError> {
         let _writer = self.writer();
         let head = self.head();
@@ -35,7 +36,7 @@ impl<S: Store> Chain<S> {
         if height <= head.height {
             return Err(StoreError::AlreadyStored { height, head: head.height });
         }
-        // The height too: a block of a height far above could carry any parent.
+        // Check the height as well, because a block of a much greater height could name any parent.
         if height != head.height + 1 || header.parent != head.id {
             return Err(StoreError::MissingParent { height, head: head.height, head_id: head.id });
         }

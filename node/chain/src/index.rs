@@ -1,5 +1,8 @@
-//! Finds a transaction by its id. A small block has a key for each. A large one has one key, with four bytes of each id:
-//! writing that costs next to nothing, and a search reads 4 MB for each million transactions, the newest first.
+//! The index that finds a transaction by its id.
+//!
+//! A small block has one key for each transaction. A large block has a single key, whose value lists four
+//! bytes of each id. Writing that list costs next to nothing. A search reads the lists from newest to oldest,
+//! 4 MB for each million transactions.
 
 use netsplit_core::{Block, DecodeError, Hash, Height};
 
@@ -10,7 +13,7 @@ use netsplit_store::{Batch, Column, Store};
 const LARGE: usize = 64;
 const LISTS_AT_A_TIME: usize = 32;
 
-/// Below every id.
+/// Returns the key of a large block's list. It sorts before the transaction ids.
 fn list_key(height: Height) -> Vec<u8> {
     [&[0; 32][..], &(!height).to_be_bytes()].concat()
 }
@@ -33,7 +36,8 @@ pub(crate) fn put_index(batch: &mut Batch, height: Height, ids: &[Hash]) {
 }
 
 impl<S: Store> Chain<S> {
-    /// Height and index in the block of a decided transaction; `None` too when its block was pruned.
+    /// Returns the height of a decided transaction and its index in the block. Returns `None` if it is
+    /// unknown or its block was pruned.
     pub fn transaction(&self, id: &Hash) -> Result<Option<(Height, u32)>, StoreError> {
         if let Some(place) = self.store.get(Column::Transactions, id.as_ref())? {
             return decode_place(&place).map(Some);
@@ -70,7 +74,7 @@ impl<S: Store> Chain<S> {
         Ok(())
     }
 
-    /// None of a block that is pruned.
+    /// Returns the ids of a block's transactions, or an empty list if the block was pruned.
     fn ids(&self, height: Height) -> Result<Vec<Hash>, StoreError> {
         let Some(bytes) = self.store.get(Column::Blocks, &height.to_be_bytes())? else {
             return Ok(Vec::new());
@@ -81,7 +85,7 @@ impl<S: Store> Chain<S> {
     }
 }
 
-/// Height and index, 12 bytes.
+/// Encodes a transaction's height and index in 12 bytes.
 fn encode_place(height: Height, index: u32) -> Vec<u8> {
     [&height.to_be_bytes()[..], &index.to_be_bytes()].concat()
 }

@@ -1,4 +1,4 @@
-//! What users read beside blocks and accounts: receipts, lists of records, and what an operation would do.
+//! Queries other than those for blocks and accounts: receipts, lists of records, and dry runs of operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +13,11 @@ use crate::Chain;
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// Of one block, by the places of their transactions.
+/// The receipts of one block, keyed by the index of their transaction.
 pub type Receipts = BTreeMap<u32, Receipt>;
 
-/// The newest height is first. No height begins with an address's first byte.
+/// Returns the key which records that `contract` emitted events at `height`. Newer heights sort first. It
+/// cannot collide with the keys of receipts, because no height begins with the first byte of an address.
 fn event_key(contract: &Address, height: Height) -> Vec<u8> {
     [&contract.to_bytes()[..], &(!height).to_be_bytes()].concat()
 }
@@ -39,7 +40,7 @@ pub(crate) fn put_receipts(batch: &mut Batch, height: Height, receipts: &Receipt
 }
 
 impl<S: Store> Chain<S> {
-    /// Empty for a block that this node has not executed.
+    /// Returns the receipts of a block. They are empty for a block that this node has not executed.
     pub fn receipts(&self, height: Height) -> Result<Receipts, StoreError> {
         let bytes = self.store.get(Column::Receipts, &height.to_be_bytes())?;
         bytes.map_or(Ok(Receipts::new()), |bytes| {
@@ -56,7 +57,7 @@ impl<S: Store> Chain<S> {
         Ok(())
     }
 
-    /// The heights up to `newest` at which the contract has emitted events, the newest first.
+    /// Returns the heights up to `newest` at which the contract has emitted events, newest first.
     pub fn event_heights(
         &self,
         contract: &Address,
@@ -72,7 +73,7 @@ impl<S: Store> Chain<S> {
         Ok(found.iter().filter_map(|(key, _)| Some(!Height::from_be_bytes(*key.last_chunk()?))).collect())
     }
 
-    /// The records whose keys begin with `group`, in the order of the encoded keys.
+    /// Returns the records whose keys begin with `group`, in the order of the encoded keys.
     pub fn records<R: Record>(
         &self,
         group: &impl BorshSerialize,
@@ -86,7 +87,8 @@ impl<S: Store> Chain<S> {
         read.collect::<Result<_, _>>().map_err(corrupt(Column::State))
     }
 
-    /// As the first transaction after the final block, but for free and with the most fuel. Changes nothing.
+    /// Executes `operation` as a dry run, which changes nothing. It runs as the first transaction after the
+    /// last final block, but free of charge and with the maximum fuel.
     pub fn try_out(
         &self,
         signer: &Address,
@@ -96,8 +98,9 @@ impl<S: Store> Chain<S> {
         self.try_on(&self.state(), signer, operation, MAX_FUEL, time_ms)
     }
 
-    /// As [`Self::try_out`], but the operation finds what it would find in a block: the body's limit of fuel, and a
-    /// signer that has paid fee and fuel. Nonce and chain id do not count.
+    /// Executes a dry run like [`Self::try_out`], but under the conditions of a block: the body's fuel limit
+    /// applies, and the signer has already paid for the fee and the fuel. The nonce and the chain id are not
+    /// checked.
     pub fn try_out_paying(
         &self,
         signer: &Address,

@@ -1,8 +1,9 @@
-//! The decided chain over a store: it builds, checks, executes and commits blocks, one atomic batch a block.
+//! The decided chain on top of a store. It builds, checks, executes and commits blocks, with one atomic batch
+//! for each block.
 //!
-//! One thread builds, checks and commits; any number of threads read at the same time through the same
-//! `Chain`. Reads go to the store; the head is kept in memory too. Build and check execute on an overlay over
-//! the state at the head and change nothing.
+//! One thread builds, checks and commits, while any number of threads read through the same `Chain`. Reads go
+//! to the store, and the head is also kept in memory. Building and checking execute on an overlay over the
+//! state at the head, so they change nothing.
 //!
 //! Snapshots of the state are in `snapshot.rs`. The code that fetches them from peers is in `node/sync`.
 
@@ -45,16 +46,16 @@ use validators::Sets;
 /// The last decided block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeadInfo {
-    /// 0 for the genesis block.
+    /// The block's height, which is 0 for the genesis block.
     pub height: Height,
-    /// For the genesis block the genesis hash.
+    /// The block's id. For the genesis block, this is the genesis hash.
     pub id: Hash,
     pub time_ms: u64,
-    /// After this block; the next block's header carries it.
+    /// The state root after this block. The next block's header carries it.
     pub state_root: Hash,
 }
 
-/// See the crate's documentation.
+/// The decided chain, kept in the store `S`. See the crate's documentation.
 #[derive(Debug)]
 pub struct Chain<S> {
     store: S,
@@ -66,14 +67,16 @@ pub struct Chain<S> {
     rules: Rules,
     vm: netsplit_vm::Vm,
     sets: Mutex<Sets>,
-    /// See [`Chain::set_tip`].
+    /// The state changes of the best branch of mined blocks that are not final yet. See [`Chain::set_tip`].
     tip: RwLock<Vec<Arc<Diff>>>,
-    /// For the verification of many signatures.
+    /// The maximum number of threads that verify a block's signatures.
     threads: NonZeroUsize,
     head: RwLock<HeadInfo>,
-    /// The last one that this process has stored. The next block repeats most of its signatures.
+    /// The last commit that this process has stored. The next block repeats most of its signatures, which
+    /// then need no second check.
     verified_commit: RwLock<Option<Commit>>,
-    /// Held for the whole of a write, so that two writers cannot both see one head.
+    /// The lock that is held for the whole of a write, so that two writers cannot both start from the same
+    /// head.
     writer: Mutex<Writer>,
 }
 
@@ -83,8 +86,8 @@ struct Writer {
 }
 
 impl<S: Store> Chain<S> {
-    /// Opens the chain in `store`, or starts it there from `genesis`. A store of another chain or of a newer
-    /// schema is refused.
+    /// Opens the chain in `store`, or starts it there from `genesis`. A store that belongs to another chain
+    /// or has a newer schema is refused.
     pub fn open(store: S, genesis: &GenesisParts) -> Result<Self, StoreError> {
         let revision = Revision::of(genesis.protocol_version)
             .ok_or(StoreError::UnknownRules { protocol_version: genesis.protocol_version })?;
@@ -132,12 +135,12 @@ impl<S: Store> Chain<S> {
         self.genesis_time_ms
     }
 
-    /// The revision of its rules.
+    /// Returns the revision of the chain's rules.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// The time for a new block under its rules.
+    /// Returns the time that a new block gets under the chain's rules.
     pub fn block_time(&self, moment: Moment) -> u64 {
         self.revision.block_time(&self.limits, moment)
     }
@@ -146,7 +149,7 @@ impl<S: Store> Chain<S> {
         &self.limits
     }
 
-    /// Height of the last decided block; 0 at genesis.
+    /// Returns the height of the last decided block, or 0 at genesis.
     pub fn height(&self) -> Height {
         self.head().height
     }
@@ -155,7 +158,7 @@ impl<S: Store> Chain<S> {
         *self.head.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The validators that decide the block at `height`.
+    /// Returns the validators that decide the block at `height`.
     pub fn validators(&self, height: Height) -> Arc<ValidatorSet> {
         self.sets().at(height)
     }
@@ -164,8 +167,8 @@ impl<S: Store> Chain<S> {
         self.sets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The encoded block at `height` and the commit that decided it; `None` above the head and below what was
-    /// pruned.
+    /// Returns the encoded block at `height` and the commit that decided it, or `None` if `height` is above
+    /// the head or was pruned.
     pub fn block(&self, height: Height) -> Result<Option<(Bytes, Commit)>, StoreError> {
         let key = height.to_be_bytes();
         let Some(block) = self.store.get(Column::Blocks, &key)? else { return Ok(None) };
@@ -176,7 +179,7 @@ impl<S: Store> Chain<S> {
         Ok(Some((block, commit)))
     }
 
-    /// The header at `height`, without decoding the transactions.
+    /// Returns the header at `height`, without decoding the transactions.
     pub fn header(&self, height: Height) -> Result<Option<Header>, StoreError> {
         let block = self.store.get(Column::Blocks, &height.to_be_bytes())?;
         block.map(|bytes| record::decode_header(&bytes)).transpose()
@@ -191,8 +194,8 @@ impl<S: Store> Chain<S> {
         }))
     }
 
-    /// The value of `key` at the head. No header has the head's root yet, so a value that the last block has not
-    /// changed is proven for the height before.
+    /// Returns the value of `key` at the head, with a proof. No header contains the head's state root yet, so
+    /// a value that the last block has not changed is proven for the previous height.
     pub fn prove(&self, key: &[u8]) -> Result<ProvenValue, StoreError> {
         let _unchanging = self.writer();
         let head = self.height();
@@ -207,13 +210,13 @@ impl<S: Store> Chain<S> {
         ProvenValue::new(&self.store, head, key, value)
     }
 
-    /// The state's root after the block at `height`, as this node computed it when it took the block; `None`
-    /// above the head and of a version of the state that was pruned.
+    /// Returns the state root after the block at `height`, as this node computed it when it committed the
+    /// block. Returns `None` if `height` is above the head or that version of the state was pruned.
     pub fn state_root(&self, height: Height) -> Result<Option<Hash>, StoreError> {
         tree::kept_root(&self.store, height)
     }
 
-    /// The commit that decided the last block; the empty one at genesis.
+    /// Returns the commit that decided the last block, or the empty commit at genesis.
     pub fn last_commit(&self) -> Result<Commit, StoreError> {
         let head = self.head();
         if head.height == 0 {
@@ -227,17 +230,17 @@ impl<S: Store> Chain<S> {
         Commit::from_bytes(&bytes).map_err(|source| StoreError::Corrupt { column: Column::Commits, source })
     }
 
-    /// The lowest height whose block is kept; above the head if there is none.
+    /// Returns the lowest height whose block is kept. It is above the head if no block is kept.
     pub fn first_block(&self) -> Height {
         self.writer().pruned.first_block
     }
 
-    /// The account at the head; the default one if it was never paid.
+    /// Returns the account at the head, or the default account if it has never been paid.
     pub fn account(&self, address: &Address) -> Result<Account, StoreError> {
         Ok(read_account(&self.state(), address)?)
     }
 
-    /// The state at the head.
+    /// Returns the state at the head.
     pub fn state(&self) -> StoredState<'_, S> {
         StoredState(&self.store)
     }
@@ -248,7 +251,7 @@ impl<S: Store> Chain<S> {
     }
 
     fn writer(&self) -> MutexGuard<'_, Writer> {
-        // The record in it is replaced only after its batch is stored, so it is right also after a panic.
+        // The guarded record is replaced only after its batch is stored, so it is correct even after a panic.
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

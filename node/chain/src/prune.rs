@@ -8,13 +8,14 @@ use crate::tree;
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// Most blocks deleted by one call: twice what one height adds and more, so that a shortened retention is
-/// reached in time.
+/// The maximum number of blocks that one call deletes. Each height adds only one, so pruning catches up after
+/// the retention is shortened.
 const BLOCKS_A_CALL: u64 = 4;
-/// Most nodes of the state tree deleted by one call. A block of 5,000 transfers makes about 20,000 stale.
+/// The maximum number of state tree nodes that one call deletes. A block of 5,000 transfers makes about
+/// 20,000 nodes stale.
 const NODES_A_CALL: usize = 25_000;
 
-/// How much is kept, counted back from the head and including it.
+/// The number of blocks and of state versions that are kept, counted back from the head and including it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     pub blocks: u64,
@@ -29,8 +30,8 @@ pub struct Pruned {
 }
 
 impl<S: Store> Chain<S> {
-    /// Deletes a bounded part of what `retention` does not cover, in one atomic batch. To be called once a
-    /// height: it then keeps up. The last block and its state always stay.
+    /// Deletes a bounded part of what `retention` does not cover, in one atomic batch. Calling this once for
+    /// each height is enough to keep up. The last block and its state are always kept.
     pub fn prune(&self, retention: Retention) -> Result<Pruned, StoreError> {
         let mut writer = self.writer();
         let head = self.height();

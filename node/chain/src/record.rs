@@ -1,5 +1,5 @@
-//! What the Meta column holds, and small encodings of other columns. A change of any of these, or of a key,
-//! is a change of schema.
+//! The records of the `Meta` column, and small encodings of other columns. Changing any of these, or a key,
+//! changes the schema.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use netsplit_core::{DecodeError, Hash, Header, Height, decode, encode};
@@ -8,7 +8,7 @@ use crate::HeadInfo;
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// The layout that this program writes. A store with a higher one is refused.
+/// The version of the layout that this program writes. A store with a higher version is refused.
 pub const SCHEMA_VERSION: u32 = 2;
 
 const SCHEMA_KEY: &[u8] = b"schema";
@@ -77,8 +77,9 @@ pub(crate) fn put_schema(batch: &mut Batch) {
     batch.put(Column::Meta, SCHEMA_KEY, SCHEMA_VERSION.to_be_bytes().to_vec());
 }
 
-/// Format 2 only adds kinds of entries, and reads those of format 1 where they are. So only the number changes, which keeps
-/// older programs out.
+/// Upgrades an older store to the current schema. Format 2 only adds kinds of entries, and reads those of
+/// format 1 in place. Only the version number has to change, which stops older programs from opening the
+/// store.
 pub(crate) fn upgrade(store: &impl Store, found: u32) -> Result<(), StoreError> {
     if found < SCHEMA_VERSION {
         let mut batch = Batch::default();
@@ -88,7 +89,8 @@ pub(crate) fn upgrade(store: &impl Store, found: u32) -> Result<(), StoreError> 
     Ok(())
 }
 
-/// The schema version of a store; `None` for an empty one. A newer one than this program's is an error.
+/// Returns the schema version of a store, or `None` if the store is empty. A version newer than this
+/// program's is an error.
 pub(crate) fn read_schema(store: &impl Store) -> Result<Option<u32>, StoreError> {
     let Some(bytes) = store.get(Column::Meta, SCHEMA_KEY)? else { return Ok(None) };
     let corrupt = |_| StoreError::Corrupt {
@@ -102,7 +104,7 @@ pub(crate) fn read_schema(store: &impl Store) -> Result<Option<u32>, StoreError>
     Ok(Some(found))
 }
 
-/// The header with which an encoded block starts.
+/// Decodes the header at the start of an encoded block.
 pub(crate) fn decode_header(block: &[u8]) -> Result<Header, StoreError> {
     let mut rest = block;
     Header::deserialize(&mut rest).map_err(|error| StoreError::Corrupt {

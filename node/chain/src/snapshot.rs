@@ -1,4 +1,5 @@
-//! Snapshots: the last block and the whole state after it, from which a node goes on without the blocks before.
+//! Snapshots. A snapshot consists of the last block and the whole state after it, and lets a node continue
+//! without the earlier blocks.
 
 use std::sync::PoisonError;
 
@@ -49,15 +50,15 @@ pub enum InvalidSnapshot {
 }
 
 impl<S: Store> Chain<S> {
-    /// The snapshot of the head, with its height; `None` at the genesis, and if it would have more than
-    /// `max_bytes`. No commit waits while the state is read.
+    /// Returns the snapshot of the head, with its height. Returns `None` at genesis, or if the snapshot would
+    /// exceed `max_bytes`. Reading the state does not block commits.
     pub fn snapshot(&self, max_bytes: usize) -> Result<Option<(Height, Bytes)>, StoreError> {
         let unchanging = self.writer();
         let Some((block, commit)) = self.block(self.height())? else { return Ok(None) };
         let state = self.store.cursor(Column::State);
         drop(unchanging);
 
-        // The encoding of `Contents`, pair by pair, so that the state is in memory once.
+        // Write the encoding of `Contents` pair by pair, so that the state is in memory only once.
         let mut bytes = [block, encode(&commit)].concat();
         let count_at = bytes.len();
         let mut count = 0_u32;
@@ -74,7 +75,8 @@ impl<S: Store> Chain<S> {
         Ok(Some((commit.height, bytes.into())))
     }
 
-    /// `next` is the header after the snapshot's block, which has the root of its state.
+    /// Verifies a snapshot against `next`, the header after the snapshot's block, which contains the root of
+    /// the snapshot's state.
     pub fn check_snapshot(
         &self,
         bytes: &[u8],
@@ -118,7 +120,7 @@ impl<S: Store> Chain<S> {
         if head.height <= self.height() {
             return Err(StoreError::AlreadyStored { height: head.height, head: self.height() });
         }
-        // Keeps the last batch small.
+        // Pruning first keeps the final batch small.
         while self.prune(Retention { blocks: 2, states: 1 })? != Pruned::default() {}
 
         let mut writer = self.writer();

@@ -1,5 +1,5 @@
-//! The state tree: a Jellyfish Merkle tree with BLAKE3 whose versions are heights. It proves what the flat
-//! state holds; values are read from the flat state, so the tree stores none.
+//! The state tree: a Jellyfish Merkle tree with BLAKE3, whose versions are heights. It provides proofs for
+//! the contents of the flat state. Values are read from the flat state, so the tree stores none.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 
@@ -13,13 +13,13 @@ use netsplit_store::MemoryStore;
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// BLAKE3 as the tree's hash. The tree separates its own leaves and nodes.
+/// BLAKE3 as the tree's hash function. The tree does its own domain separation of leaves and inner nodes.
 #[derive(Clone, Debug)]
 struct Blake3(Vec<u8>);
 
 impl SimpleHasher for Blake3 {
     fn new() -> Self {
-        // Its inputs are short, and a hasher is 2 KB to move.
+        // Buffer the input: the tree's inputs are short, and moving a hasher would copy 2 KB.
         Self(Vec::with_capacity(128))
     }
 
@@ -45,7 +45,8 @@ pub(crate) fn update(
     let reader = Reader(store);
     let tree = JellyfishMerkleTree::<_, Blake3>::new(&reader);
     let leaves = || changes.iter().map(|(key, value)| (key_hash(key), value.map(|value| value.to_vec())));
-    // The batch visits each node once, and not once for each leaf below it; but it removes nothing.
+    // The batch method visits each node once, instead of once for each leaf below it. It cannot remove keys,
+    // however.
     let (root, update) = match leaves().map(|(key, value)| Some((key, value?))).collect::<Option<Vec<_>>>() {
         Some(all) if !all.is_empty() => {
             tree.batch_put_value_sets(vec![all], None, version).map(|(roots, update)| (roots[0], update))
@@ -64,7 +65,7 @@ pub(crate) fn update(
     Ok(Hash::from_bytes(root.0))
 }
 
-/// As [`update`], for a tree that begins at `version` with all of `state`.
+/// Works like [`update`], but for a new tree that begins at `version` with all of `state`.
 pub(crate) fn plant(version: Height, state: &Diff, batch: &mut Batch) -> Result<Hash, StoreError> {
     let empty = MemoryStore::new();
     let mut root = Batch::default();
@@ -73,7 +74,7 @@ pub(crate) fn plant(version: Height, state: &Diff, batch: &mut Batch) -> Result<
     update(&empty, version, state, batch)
 }
 
-/// What the state holds under a key after the block at `height`, and the path from there to the state's root.
+/// The value of a key after the block at `height`, with the Merkle path from it to the state root.
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 pub struct ProvenValue {
     pub height: Height,
@@ -82,7 +83,8 @@ pub struct ProvenValue {
 }
 
 impl ProvenValue {
-    /// Claims `value`, which the tree does not store: it holds only if that was the value at `height`.
+    /// Pairs `value` with the proof for `key`. The tree stores no values, so the result verifies only if
+    /// `value` was the key's value at `height`.
     pub(crate) fn new(
         store: &impl Store,
         height: Height,
@@ -99,13 +101,14 @@ impl ProvenValue {
         Ok(Self { height, value, proof })
     }
 
-    /// `root` is in the header after `height`.
+    /// Returns whether the proof is valid for `key` under `root`, which is the state root in the header after
+    /// `height`.
     pub fn holds(&self, key: &[u8], root: &Hash) -> bool {
         self.proof.verify(RootHash(*root.as_bytes()), key_hash(key), self.value.as_ref()).is_ok()
     }
 }
 
-/// The root at `version`.
+/// Returns the root at `version`.
 pub(crate) fn root(store: &impl Store, version: Height) -> Result<Hash, StoreError> {
     let reader = Reader(store);
     JellyfishMerkleTree::<_, Blake3>::new(&reader)
@@ -114,7 +117,7 @@ pub(crate) fn root(store: &impl Store, version: Height) -> Result<Hash, StoreErr
         .map_err(|source| StoreError::Tree { operation: "read", version, source: source.into() })
 }
 
-/// The root at `version`; `None` if that version is not kept.
+/// Returns the root at `version`, or `None` if that version is not kept.
 pub(crate) fn kept_root(store: &impl Store, version: Height) -> Result<Option<Hash>, StoreError> {
     let reader = Reader(store);
     JellyfishMerkleTree::<_, Blake3>::new(&reader)
@@ -123,8 +126,8 @@ pub(crate) fn kept_root(store: &impl Store, version: Height) -> Result<Option<Ha
         .map_err(|source| StoreError::Tree { operation: "read", version, source: source.into() })
 }
 
-/// Adds to `batch` the deletion of about `limit` nodes, at most, that no version from `oldest` on needs. Returns how
-/// many.
+/// Adds to `batch` the deletion of nodes that no version from `oldest` on needs, and returns their number. It
+/// stops after about `limit` nodes.
 pub(crate) fn prune(
     store: &impl Store,
     oldest: Height,
@@ -134,7 +137,7 @@ pub(crate) fn prune(
     let until = oldest.saturating_add(1).to_be_bytes();
     let mut from = Vec::new();
     let mut deleted = 0;
-    // A few at a time, since a list may be long.
+    // Read only a few lists at a time, since each may be long.
     while deleted < limit {
         let page = store.scan(Column::TreeStale, &from, &until, 4)?;
         for (key, list) in &page {
@@ -164,7 +167,8 @@ fn root_key(version: Height) -> Vec<u8> {
     node_key(&NodeKey::new(version, NibblePath::from_iter([])))
 }
 
-/// Version, then a byte for each nibble of the path, of which there are few: a version's nodes lie together.
+/// Encodes a node's key as its version, followed by one byte for each nibble of its path, which is short. The
+/// nodes of one version are therefore stored next to each other.
 fn node_key(key: &NodeKey) -> Vec<u8> {
     let path = key.nibble_path();
     let mut bytes = Vec::with_capacity(8 + path.num_nibbles());
@@ -182,7 +186,7 @@ impl<S: Store> TreeReader for Reader<'_, S> {
     }
 
     fn get_value_option(&self, _max: u64, _key: KeyHash) -> anyhow::Result<Option<OwnedValue>> {
-        // The tree asks for it beside a proof, which does not depend on it.
+        // The tree asks for the value when it builds a proof, but the proof does not depend on it.
         Ok(Some(Vec::new()))
     }
 
@@ -221,7 +225,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Any history, deletions and versions without changes included.
+        /// The property is tested on arbitrary histories, including deletions and versions without changes.
         #[test]
         fn the_root_depends_on_the_state_and_not_on_its_history(
             versions in proptest::collection::vec(
@@ -245,7 +249,7 @@ mod tests {
                 let at_once = diff(state.iter().map(|(key, value)| (*key, Some(*value))));
                 prop_assert_eq!(roots[version as usize], apply(&MemoryStore::new(), 0, &at_once));
                 prop_assert_eq!(root(&store, version).unwrap(), roots[version as usize]);
-                // Pruned on the way, every version that is kept has its root.
+                // After pruning along the way, every version that is kept still has its root.
                 let oldest = (version + 1).saturating_sub(keep);
                 let mut batch = Batch::default();
                 prune(&store, oldest, usize::MAX, &mut batch).unwrap();
@@ -257,7 +261,8 @@ mod tests {
                     prop_assert!(root(&store, oldest - 1).is_err());
                 }
             }
-            // Only the last version kept: as many nodes as a tree that never had another.
+            // With only the last version kept, the tree has as many nodes as one that never had another
+            // version.
             let mut batch = Batch::default();
             prune(&store, versions.len() as u64 - 1, usize::MAX, &mut batch).unwrap();
             store.commit(batch).unwrap();

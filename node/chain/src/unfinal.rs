@@ -1,4 +1,5 @@
-//! Mined blocks that may still be replaced. They are stored, since other nodes may hold them final already.
+//! Mined blocks that may still be replaced. They are stored, since other nodes may already consider them
+//! final.
 
 use std::sync::{Arc, PoisonError};
 
@@ -9,16 +10,16 @@ use crate::{Chain, CheckedBlock, HeadInfo};
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// In the column `Meta`, before height and id.
+/// The prefix of these blocks' keys in the `Meta` column. The height and the id follow it.
 const PREFIX: &[u8] = b"unfinal/";
 const AFTER_PREFIX: &[u8] = b"unfinal0";
 
 /// What a block is built on, or checked against.
 #[derive(Clone, Debug)]
 pub struct Parent {
-    /// With the state root that the next header is to carry.
+    /// The parent block, with the state root that the next header must carry.
     pub head: HeadInfo,
-    /// Of the blocks from there down to the chain's head.
+    /// The state changes of the blocks from the parent down to the chain's head, newest first.
     pub changes: Vec<Arc<Diff>>,
 }
 
@@ -43,7 +44,7 @@ impl<S: Store> Chain<S> {
         self.store.commit(batch)
     }
 
-    /// Parents first.
+    /// Returns the stored blocks that are not final yet, parents first.
     pub fn unfinal(&self) -> Result<Vec<Block>, StoreError> {
         let corrupt = |source| StoreError::Corrupt { column: Column::Meta, source };
         self.store
@@ -53,19 +54,20 @@ impl<S: Store> Chain<S> {
             .collect()
     }
 
-    /// Those of all branches, which may repeat one. It reads every block that is not final.
+    /// Returns the transactions of all blocks that are not final yet. A transaction appears more than once if
+    /// several branches contain it. This reads every such block.
     pub fn unfinal_transactions(
         &self,
     ) -> Result<impl Iterator<Item = Arc<SignedTransaction>> + use<S>, StoreError> {
         Ok(self.unfinal()?.into_iter().flat_map(|block| block.transactions))
     }
 
-    /// `changes` are those of the best branch, the newest first.
+    /// Sets the state changes of the best branch, newest first, for [`Chain::account_at_tip`].
     pub fn set_tip(&self, changes: Vec<Arc<Diff>>) {
         *self.tip.write().unwrap_or_else(PoisonError::into_inner) = changes;
     }
 
-    /// The account as the next block finds it.
+    /// Returns the account as the next block will find it.
     pub fn account_at_tip(&self, address: &Address) -> Result<Account, StoreError> {
         let changes = self.tip.read().unwrap_or_else(PoisonError::into_inner);
         Ok(read_account(&Stacked(&changes, self.state()), address)?)

@@ -8,7 +8,7 @@ use netsplit_core::{Height, ValidatorSet, decode, encode};
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
 
-/// By the first height of each set; never empty.
+/// The validator sets, keyed by the first height of each. The map is never empty.
 #[derive(Debug)]
 pub(crate) struct Sets(BTreeMap<Height, Arc<ValidatorSet>>);
 
@@ -30,7 +30,7 @@ impl Sets {
         }
     }
 
-    /// Below the kept heights, the oldest.
+    /// Returns the set at `height`, or the oldest set if `height` is below all that are kept.
     pub(crate) fn at(&self, height: Height) -> Arc<ValidatorSet> {
         let found = self.0.range(..=height).next_back().or(self.0.first_key_value());
         Arc::clone(found.expect("there is always a set").1)

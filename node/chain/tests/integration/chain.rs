@@ -104,13 +104,13 @@ fn build_keeps_the_limits_and_its_time_rises() {
     let error = chain.check(&block, u64::MAX, &unknown).unwrap_err();
     assert!(matches!(error, CheckError::Invalid(InvalidBlock::TooLarge { what: "bytes", .. })), "{error:?}");
 
-    // The proposer's clock stands behind the parent.
+    // The proposer's clock is behind the parent's time.
     let late = chain.build(key(0).public(), 5, Vec::new(), Commit::genesis(CHAIN)).unwrap();
     assert_eq!(late.header.time_ms, GENESIS_MS + 1);
 }
 
-/// Why `change` makes a valid second block invalid. The roots are computed again, so that they do not
-/// hide the broken rule.
+/// Applies `change` to a valid second block, and returns why the block is then invalid. The roots are
+/// computed again, so that they do not hide the broken rule.
 fn rejected(change: impl FnOnce(&mut Block)) -> InvalidBlock {
     let chain = chain();
     advance(&chain, vec![transfer(0, 0, 1, 5)]);
@@ -162,8 +162,8 @@ fn a_blocks_time_is_after_its_parents_and_near_the_clock() {
     assert!(chain.check(&block, GENESIS_MS, &unknown).is_ok());
     assert!(chain.check(&block, GENESIS_MS - 1, &unknown).is_err());
     assert!(chain.check(&block, u64::MAX, &unknown).is_ok());
-    // The least time that a block can have is valid however far the clock is behind: otherwise no
-    // block could follow.
+    // The earliest time that a block can have is valid however far the clock is behind. Otherwise no block
+    // could follow.
     block.header.time_ms = GENESIS_MS + 1;
     assert!(chain.check(&block, 0, &unknown).is_ok());
     block.header.time_ms = GENESIS_MS + 2;
@@ -266,7 +266,7 @@ fn only_the_next_block_is_committed() {
     let error = chain.commit(checked_other.clone(), &commit_for(1, other.id())).unwrap_err();
     assert!(matches!(error, StoreError::AlreadyStored { .. }), "{error}");
 
-    // Checked against another history.
+    // This block was checked against another history.
     let fork = self::chain();
     fork.commit(checked_other, &commit_for(1, other.id())).unwrap();
     let second = build(&fork, Vec::new());
@@ -357,7 +357,7 @@ fn a_damaged_store_is_refused() {
     assert!(matches!(error, StoreError::Corrupt { .. }), "{error}");
     let error = damaged(&|_, batch| batch.delete(Column::TreeNodes, 1_u64.to_be_bytes()));
     assert!(matches!(error, StoreError::Tree { .. }), "{error}");
-    // The root of version 0 in the place of that of version 1.
+    // Replace the root of version 1 with that of version 0.
     let error = damaged(&|store, batch| {
         let old = store.get(Column::TreeNodes, &0_u64.to_be_bytes()).unwrap().unwrap();
         batch.put(Column::TreeNodes, 1_u64.to_be_bytes(), old);

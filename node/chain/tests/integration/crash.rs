@@ -13,7 +13,7 @@ fn open(store: &Arc<MemoryStore>) -> Chain<Arc<MemoryStore>> {
     Chain::open(Arc::clone(store), &genesis(6)).unwrap()
 }
 
-/// What every reader can see.
+/// Returns everything in the store that a reader can see.
 fn dump(store: &MemoryStore) -> Vec<(Column, Vec<u8>, Vec<u8>)> {
     let mut dump = Vec::new();
     for column in Column::ALL {
@@ -53,8 +53,8 @@ fn a_crash_before_the_first_sync_leaves_nothing_half_done() {
     assert_eq!(open(&store).height(), 0, "a genesis is synced before it is used");
 }
 
-/// One way to run the chain: after each block, whether to sync, to prune, or to crash and how many unsynced
-/// batches survive.
+/// One block of a run, and what follows it: whether to sync, whether to prune, and whether to crash, with the
+/// number of unsynced batches that survive.
 #[derive(Clone, Debug)]
 struct Turn {
     transfers: Vec<(u64, u64)>,
@@ -74,7 +74,7 @@ proptest! {
 
     #[test]
     fn crashing_and_committing_again_gives_the_same_roots(turns in proptest::collection::vec(turn(), 1..14)) {
-        // The history, on a machine that never crashes.
+        // Build the history on a machine that never crashes.
         let reference = Chain::open(MemoryStore::new(), &genesis(6)).unwrap();
         let mut history: Vec<(Block, Commit, Hash)> = Vec::new();
         for turn in &turns {
@@ -90,11 +90,11 @@ proptest! {
             let applied = reference.commit(check(&reference, &block), &commit).unwrap();
             history.push((block, commit, applied.head.state_root));
         }
-        // The same blocks on one that crashes again and again.
+        // Commit the same blocks on a machine that crashes repeatedly.
         let store = Arc::new(MemoryStore::new());
         let mut chain = open(&store);
         for (turn, end) in turns.iter().zip(1_u64..) {
-            // Up to here, from wherever the last crash left it.
+            // Catch up to this height from wherever the last crash left the chain.
             while chain.height() < end {
                 let (block, commit, root) = &history[chain.height() as usize];
                 let applied = chain.commit(check(&chain, block), commit).unwrap();

@@ -69,7 +69,7 @@ fn the_fuel_of_a_block_is_bounded() {
         12,
         "fuel that is not burnt counts"
     );
-    // Its `init` is `(loop br 0)`.
+    // This contract's `init` is the endless loop `(loop br 0)`.
     let code = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x03\x02\x01\0\x05\x03\x01\0\x01\
         \x07\x11\x02\x06memory\x02\0\x04init\0\0\x0a\x09\x01\x07\0\x03\x40\x0c\0\x0b\x0b";
     let endless = Operation::Contract(ContractAction::Deploy {

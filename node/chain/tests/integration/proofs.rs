@@ -1,4 +1,4 @@
-//! What a node takes from a peer that it does not trust: snapshots and single values.
+//! Tests of the data that a node accepts from an untrusted peer: snapshots and single values.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use netsplit_core::{Block, encode};
 use netsplit_store::{Batch, Column, Cursor, MemoryStore, Pairs, RocksStore, Store, StoreError};
 use netsplit_testkit::{decoders, until};
 
-/// In block `n + 1`, account 0 pays account `10 + n`.
+/// Builds a chain in which account 0 pays account `10 + n` in block `n + 1`.
 fn chain(height: u64) -> Chain<Arc<MemoryStore>> {
     let chain = Chain::open(Arc::default(), &genesis(3)).unwrap();
     for nonce in 0..height {
@@ -116,7 +116,7 @@ fn blocks_are_committed_while_a_snapshot_is_read_and_do_not_show_in_it() {
 #[test]
 fn a_proof_holds_for_its_own_key_and_value_only() {
     let chain = chain(5);
-    // Changed by the last block; unchanged; never paid.
+    // The cases are an account that the last block changed, an unchanged one, and one that was never paid.
     for (number, height, exists) in [(0, 5, true), (1, 4, true), (99, 4, false)] {
         let key = account_key(&account(number).public());
         let (mut proven, root) = (chain.prove(&key).unwrap(), chain.state_root(height).unwrap().unwrap());

@@ -15,7 +15,7 @@ fn a_pruned_store_stops_growing_and_has_the_same_state() {
     let (chain, reference) = (open(&pruned), open(&whole));
     let mut sizes = Vec::new();
     for height in 1..=60_u64 {
-        // Every third block is empty, and one account is paid for the first time in each other.
+        // Every third block is empty. Each of the other blocks pays one account for the first time.
         let transactions = || {
             if height % 3 == 0 {
                 vec![]

@@ -17,12 +17,12 @@ use netsplit_store::MemoryStore;
 
 const REWARD: u64 = 100;
 
-/// Candidate 0 proposes all blocks, and is a quorum with any other.
+/// A chain on which candidate 0 proposes all blocks, and forms a quorum with any other candidate.
 struct Net {
     chain: Chain<Arc<MemoryStore>>,
-    /// Its vote is in no commit.
+    /// The candidate whose vote is left out of every commit.
     away: Option<u64>,
-    /// The rounds that it should propose fail.
+    /// Whether the rounds in which the absent candidate should propose fail.
     is_dead: bool,
     evidence: Vec<Evidence>,
 }
@@ -64,7 +64,7 @@ impl Net {
         self.chain.account(&account(0).public()).unwrap().balance
     }
 
-    /// True if the block has them.
+    /// Commits the next block, and returns whether it includes any of `transactions`.
     fn block(&self, transactions: Vec<Arc<SignedTransaction>>) -> bool {
         let (chain, height) = (&self.chain, self.chain.height() + 1);
         let draft = Draft {
@@ -116,12 +116,12 @@ impl Net {
         Arc::new(SignedTransaction::sign(&body, &account(owner)))
     }
 
-    /// An account acts as its own candidate.
+    /// Sends a stake action in which an account names itself as the candidate.
     fn stand(&self, owner: u64, action: StakeAction) -> bool {
         self.block(vec![self.signed(owner, account(owner).public(), action)])
     }
 
-    /// Accounts 1 to 252 stand, the first with the least stake.
+    /// Makes accounts 1 to 252 stand for election. The first has the least stake.
     fn fill_list(&self) {
         let bond = |owner| self.signed(owner, account(owner).public(), Bond { amount: 1 + owner.min(2) });
         self.block((1..=252).map(bond).collect());

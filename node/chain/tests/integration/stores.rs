@@ -82,13 +82,13 @@ mod disk {
         contract(&open(folder.path()));
     }
 
-    /// Bytes of all files in a folder.
+    /// Returns the total size of the files in a folder, in bytes.
     fn size(folder: &Path) -> u64 {
         std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()).sum()
     }
 
-    /// A node that is killed again and again writes many small files: deleted data must
-    /// leave them all the same.
+    /// A node that is killed repeatedly writes many small files. Deleted data must still be removed from
+    /// them.
     #[test]
     fn a_store_that_is_opened_again_and_again_does_not_grow() {
         does_not_grow(Column::Blocks);
@@ -106,7 +106,7 @@ mod disk {
         const LENGTH: usize = 300;
         let folder = tempfile::tempdir().unwrap();
         let mut store = open(folder.path());
-        // Cannot be compressed.
+        // The values are pseudo-random, so that they cannot be compressed.
         let mut noise = 7_u64;
         let mut value = || -> Vec<u8> {
             let word = || {
@@ -201,7 +201,7 @@ mod disk {
         }
     }
 
-    /// The blocks of the fixture; its folder is made by `write_fixture`.
+    /// Commits the blocks of the fixture, whose folder `write_fixture` creates.
     fn fill<S: Store>(chain: &Chain<S>) {
         for nonce in chain.height()..6 {
             advance(chain, vec![transfer(0, nonce, 1, 1), transfer(1, nonce, 20 + nonce, 2)]);
@@ -227,14 +227,14 @@ mod disk {
         assert_eq!(after_pruning(&chain), after_pruning(&memory));
     }
 
-    /// All that is stored after a large block, when nothing older is kept.
+    /// Commits a large block, prunes everything older, and returns all that is still stored.
     fn after_pruning<S: Store>(chain: &Chain<S>) -> Vec<netsplit_store::Pairs> {
         advance(chain, (6..106).map(|nonce| transfer(0, nonce, 1, 1)).collect());
         while chain.prune(Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
         Column::ALL.map(|column| chain.store().scan(column, &[], &[0xFF; 64], usize::MAX).unwrap()).into()
     }
 
-    /// A new schema has no fixture yet: it is made once, and committed.
+    /// Writes the fixture for a new schema. This is done once, and the result is committed.
     fn write_fixture() {
         std::fs::create_dir_all(fixture()).unwrap();
         let chain = Chain::open(open(&fixture()), &genesis(10)).unwrap();

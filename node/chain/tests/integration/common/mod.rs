@@ -45,7 +45,7 @@ pub fn transfer(from: u64, nonce: u64, to: u64, amount: u64) -> Arc<SignedTransa
     Arc::new(SignedTransaction::sign(&body, &account(from)))
 }
 
-/// The precommits of three of the four validators.
+/// Returns a commit with the precommits of three of the four validators.
 pub fn commit_for(height: Height, block: Hash) -> Commit {
     let message = sign_bytes::vote(&CHAIN, VoteKind::Precommit, height, 0, Some(&block));
     let signatures = (0..3).map(|number| (key(number).public(), key(number).sign(&message)));
@@ -56,7 +56,7 @@ pub fn unknown(_: &Hash, _: &SignedTransaction) -> bool {
     false
 }
 
-/// The next block, 100 ms after the one before.
+/// Builds the next block, 100 ms after the previous one.
 pub fn build<S: Store>(chain: &Chain<S>, transactions: Vec<Arc<SignedTransaction>>) -> Block {
     let head = chain.head();
     let proposer = key(head.height % VALIDATORS).public();
@@ -67,7 +67,7 @@ pub fn check<S: Store>(chain: &Chain<S>, block: &Block) -> CheckedBlock {
     chain.check(block, u64::MAX, &unknown).unwrap()
 }
 
-/// Builds, checks and commits.
+/// Builds, checks and commits the next block.
 pub fn advance<S: Store>(chain: &Chain<S>, transactions: Vec<Arc<SignedTransaction>>) -> Applied {
     let block = build(chain, transactions);
     let commit = commit_for(block.header.height, block.id());
