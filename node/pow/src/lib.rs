@@ -1,8 +1,9 @@
-//! Proof of work: a node follows the branch with most work, and makes a block final once `final_depth` blocks
-//! stand on it.
+//! Proof of work: a node follows the branch with the most work, and makes a block final once `final_depth`
+//! blocks are built on top of it.
 //!
-//! Each block above the final one keeps its changes to the state as a diff of its own. A reorganisation only picks
-//! other diffs, so nothing is undone and nothing executed again. The engine has no clock and no socket.
+//! Each block above the final one keeps its changes to the state as a diff of its own. A reorganisation only
+//! selects other diffs, so nothing has to be undone or executed again. The engine has no clock and no socket
+//! of its own.
 
 mod mine;
 mod peers;
@@ -25,52 +26,54 @@ use tree::{Timing, Tree};
 pub struct Config {
     pub rules: WorkRules,
     pub block_time_ms: u64,
-    /// Gets rewards and fees.
+    /// The address that receives the rewards and fees of this node's blocks.
     pub miner: Address,
     pub strategy: Strategy,
 }
 
 /// What the engine needs from the node around it.
 pub trait Host {
-    /// Unix time.
+    /// Returns the Unix time in milliseconds.
     fn now_ms(&self) -> u64;
 
-    /// A monotonic clock, which no fault sets.
+    /// Returns the time of a monotonic clock, which no fault can shift.
     fn uptime_ms(&self) -> u64;
 
-    /// May drop the message.
+    /// Sends a message to a peer. The message may be dropped.
     fn send(&mut self, to: &PublicKey, message: &Message);
 
-    /// The peer has sent an invalid block.
+    /// Reports that the peer has sent an invalid block.
     fn blame(&mut self, peer: &PublicKey, error: &InvalidBlock);
 
-    /// Verified transactions for the next block.
+    /// Returns verified transactions for the next block.
     fn take(&self) -> Vec<Arc<SignedTransaction>>;
 
-    /// A verified transaction of the mempool, by [`Hash::short`] of its id.
+    /// Looks up a verified transaction in the mempool by the [`Hash::short`] of its id.
     fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>>;
 
-    /// Whether peers have had the time to fetch the transaction from this node.
+    /// Returns whether peers have had time to fetch the transaction from this node.
     fn has_relayed(&self, id: &Hash) -> bool;
 
-    /// The best branch has lost and gained these blocks, parents first. [`Chain::account_at_tip`] shows it already.
+    /// Reports that the best branch has lost the blocks `undone` and gained the blocks `done`, both listed
+    /// parents first. [`Chain::account_at_tip`] already reflects the change.
     fn switched(&mut self, undone: &[&CheckedBlock], done: &[&CheckedBlock]) -> Result<(), StoreError>;
 
     /// Commits the block to the chain.
     fn finalize(&mut self, block: CheckedBlock, commit: &Commit) -> Result<(), StoreError>;
 }
 
-/// Since the engine's start.
+/// Counters of what has happened since the engine started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
     pub hashes: u64,
     pub mined: u64,
     pub withheld: u64,
-    /// Valid blocks that can no longer become final.
+    /// The number of valid blocks that can no longer become final.
     pub stale: u64,
 }
 
-/// Every error is one of the store, and must stop the node.
+/// The proof-of-work engine of one node. Every error that it returns comes from the store, and must stop the
+/// node.
 #[derive(Debug)]
 pub struct Engine<S, H> {
     pub host: H,
@@ -78,17 +81,19 @@ pub struct Engine<S, H> {
     config: Config,
     chain: Arc<Chain<S>>,
     tree: Tree,
-    /// The block with most work; of equals the first.
+    /// The tip of the branch with the most work. In a tie, the block that came first wins.
     best: Hash,
-    /// The same among those that are not withheld. Peers and finality follow it.
+    /// The best tip among the blocks that are not withheld. Peers are shown this branch, and finality follows
+    /// it.
     public: Hash,
-    /// When `best` changed, by [`Host::uptime_ms`].
+    /// The time at which `best` last changed, according to [`Host::uptime_ms`].
     best_since_ms: u64,
     peers: BTreeMap<PublicKey, peers::Peer>,
-    /// The height that most peers had reached when one last told its tip; for a newcomer, that any had.
+    /// The height that most peers had reached when one of them last reported its tip. For a newcomer, it is
+    /// the greatest height that any peer had reached.
     peers_height: Height,
-    /// It has started without a final block, and has not caught up yet. So may most of its peers have, and the one
-    /// that holds the chain must not be outvoted.
+    /// Whether this node started without a final block and has not caught up yet. The same may be true of
+    /// most of its peers, and they must not outvote the one peer that has the chain.
     is_newcomer: bool,
     template: Option<mine::Template>,
 }
@@ -112,16 +117,17 @@ impl<S: Store, H: Host> Engine<S, H> {
             peers: BTreeMap::new(),
             template: None,
         };
-        // All of them before any becomes final: a losing branch may have more blocks than the best one.
+        // Add all stored blocks before any becomes final, because a losing branch may have more blocks than
+        // the best one.
         let mut best = head;
         for block in stored.into_iter().filter_map(|block| WholeBlock::new(block).ok()) {
-            // On any clock: a block that was final before a crash must become so again.
+            // Ignore the clock: a block that was final before a crash must become final again.
             match engine.check(&block, u64::MAX) {
                 Ok(Some((checked, timing))) => {
                     engine.tree.add(checked, timing);
                     best = engine.tree.heavier(best, block.id());
                 }
-                // Its branch had lost when the node stopped.
+                // The block's branch had already lost when the node stopped.
                 Ok(None) | Err(CheckError::Invalid(_)) => {}
                 Err(CheckError::Store(error)) => return Err(error),
             }
@@ -132,22 +138,23 @@ impl<S: Store, H: Host> Engine<S, H> {
         Ok(engine)
     }
 
-    /// Of the branch that peers are shown; `None` while it ends at the final block.
+    /// Returns the tip of the branch that peers are shown, or `None` while that branch ends at the final
+    /// block.
     pub fn tip(&self) -> Option<&Header> {
         self.tree.get(&self.public).map(|tip| &tip.block().header)
     }
 
-    /// The blocks above the final one, of all branches.
+    /// Returns the blocks above the final one, from all branches.
     pub fn unfinal(&self) -> impl Iterator<Item = &CheckedBlock> {
         self.tree.blocks()
     }
 
-    /// Of the next block.
+    /// Returns the difficulty of the next block.
     pub fn difficulty(&self) -> u32 {
         self.tree.difficulty_after(&self.best)
     }
 
-    /// `None` for a block that is known, or that cannot be judged now.
+    /// Checks a block. Returns `None` if it is already known or cannot be checked at the moment.
     fn check(&self, block: &WholeBlock, now_ms: u64) -> Result<Option<(CheckedBlock, Timing)>, CheckError> {
         let header = &block.header;
         if self.tree.knows(&block.id()) || (self.tree.is_full() && header.parent != self.best) {
@@ -159,7 +166,7 @@ impl<S: Store, H: Host> Engine<S, H> {
             self.host.waiting(id.short()).as_deref() == Some(transaction)
         };
         let timing = self.timing(header.time_ms, parent.head.time_ms, now_ms);
-        // This node's clock may be the wrong one, so it blames no peer.
+        // This node's own clock may be the wrong one, so no peer is blamed.
         if timing == Timing::Early && self.chain.revision() == Revision::First {
             return Ok(None);
         }
@@ -177,7 +184,8 @@ impl<S: Store, H: Host> Engine<S, H> {
         }
     }
 
-    /// `from` is `None` for an own block. True if it was new.
+    /// Checks and adds a block, and returns whether it was new and valid. `from` is `None` for a block that
+    /// this node mined.
     fn accept(&mut self, block: &WholeBlock, from: Option<&PublicKey>) -> Result<bool, StoreError> {
         let (checked, timing) = match self.check(block, self.host.now_ms()) {
             Ok(Some(found)) => found,
@@ -191,7 +199,7 @@ impl<S: Store, H: Host> Engine<S, H> {
         let id = checked.id();
         self.chain.keep_unfinal(&checked)?;
         self.tree.add(checked, timing);
-        // Before the switch, which takes the block's transactions from the mempool.
+        // Announce the block before the switch, which removes its transactions from the mempool.
         if from.is_some() && self.tree.heavier(self.public, id) == id {
             self.announce(&id, from);
             self.public = id;
@@ -233,7 +241,7 @@ impl<S: Store, H: Host> Engine<S, H> {
             };
             let id = block.id();
             let commit = Commit::new(block.block().header.height, 0, id, Vec::new());
-            // With the blocks above it, a restarted node makes it final again.
+            // Sync the blocks above this one first, so that a restarted node makes it final again.
             self.chain.sync()?;
             self.host.finalize(block, &commit)?;
             let dropped = self.tree.advance_to(id);

@@ -1,4 +1,4 @@
-//! Finding blocks, and when to show them.
+//! Mines blocks, and decides when to publish them.
 
 use netsplit_chain::Draft;
 use netsplit_core::ledger::{Moment, Pace};
@@ -7,33 +7,36 @@ use netsplit_store::{Store, StoreError};
 
 use crate::{Engine, Host, work};
 
-/// So often in a block time, a template takes up new transactions.
+/// The number of times per block time that the block template is rebuilt to include new transactions.
 const REFRESHES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
     Honest,
-    /// After Eyal and Sirer (2014): it shows its branch only when the others are about to catch up.
+    /// Selfish mining after Eyal and Sirer (2014): the miner publishes its branch only when the others are
+    /// about to catch up.
     Selfish,
-    /// The 51 % attack: it lets the others build for half the final depth, and then replaces their blocks.
+    /// The 51 % attack: the miner lets the others build for half the final depth, and then replaces their
+    /// blocks.
     Majority,
 }
 
 #[derive(Debug)]
 pub(crate) struct Template {
     block: Block,
-    /// By [`Host::uptime_ms`].
+    /// The time at which the template was built, according to [`Host::uptime_ms`].
     built_ms: u64,
 }
 
 impl<S: Store, H: Host> Engine<S, H> {
-    /// Whether its peers have final blocks above this node's best one. A node that mined then, as one without
-    /// data whose peers have pruned, would make a chain of its own final.
+    /// Returns whether the peers have final blocks above this node's best block. That happens, for example,
+    /// to a node without data whose peers have pruned theirs. If such a node mined, it would make a chain of
+    /// its own final.
     pub fn is_behind(&self) -> bool {
         self.peers_height > self.tree.height(&self.best) + self.config.rules.final_depth
     }
 
-    /// Tries so many nonces, unless it [is behind](Self::is_behind).
+    /// Tries `hashes` nonces, unless this node [is behind](Self::is_behind).
     pub fn mine(&mut self, hashes: u64) -> Result<(), StoreError> {
         if self.is_behind() {
             return Ok(());
@@ -76,12 +79,13 @@ impl<S: Store, H: Host> Engine<S, H> {
             evidence: Vec::new(),
             seal: Seal::Pow { difficulty: self.difficulty(), nonce: 0 },
         };
-        // What does not apply on this branch may apply on another, and stays in the mempool.
+        // A transaction that does not apply on this branch may apply on another, so it stays in the mempool.
         let block = self.chain.build_on(&parent, draft, &mut |_, _| ())?;
         Ok(Some(Template { block, built_ms: self.host.uptime_ms() }))
     }
 
-    /// Whether peers are to see the branch of `best` now. Attackers are honest until a block is final.
+    /// Returns whether to publish the branch of `best` now. Attackers behave honestly until the first block
+    /// is final.
     pub(crate) fn reveals(&self, best: Hash, has_just_mined: bool) -> bool {
         let (public, private) = self.tree.fork(&self.public, &best);
         let public = public.len() as u64;

@@ -1,5 +1,6 @@
-//! What nodes say to each other. A new tip is pushed as an outline. All else, from one lost frame to a whole
-//! chain, is repaired in one way: a node that hears of an unknown tip says what it has, and gets what follows.
+//! The messages between nodes. A new tip is pushed as an outline. Anything that is missing, from one lost
+//! frame to a whole chain, is recovered in the same way: a node that hears of an unknown tip lists the blocks
+//! that it has, and receives the blocks that follow them.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::Bytes;
@@ -9,7 +10,8 @@ use netsplit_store::{Column, Store, StoreError};
 
 use crate::{Engine, Host};
 
-/// Apart from the versions of BFT's messages, which count up from 1.
+/// The version byte of these messages. It is distinct from the versions of the BFT messages, which count up
+/// from 1.
 const VERSION: u8 = 0xA1;
 const BLOCKS_AN_ANSWER: usize = 16;
 const ANSWERS_A_TICK: u32 = 32;
@@ -21,7 +23,8 @@ pub enum Message {
         id: Hash,
     },
     Outline(Outline),
-    /// Answered with blocks of the best branch, and then its tip.
+    /// A request for the blocks that the sender is missing. The answer consists of blocks of the best
+    /// published branch, followed by its tip.
     Want {
         final_height: Height,
         final_id: Hash,
@@ -39,7 +42,7 @@ impl Message {
         decode("message", frame.strip_prefix(&[VERSION])?).ok()
     }
 
-    /// A stable name for metrics.
+    /// Returns a stable name for metrics.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Tip { .. } => "tip",
@@ -52,10 +55,11 @@ impl Message {
 
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
-    /// Until it delivers a new block, or the next tick.
+    /// Whether a request to the peer is outstanding. It is cleared when the peer delivers a new block, or at
+    /// the next tick.
     is_asked: bool,
     answers: u32,
-    /// Of the last tip that it has told.
+    /// The height of the last tip that the peer has reported.
     height: Option<Height>,
 }
 
@@ -73,12 +77,12 @@ impl<S: Store, H: Host> Engine<S, H> {
         self.peers.len()
     }
 
-    /// The peers that have told their tips.
+    /// Returns the number of peers that have reported their tips.
     pub fn heard_peers(&self) -> usize {
         self.peers.values().filter(|peer| peer.height.is_some()).count()
     }
 
-    /// Once each second.
+    /// Resets the per-peer request limits, and sends this node's tip to all peers. Call this once a second.
     pub fn tick(&mut self) {
         for peer in self.peers.values_mut() {
             *peer = Peer { height: peer.height, ..Peer::default() };
@@ -88,7 +92,8 @@ impl<S: Store, H: Host> Engine<S, H> {
         }
     }
 
-    /// A minority of peers that lie can hold up only a newcomer.
+    /// Records a peer's height and updates `peers_height`. That is the median except for a newcomer, so a
+    /// minority of lying peers can stop only a newcomer from mining.
     fn hear(&mut self, from: &PublicKey, height: Height) {
         self.peers.entry(*from).and_modify(|peer| peer.height = Some(height));
         let mut heights: Vec<Height> = self.peers.values().filter_map(|peer| peer.height).collect();
@@ -99,7 +104,7 @@ impl<S: Store, H: Host> Engine<S, H> {
         self.is_newcomer &= self.chain.height() == 0 || self.is_behind();
     }
 
-    /// Whether the block is new, and its parent is known.
+    /// Returns whether the block is new and its parent is known.
     fn can_judge(&self, header: &Header) -> bool {
         !self.tree.knows(&header.id()) && self.tree.knows(&header.parent)
     }
@@ -124,7 +129,7 @@ impl<S: Store, H: Host> Engine<S, H> {
             Message::Want { final_height, final_id, unfinal } => {
                 self.answer(from, final_height, final_id, &unfinal)?;
             }
-            // Before its body is hashed: several peers answer with the same blocks.
+            // Drop the block before hashing its body, because several peers answer with the same blocks.
             Message::Block(block) if !self.can_judge(&block.header) => {}
             Message::Block(block) => match WholeBlock::new(block) {
                 Ok(block) => {
@@ -140,7 +145,7 @@ impl<S: Store, H: Host> Engine<S, H> {
 
     pub(crate) fn announce(&mut self, id: &Hash, except: Option<&PublicKey>) {
         let Some(block) = self.tree.get(id).map(CheckedBlock::block) else { return };
-        // A node that catches up has no news.
+        // A node that is catching up does not relay old blocks.
         if except.is_some()
             && block.header.time_ms + self.config.rules.final_depth * self.config.block_time_ms
                 < self.host.now_ms()

@@ -10,7 +10,7 @@ use netsplit_store::{Store, StoreError};
 
 use crate::{Config, work};
 
-/// Beyond so many, only the best branch grows.
+/// The number of blocks in the tree beyond which only the best branch may grow.
 const MAX_BLOCKS: usize = 512;
 
 #[derive(Debug)]
@@ -24,22 +24,25 @@ pub(crate) struct Tree {
 struct Place {
     height: Height,
     time_ms: u64,
-    /// Of its branch, since some final block.
+    /// The accumulated work of the block's branch, counted from a final block.
     work: u64,
     next_difficulty: u32,
-    /// The branch has an [early](Timing::Early) block, and is not followed before it has so much work.
+    /// The work that the branch must reach before it is followed, if it contains an [early](Timing::Early)
+    /// block.
     held_until_work: u64,
 }
 
-/// A block's time against this node's clock.
+/// How a block's time compares with this node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timing {
-    /// So are all blocks below it, since time never falls.
+    /// The time is within the clock's limit. So are the times of all its ancestors, since time never
+    /// decreases.
     OnTime,
-    /// Ahead, but by no more than a step from its parent.
+    /// The time is ahead of the clock's limit, but by no more than the allowed step from its parent.
     AsItsParent,
-    /// Its branch is followed once it has gained the work of a quarter of the final depth. Then most miners have taken
-    /// the block, and a node that waited for its own clock would be left behind.
+    /// The time is too far ahead. The block's branch is followed only once it has gained the work of a
+    /// quarter of the final depth. By then most miners have accepted the block, and a node that waited for
+    /// its own clock would be left behind.
     Early,
 }
 
@@ -99,7 +102,8 @@ impl Tree {
         self.place(id).next_difficulty
     }
 
-    /// Of equals the first, and never a second one that is held for its time.
+    /// Returns the block whose branch has more work. `first` wins in a tie, and also if the branch of
+    /// `second` is not followed yet because of an early block.
     pub fn heavier(&self, first: Hash, second: Hash) -> Hash {
         let Place { work, held_until_work, .. } = self.place(&second);
         if work > self.place(&first).work && work >= held_until_work { second } else { first }
@@ -113,7 +117,7 @@ impl Tree {
         self.place(id).time_ms
     }
 
-    /// From `tip` down, without the final block.
+    /// Returns the blocks from `tip` down to, but not including, the final block.
     pub fn branch(&self, tip: &Hash) -> impl Iterator<Item = &CheckedBlock> + use<'_> {
         std::iter::successors(self.get(tip), |block| self.get(&block.block().header.parent))
     }
@@ -122,7 +126,8 @@ impl Tree {
         self.branch(tip).map(|block| Arc::clone(block.changes())).collect()
     }
 
-    /// The blocks that only the one branch has, and those of the other; parents first.
+    /// Returns the blocks that are only on the branch of `one`, and those that are only on the branch of
+    /// `other`. Both lists have parents first.
     pub fn fork(&self, one: &Hash, other: &Hash) -> (Vec<&CheckedBlock>, Vec<&CheckedBlock>) {
         let [mut one, mut other] = [one, other].map(|tip| self.branch(tip).collect::<Vec<_>>());
         one.reverse();
@@ -131,8 +136,9 @@ impl Tree {
         (one.split_off(shared), other.split_off(shared))
     }
 
-    /// Only final states have a root, so a header carries that of twice the final depth below its parent. `None` for
-    /// an unknown block, and for a branch that has outgrown that.
+    /// Returns the block `id` as a parent to build on or check against. Only final states have a root, so a
+    /// header carries the state root from twice the final depth below its parent. Returns `None` if the block
+    /// is unknown, or if its branch is so long that this root is not available.
     pub fn parent<S: Store>(&self, id: &Hash, chain: &Chain<S>) -> Result<Option<Parent>, StoreError> {
         let Place { height, time_ms, .. } = self.place(id);
         let root = chain.state_root(height.saturating_sub(2 * self.config.rules.final_depth))?;
@@ -149,7 +155,8 @@ impl Tree {
         match timing {
             Timing::OnTime => place.held_until_work = 0,
             Timing::Early if parent.work >= parent.held_until_work => {
-                // In work, not in blocks: late times make a branch's blocks cheap.
+                // The delay is measured in work, not in blocks, because late times lower a branch's
+                // difficulty.
                 let blocks = self.config.rules.final_depth.div_ceil(4);
                 place.held_until_work = place.work + blocks * u64::from(work::difficulty(header));
             }
@@ -158,7 +165,8 @@ impl Tree {
         self.blocks.insert(block.id(), (place, block));
     }
 
-    /// Makes a child of the root the root. Returns it, and all blocks that do not descend from it.
+    /// Makes `id`, a child of the root, the new root. Removes and returns that block and all blocks that do
+    /// not descend from it.
     pub fn advance_to(&mut self, id: Hash) -> Vec<CheckedBlock> {
         self.root = (id, self.place(&id));
         let leaves =

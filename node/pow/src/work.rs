@@ -3,7 +3,8 @@
 use netsplit_chain::InvalidBlock;
 use netsplit_core::{Header, Seal};
 
-/// Each block corrects one part in so many of the error, so twice as many blocks correct most of it.
+/// The smoothing factor of the difficulty. Each block corrects `1 / SMOOTHING` of the error, so
+/// `2 * SMOOTHING` blocks correct most of it.
 const SMOOTHING: u64 = 10;
 
 pub(crate) fn difficulty(header: &Header) -> u32 {
@@ -17,7 +18,7 @@ pub(crate) fn is_solved(header: &Header) -> bool {
     header.id().short() <= target(difficulty(header))
 }
 
-/// The greatest hash that solves a block: one in `difficulty` hashes does.
+/// Returns the greatest hash that solves a block. On average, one in `difficulty` hashes is that low.
 fn target(difficulty: u32) -> u64 {
     u64::MAX / u64::from(difficulty.max(1))
 }
@@ -33,7 +34,8 @@ pub(crate) fn check(header: &Header, expected: u32) -> Result<(), InvalidBlock> 
     })
 }
 
-/// An exponential moving average of the target. One pause, as of a stopped testnet, halves the difficulty at most.
+/// Returns the next block's difficulty, from an exponential moving average of the target. A single pause,
+/// such as a stopped testnet, at most halves the difficulty.
 pub(crate) fn next_difficulty(last: u32, took_ms: u64, block_time_ms: u64) -> u32 {
     let took_ms = took_ms.min((SMOOTHING + 1) * block_time_ms);
     let next =

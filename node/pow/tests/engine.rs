@@ -1,4 +1,4 @@
-//! Miners that hand each other their messages at once.
+//! Tests with miners whose messages are delivered instantly.
 #![allow(clippy::unwrap_used, reason = "a test stops where something is wrong")]
 
 use std::sync::Arc;
@@ -80,7 +80,7 @@ fn miner(number: u8) -> Miner {
     Engine::open(config, chain, host).unwrap()
 }
 
-/// One hash a millisecond.
+/// Mines at one hash per millisecond until a block is found, and returns the new tip.
 fn next_block(miner: &mut Miner) -> Block {
     let mined = miner.counts.mined;
     while miner.counts.mined == mined {
@@ -103,7 +103,7 @@ fn a_block_with_the_right_difficulty_and_no_work_is_refused() {
     assert!(other.host.blamed[0].contains("work"), "{:?}", other.host.blamed);
 }
 
-/// Whether it still mines after a peer has told this height.
+/// Returns whether the miner still mines after a peer has reported this height.
 fn mines_after(miner: &mut Miner, peer: u8, height: u64) -> bool {
     miner.peer_up(key(peer));
     miner.receive(&key(peer), Message::Tip { height, id: Hash::from_bytes([peer; 32]) }).unwrap();
