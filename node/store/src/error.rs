@@ -9,7 +9,8 @@ use crate::store::Column;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The disk or its stand-in failed. After a failed write it is unknown what is stored.
+    /// The disk, or the in-memory substitute for it, failed. After a failed write, the store's contents are
+    /// unknown.
     #[error("the store failed to {operation}")]
     Backend {
         operation: &'static str,

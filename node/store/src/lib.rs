@@ -1,7 +1,8 @@
-//! Where a chain is kept.
+//! Storage for a chain.
 //!
-//! [`Store`] is an ordered key-value store with columns and atomic batches; [`MemoryStore`] can lose what
-//! was not synced, like a machine without power, and `RocksStore` keeps it on disk.
+//! [`Store`] is an ordered key-value store with columns and atomic batches. [`MemoryStore`] keeps the data in
+//! memory and can lose what was not synced, like a machine that loses power. `RocksStore` keeps the data on
+//! disk.
 //!
 //! A failed write leaves the store in an unknown state: every error of [`Store::commit`] and [`Store::sync`]
 //! must stop the node.

@@ -8,19 +8,19 @@ use bytes::Bytes;
 use crate::error::StoreError;
 use crate::store::{Batch, Column, Cursor, Pairs, Store};
 
-/// What a batch replaced, in the order of its operations.
+/// The values that a batch replaced, in the order of its operations.
 type Undo = Vec<(Column, Vec<u8>, Option<Bytes>)>;
 
 #[derive(Debug, Default)]
 struct Contents {
     columns: [BTreeMap<Vec<u8>, Bytes>; Column::ALL.len()],
-    /// One for each batch since the last sync; grows until then.
+    /// The undo record of each batch since the last sync. The list grows until the next sync.
     unsynced: Vec<Undo>,
     failing: bool,
 }
 
-/// Keeps everything in memory. An `Arc` of it that outlives its user stands for the disk
-/// of a crashed machine.
+/// A store that keeps everything in memory. An `Arc` of it that outlives its user represents the disk of a
+/// crashed machine.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
     contents: Mutex<Contents>,
@@ -36,7 +36,8 @@ impl MemoryStore {
         self.crash_keeping(0);
     }
 
-    /// As [`MemoryStore::crash`], but the first `kept` batches since the last sync survive.
+    /// Simulates a crash like [`MemoryStore::crash`], but the first `kept` batches since the last sync
+    /// survive.
     pub fn crash_keeping(&self, kept: usize) {
         let mut contents = self.lock();
         while contents.unsynced.len() > kept {
@@ -49,17 +50,17 @@ impl MemoryStore {
         contents.failing = false;
     }
 
-    /// Batches since the last sync.
+    /// Returns the number of batches since the last sync.
     pub fn unsynced(&self) -> usize {
         self.lock().unsynced.len()
     }
 
-    /// From now on every write fails and changes nothing, until a crash.
+    /// Makes every write fail without changing anything, until the next crash.
     pub fn fail_writes(&self) {
         self.lock().failing = true;
     }
 
-    /// Pairs held in a column.
+    /// Returns the number of key-value pairs in a column.
     pub fn len(&self, column: Column) -> usize {
         self.lock().columns[column.index()].len()
     }
@@ -69,7 +70,7 @@ impl MemoryStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, Contents> {
-        // No operation leaves the contents half changed when it panics, since none can panic in between.
+        // A poisoned lock is harmless, because no operation can panic while the contents are half changed.
         self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,5 +1,5 @@
-//! The values of the state and its tree that were written last. Accounts come back, and RocksDB takes some
-//! microseconds to find one.
+//! A cache of the most recently written values of the state and its tree. The same accounts are read again
+//! and again, and RocksDB takes several microseconds to find one.
 
 use bytes::Bytes;
 use lru::LruCache;
@@ -7,11 +7,12 @@ use lru::LruCache;
 use crate::store::{Batch, Column};
 
 const COLUMNS: [Column; 2] = [Column::State, Column::TreeNodes];
-/// Of each column: about 1 MB, and 4 MB at most.
+/// The maximum number of entries for each column. They typically take about 1 MB, and 4 MB at most.
 const MAX_ENTRIES: usize = 4096;
 const MAX_ENTRY_BYTES: usize = 1024;
 
-/// Only writes fill it, so no slow reader can put an old value back.
+/// The cache, with one LRU map for each column. Only writes fill it, so a slow reader cannot put an old value
+/// back.
 pub(crate) struct Recent([LruCache<Vec<u8>, Bytes, ahash::RandomState>; 2]);
 
 fn place(column: Column) -> Option<usize> {

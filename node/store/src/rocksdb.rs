@@ -18,19 +18,22 @@ use crate::store::{Batch, Column, Cursor, Pairs, Store};
 
 const MIB: usize = 1 << 20;
 const CACHE: usize = 4 * MIB;
-/// Of one column; the log of writes is dropped when the columns written into it are flushed.
+/// The size of one column's write buffer. A write-ahead log file is deleted once all columns that were
+/// written to it are flushed.
 const WRITE_BUFFER: usize = 2 * MIB;
 const WRITE_BUFFERS_TOTAL: usize = 8 * MIB;
 const MAX_LOG: u64 = 16 * MIB as u64;
 const MAX_OPEN_FILES: i32 = 128;
-/// A file is compacted for its deletions if so many entries in a row hold so many of them, or all entries
-/// this share. By size alone, data that the node has pruned would stay on disk for long.
+/// The thresholds for compacting a file because of its deletions: a window of consecutive entries, the number
+/// of deletions within that window, and the share of deletions in the whole file. Reaching either the number
+/// or the share is enough. With compaction by size alone, pruned data would stay on disk for a long time.
 const MANY_DELETIONS: (usize, usize, f64) = (256, 128, 0.5);
 
-/// A RocksDB database, one column family a column. One process at a time can have it open.
+/// A RocksDB database with one column family for each column. Only one process at a time can have it open.
 pub struct RocksStore {
     db: DB,
-    /// Locked for the whole of a write, during which readers ask the database: none sees a value go back.
+    /// The cache of recent writes. It is locked for the whole of a write, during which readers go to the
+    /// database instead. No reader therefore sees an older value after a newer one.
     recent: RwLock<Recent>,
 }
 
@@ -41,7 +44,7 @@ impl std::fmt::Debug for RocksStore {
 }
 
 impl RocksStore {
-    /// Opens the database in `folder`, or makes an empty one there.
+    /// Opens the database in `folder`, or creates an empty one there.
     pub fn open(folder: &Path) -> Result<Self, StoreError> {
         let fail = |error| StoreError::backend("open the database", error);
         let mut env = Env::new().map_err(fail)?;
@@ -56,7 +59,7 @@ impl RocksStore {
         Ok(Self { db, recent: RwLock::new(Recent::new()) })
     }
 
-    /// RocksDB's iterator sees the database as it was when it was made.
+    /// Iterates over a column. RocksDB's iterator sees the database as it was when the iterator was created.
     fn pairs(
         &self,
         column: Column,
@@ -73,8 +76,9 @@ impl RocksStore {
     }
 }
 
-/// RocksDB opens a database only with all of its columns, so a program never gets to read the schema version of a
-/// store that has gained one. `None` if that is not why it failed.
+/// Returns an error that names the unknown columns of a database that failed to open, or `None` if it has
+/// none. RocksDB opens a database only with all of its columns, so a program never gets to read the schema
+/// version of a store that has gained a column.
 fn newer_columns(options: &Options, folder: &Path) -> Option<StoreError> {
     let mut unknown = DB::list_cf(options, folder).ok()?;
     unknown.retain(|name| {
@@ -146,7 +150,7 @@ impl Store for RocksStore {
 
     fn cursor(&self, column: Column) -> Cursor<'_> {
         let mut options = ReadOptions::default();
-        // One pass over everything would push out what blocks need.
+        // A pass over the whole column would evict the cached data that executing blocks needs.
         options.fill_cache(false);
         Box::new(self.pairs(column, options))
     }

@@ -10,23 +10,24 @@ use crate::error::StoreError;
 /// heights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Column {
-    /// Schema version, chain id, head and how far was pruned, by name.
+    /// Named records: the schema version, the chain id, the head, and how far the chain has been pruned.
     Meta,
-    /// Height to encoded block.
+    /// Maps a height to the encoded block.
     Blocks,
-    /// Height to the encoded commit that decided the block.
+    /// Maps a height to the encoded commit that decided the block.
     Commits,
-    /// Transaction id to height and index in the block; for large blocks see `chain::index`.
+    /// Maps a transaction id to its height and its index in the block. For large blocks, see `chain::index`.
     Transactions,
-    /// First height of a validator set to the set.
+    /// Maps the first height of each validator set to the set.
     Validators,
-    /// The ledger's state at the head: state key to value.
+    /// The ledger's state at the head, which maps a state key to its value.
     State,
-    /// Nodes of the state tree: version and path to node.
+    /// The nodes of the state tree, keyed by version and path.
     TreeNodes,
-    /// First version that does not need a node, to the keys of those nodes.
+    /// Maps a version to the keys of the tree nodes that are no longer needed from that version on.
     TreeStale,
-    /// Height to the receipts of its block; contract and inverted height of its events to nothing.
+    /// Maps a height to the receipts of its block. It also indexes events, with empty values whose keys
+    /// consist of a contract and the inverted height at which it emitted events.
     Receipts,
 }
 
@@ -43,7 +44,7 @@ impl Column {
         Self::Receipts,
     ];
 
-    /// The name on disk. Renaming one is a change of schema.
+    /// Returns the column's name on disk. Renaming a column changes the schema.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Meta => "meta",
@@ -63,7 +64,8 @@ impl Column {
     }
 }
 
-/// Writes and deletions that happen together or not at all. A later one of a key wins.
+/// Writes and deletions that happen together or not at all. If several affect the same key, the last one
+/// wins.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     operations: Vec<(Column, Vec<u8>, Option<Bytes>)>,
@@ -90,7 +92,7 @@ impl Batch {
         self.operations.len()
     }
 
-    /// In the order they were added; `None` is a deletion.
+    /// Returns the operations in the order in which they were added. A value of `None` is a deletion.
     pub fn operations(&self) -> &[(Column, Vec<u8>, Option<Bytes>)] {
         &self.operations
     }
@@ -103,22 +105,23 @@ impl Batch {
 /// Keys with their values.
 pub type Pairs = Vec<(Bytes, Bytes)>;
 
-/// The pairs of one column in the order of their keys, as they were when it was made.
+/// An iterator over the pairs of one column in key order, as they were when it was created.
 pub type Cursor<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + 'a>;
 
-/// An ordered key-value store. One writer and any number of readers use it at a time; a reader sees a batch
-/// wholly or not at all, and two reads may see different batches.
+/// An ordered key-value store. One writer and any number of readers may use it at the same time. A reader
+/// sees a batch completely or not at all, but two reads may see different batches.
 pub trait Store: Send + Sync {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// The first `limit` pairs with `from <= key < until`, in the order of keys.
+    /// Returns the first `limit` pairs with `from <= key < until`, in key order.
     fn scan(&self, column: Column, from: &[u8], until: &[u8], limit: usize) -> Result<Pairs, StoreError>;
 
-    /// Later commits neither show in it nor wait for it.
+    /// Returns a cursor over a column. Later commits are not visible in the cursor, and do not wait for it.
     fn cursor(&self, column: Column) -> Cursor<'_>;
 
-    /// Applies `batch` atomically. It survives the end of the process, and of the machine only after
-    /// [`Store::sync`]; of batches that are not synced, a machine's end loses the latest ones first.
+    /// Applies `batch` atomically. The batch survives a crash of the process, but it is only certain to
+    /// survive a crash of the machine after [`Store::sync`]. A crash of the machine loses the latest unsynced
+    /// batches first.
     fn commit(&self, batch: Batch) -> Result<(), StoreError>;
 
     /// Makes every batch committed so far durable.
