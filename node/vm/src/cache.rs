@@ -1,4 +1,5 @@
-//! Compiled code, up to a number of bytes. No result and no fuel depends on what is in here.
+//! A cache of compiled code with a limit in bytes. Neither the result of a call nor its fuel depends on the
+//! cache's contents.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,10 +11,10 @@ use crate::code::Code;
 use crate::recent::MAX_RECENT;
 use crate::shape::MAX_COMPILED_BYTES;
 
-/// Room for all code whose compilation a call does not pay for.
+/// The cache's capacity. It has room for all code whose compilation a call does not pay for.
 const MAX_BYTES: u64 = MAX_RECENT as u64 * MAX_COMPILED_BYTES;
 
-/// The prices of instructions are compiled in, so each revision has its own code.
+/// The key of compiled code. The prices of instructions are compiled in, so each revision has its own entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Key {
     pub code: Hash,
@@ -46,7 +47,7 @@ impl Cache {
         self.entries().by_use.get(key).map(|entry| Arc::clone(&entry.code))
     }
 
-    /// Drops what was not used for the longest time, until the rest fits.
+    /// Inserts compiled code, and evicts the least recently used entries until the rest fits.
     pub fn insert(&self, key: Key, code: &Arc<Code>, bytes: u64) {
         let mut entries = self.entries();
         entries.bytes += bytes;

@@ -1,4 +1,5 @@
-//! The way into a contract: its code is paid for and loaded, and the money that is sent changes hands.
+//! The entry into a contract: its code is paid for and loaded, and the money sent with the call is
+//! transferred.
 
 use std::sync::Arc;
 
@@ -16,23 +17,25 @@ use crate::shape::{Cost, MAX_COMPILED_BYTES};
 use crate::survey::survey;
 
 const MAX_DEPTH: usize = 8;
-/// Of the contracts that wait for each other: the cache may drop their code, but they hold on to it.
+/// The maximum total size of the compiled code of all contracts on the call stack. The cache may evict their
+/// code, but they keep it in memory.
 const MAX_HELD_BYTES: u64 = 2 * MAX_COMPILED_BYTES;
 
-/// What the result is for.
+/// What the result of a call is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Block,
-    /// No account pays and no other node must agree, so the limits of a module hold under the first rules, too.
+    /// A dry run. No account pays for it and no other node has to agree with it, so the limits on modules
+    /// apply even under the first revision.
     Trial,
 }
 
-/// The machine as the signer has it, or a contract that calls another.
+/// The machine as one caller sees it. The caller is either the signer or a contract that calls another.
 #[derive(Clone, Copy)]
 pub(crate) struct Calls<'a> {
     cache: &'a Cache,
     purpose: Purpose,
-    /// The compiled code of the contracts that wait.
+    /// The size of the compiled code of the contracts that are waiting for this call.
     held_bytes: u64,
 }
 
@@ -48,7 +51,7 @@ impl<'a> Calls<'a> {
         Self { cache, purpose, held_bytes: 0 }
     }
 
-    /// The first rules take any module, and its compilation is free.
+    /// Loads code under the first revision, which accepts any module and charges nothing for compiling it.
     fn load_unpaid(&self, state: &impl StateView, contract: &Contract) -> Result<Loaded, Failure> {
         let key = Key { code: contract.code, revision: Revision::First };
         let code = match self.cache.get(&key) {
@@ -65,7 +68,8 @@ impl<'a> Calls<'a> {
         let shape = match (survey(bytes), self.purpose) {
             (Ok(shape), _) => shape,
             (Err(unfit), Purpose::Trial) => return Err(refused(unfit)),
-            // It is too large to keep, or wasmi refuses it in the words that receipts have always had.
+            // The module is either too large to cache, or invalid. An invalid one must be refused by wasmi,
+            // because receipts under the first revision contain its error message.
             (Err(_), Purpose::Block) => return Code::compile(bytes, key.revision).map(Arc::new),
         };
         let excess = shape.check().err();
@@ -119,7 +123,8 @@ impl Machine for Calls<'_> {
     }
 }
 
-/// The first deploy of a code measures it, which the price of its bytes covers.
+/// Returns the cost of a contract's code. The first deploy of the code measures it and stores the result, and
+/// the price of the deployed bytes covers that work.
 fn cost_of(run: &mut Run<'_>, contract: &Contract) -> Result<Cost, Failure> {
     if let Some(cost) = Cost::read(&run.state, &contract.code)? {
         return Ok(cost);

@@ -1,4 +1,4 @@
-//! Which WebAssembly is a contract, and what its instructions cost.
+//! Defines which WebAssembly modules are valid contracts, and what their instructions cost.
 
 use netsplit_core::ledger::{Failure, Revision};
 use wasmi::{CompilationMode, Config, CustomFuelCosts, Engine, ExternType, Module, OperatorCost};
@@ -8,10 +8,11 @@ use crate::shape::{CODE_BYTES_A_FUEL, Excess, MAX_PAGES};
 use crate::survey::glance;
 
 const MAX_FRAMES: usize = 1024;
-/// The price of a start under the first rules.
+/// The fuel that each page of memory adds to the start of an instance under the first revision.
 const FUEL_A_PAGE: u64 = 2048;
 
-/// WebAssembly 2.0 without floats, vectors and a start function. wasmi has no threads.
+/// Returns wasmi's configuration: WebAssembly 2.0 without floats, vectors and a start function. wasmi does
+/// not support threads.
 pub fn config(revision: Revision) -> Config {
     let mut config = Config::default();
     config
@@ -20,9 +21,10 @@ pub fn config(revision: Revision) -> Config {
         .wasm_multi_memory(false)
         .wasm_tail_call(false)
         .wasm_extended_const(false);
-    // A stack that an engine kept would be memory that the cache does not count.
+    // Do not cache stacks: they would take memory that the code cache does not account for.
     config.set_max_recursion_depth(MAX_FRAMES).set_max_cached_stacks(0);
-    // Lazily, the first call in each process would burn more fuel than the others.
+    // Compile eagerly. With lazy compilation, the first call in each process would burn more fuel than the
+    // others.
     config.consume_fuel(true).compilation_mode(CompilationMode::Eager).ignore_custom_sections(true);
     match revision {
         Revision::First => config.set_max_stack_height(1 << 20),
@@ -39,7 +41,8 @@ pub fn config(revision: Revision) -> Config {
     config
 }
 
-/// Those that are not named cost 1, or nothing if another pays for them: a block for its `end`, a call for its `return`.
+/// Returns the prices of instructions. An instruction that is not listed costs 1, or nothing if another one
+/// pays for it: a block pays for its `end`, and a call for its `return`.
 fn instruction_prices() -> OperatorCost {
     OperatorCost {
         block: 2,
@@ -68,7 +71,7 @@ fn instruction_prices() -> OperatorCost {
     }
 }
 
-/// The failure of code that is no contract.
+/// Returns the failure for code that is not a valid contract.
 pub(crate) fn refused(why: impl std::fmt::Display) -> Failure {
     Failure::Code(why.to_string())
 }
@@ -76,9 +79,10 @@ pub(crate) fn refused(why: impl std::fmt::Display) -> Failure {
 #[derive(Debug)]
 pub(crate) struct Code {
     pub module: Module,
-    /// Under the first rules. The later ones keep the price in the state.
+    /// The fuel needed to start an instance under the first revision. Later revisions store this price in the
+    /// state.
     pub first_fuel_to_start: u64,
-    /// A limit of the later rules that it breaks; only the first rules compile such code.
+    /// A limit of the later revisions that the code exceeds. Only the first revision compiles such code.
     pub excess: Option<Excess>,
 }
 

@@ -1,4 +1,4 @@
-//! One call: its instance, and what the node does for it.
+//! A single call of a contract: its instance, and the requests that the node serves for it.
 
 use bytes::Bytes;
 use netsplit_contract::abi::{Context, Request};
@@ -14,11 +14,12 @@ use crate::code::{Code, refused};
 use crate::memory::{self, Limiter};
 
 const MAX_REQUEST_BYTES: u32 = 16 << 10;
-/// Prices in fuel, beside one for each byte that is handed over.
+/// The base price of a request. This and the following prices are in fuel, and each byte that is passed costs
+/// one more unit.
 const REQUEST: u64 = 200;
 const READ: u64 = 2_000;
 const WRITE: u64 = 5_000;
-/// Of a call of another contract, from the second rules on.
+/// The price of each argument in a call to another contract, from the second revision on.
 const ARGUMENT: u64 = 20;
 const STORED_BYTE: u64 = 50;
 pub(crate) const PAYMENT: u64 = 2 * (READ + WRITE);
@@ -31,7 +32,7 @@ pub(crate) struct Host<'a, 'state> {
     caller: Address,
     call: &'a Call,
     limiter: Limiter,
-    /// Only its context tells a contract that money was sent.
+    /// Whether the contract has read its context, which is its only way to learn that money was sent.
     has_read_context: bool,
     answer: Bytes,
     returned: Option<Value>,
@@ -84,7 +85,7 @@ impl<'a, 'state> Host<'a, 'state> {
     }
 
     fn explain(&mut self, error: &Error) -> Failure {
-        // wasmi's words for these hold its own values, some of which differ from node to node.
+        // wasmi's messages for these errors contain internal values, some of which differ from node to node.
         if let ErrorKind::Instantiation(error) = error.kind()
             && self.run.block.revision >= Revision::Second
         {
@@ -145,7 +146,8 @@ impl<'a, 'state> Host<'a, 'state> {
         ended
     }
 
-    /// The fuel passes from the instance to the run, and back.
+    /// Runs `work` for a system call of the contract. The remaining fuel is moved from the instance to the
+    /// run before the work, and back afterwards.
     fn serve<T>(
         mut caller: Caller<'_, Self>,
         work: impl FnOnce(&mut Self, &mut [u8]) -> Result<T, Failure>,

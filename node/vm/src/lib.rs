@@ -1,10 +1,12 @@
 //! Runs contracts with wasmi. Every limit and price here is a rule of the chain: a change needs a new
 //! [`Revision`](netsplit_core::ledger::Revision).
 //!
-//! Each call gets a new instance, so nothing outlives it but what it stores. Fuel does not depend on the cache.
+//! Each call gets a new instance, so only what it stores outlives it. The fuel that it burns does not depend
+//! on the cache.
 //!
-//! From the second rules on, contracts take at most 64 MiB: 12 for the cache, and 24 each for one block and one
-//! trial, which is 8 instances with 2 MiB of memory and 256 KiB of stack, and 6 MiB of code. The rest is for compiling.
+//! From the second revision on, contracts take at most 64 MiB of memory. The cache takes 12 MiB. One block
+//! and one trial (a dry run) take 24 MiB each: 8 instances with 2 MiB of memory and 256 KiB of stack each,
+//! and 6 MiB of code. The rest is for compiling.
 //!
 //! What a contract may do, and at which price, is defined in `shape.rs`, `code.rs` and `host.rs`, and in
 //! `contracts/src/abi.rs`.
@@ -30,12 +32,12 @@ use netsplit_core::ledger::{Call, Failure, Machine, Run, Value};
 #[derive(Debug, Default)]
 pub struct Vm {
     cache: Cache,
-    /// Held while a trial runs.
+    /// The lock that is held while a trial runs.
     trial: Mutex<()>,
 }
 
 impl Vm {
-    /// The machine for calls that no account pays for.
+    /// Returns the machine for dry runs, which no account pays for.
     pub fn trial(&self) -> Trial<'_> {
         Trial(self)
     }
@@ -47,7 +49,8 @@ impl Machine for Vm {
     }
 }
 
-/// Runs one call at a time. Under the first rules it refuses code that breaks a limit of the second.
+/// The machine for dry runs, which runs one call at a time. Under the first revision, it also refuses code
+/// that exceeds a limit of the second.
 #[derive(Debug)]
 pub struct Trial<'a>(&'a Vm);
 

@@ -1,6 +1,6 @@
 //! How much memory an instance may take, and what happens if the machine does not have it.
 //!
-//! Other nodes do have it, so its lack must never become the result of a transaction.
+//! Other nodes may have enough memory, so running out of it must never become the result of a transaction.
 
 use netsplit_core::ledger::{Failure, Revision, StateError};
 use wasmi::errors::{ErrorKind, LimiterError, MemoryError, TableError};
@@ -8,12 +8,14 @@ use wasmi::{Error, ResourceLimiter, StoreLimits, StoreLimitsBuilder, TrapCode};
 
 use crate::shape::{MAX_PAGES, MAX_TABLE_ENTRIES};
 
-/// Ends the block's execution, as a store that cannot be read does.
+/// Returns the failure for running out of memory. Like an unreadable store, it aborts the execution of the
+/// block.
 pub(crate) fn exhausted() -> Failure {
     StateError::machine("it has no memory left for a contract; give the node more, and start it again").into()
 }
 
-/// Whether wasmi has failed for want of the machine's memory. [`Limiter`] knows it of memories and tables.
+/// Returns whether wasmi failed because the machine ran out of memory. For memories and tables, [`Limiter`]
+/// detects this instead.
 pub(crate) fn is_exhaustion(error: &Error) -> bool {
     match error.kind() {
         ErrorKind::TrapCode(code) => *code == TrapCode::OutOfSystemMemory,
@@ -23,10 +25,12 @@ pub(crate) fn is_exhaustion(error: &Error) -> bool {
     }
 }
 
-/// The limits of an instance. wasmi reports a failed allocation like a broken limit; this tells them apart.
+/// The limits of an instance. wasmi reports a failed allocation in the same way as an exceeded limit, and
+/// this type distinguishes the two.
 pub(crate) struct Limiter {
     limits: StoreLimits,
-    /// The first rules report a lack of fuel, too, like a broken limit.
+    /// Whether running out of fuel while growing is reported as such. The first revision reports it like an
+    /// exceeded limit.
     tells_lack_of_fuel: bool,
     pub is_exhausted: bool,
 }

@@ -1,8 +1,9 @@
 //! Which calls pay for compiling their code.
 //!
-//! Compiling takes far longer than a start, and what a node has cached must not decide about fuel. So the state
-//! names the codes that the block has used last, and a call of any other pays. A trial runs as the first
-//! transaction of a new block, so it never burns less than the real one for this reason.
+//! Compiling takes far longer than starting an instance, but the contents of a node's cache must not affect
+//! fuel. The state therefore lists the code that the current block has used most recently, and a call of any
+//! other code pays for compiling it. A trial runs as the first transaction of a new block, so this rule never
+//! makes it burn less than the real transaction.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use netsplit_core::ledger::{Record, Run, StateError};
@@ -13,7 +14,7 @@ pub(crate) const MAX_RECENT: usize = 4;
 #[derive(Debug, BorshSerialize, BorshDeserialize)]
 struct Recent {
     height: Height,
-    /// The last one used is first.
+    /// The hashes of the recently used code, most recent first.
     codes: Vec<Hash>,
 }
 
@@ -22,7 +23,7 @@ impl Record for Recent {
     type Key = ();
 }
 
-/// Notes a use of `code`, and tells whether it was among the recent ones.
+/// Records a use of `code`, and returns whether it was among the recently used code.
 pub(crate) fn note_use(run: &mut Run<'_>, code: Hash) -> Result<bool, StateError> {
     let height = run.block.height;
     let recent = Recent::read(&run.state, &())?.filter(|recent| recent.height == height);

@@ -1,24 +1,26 @@
-//! The dimensions of a module: how far each may go, and what it costs in fuel and in memory.
+//! The dimensions of a module: the limit of each, and what it costs in fuel and in memory.
 //!
-//! `tests/time.rs` and `tests/memory.rs` hold each figure against the extreme of its dimension.
+//! `tests/integration/time.rs` and `tests/memory.rs` check each figure against a module that is at the limit
+//! of its dimension.
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use netsplit_core::Hash;
 use netsplit_core::ledger::Record;
 
-/// Of one module as it is deployed.
+/// The maximum size of a module as it is deployed.
 pub(crate) const MAX_CODE_BYTES: u64 = 120 << 10;
-/// Of one module once it is compiled.
+/// The maximum size of a module once it is compiled.
 pub(crate) const MAX_COMPILED_BYTES: u64 = 3 << 20;
 pub(crate) const MAX_PAGES: u64 = 32;
 pub(crate) const MAX_TABLE_ENTRIES: u64 = 1024;
 
 /// What an empty module costs.
 const LEAST: Cost = Cost { fuel_to_compile: 10_000, fuel_to_start: 2_048, compiled_bytes: 16 << 10 };
-/// A start copies a module's data and the names of its exports.
+/// The number of code bytes that add one unit of fuel to a start. Starting an instance copies the module's
+/// data and the names of its exports.
 pub(crate) const CODE_BYTES_A_FUEL: u64 = 8;
 
-/// Something that a module can have more or less of.
+/// A countable property of a module.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Dimension {
     Bytes,
@@ -30,23 +32,24 @@ pub(crate) enum Dimension {
     Tables,
     TableEntries,
     Pages,
-    /// Of data and of elements.
+    /// Data segments and element segments.
     Segments,
     Elements,
     Locals,
     Instructions,
     /// Instructions that begin or end a block, branch or call, and the targets of branch tables.
     Jumps,
-    /// Those that jumps take along and leave on the stack, so that they can be copied again.
+    /// The values that jumps carry along and leave on the stack, where they can be copied again.
     MovedValues,
-    // Of the following, the largest counts and not the sum.
+    // The following dimensions measure the largest occurrence, not the sum.
     Parameters,
     Results,
     BlockParameters,
     FunctionLocals,
     Nesting,
     Operands,
-    /// Of one function. The engine keeps the buffers in which it has compiled the largest.
+    /// The compiled size of one function. The engine keeps the buffers in which it compiled the largest
+    /// function.
     CompiledFunctionBytes,
 }
 
@@ -88,7 +91,7 @@ impl Dimension {
         const fn rule(words: &'static str, most: u64, fuel_to_compile: u64, fuel_to_start: u64, compiled_bytes: u64) -> Rule {
             Rule { words, most, each: Cost { fuel_to_compile, fuel_to_start, compiled_bytes } }
         }
-        /// The size, as deployed or as compiled, is its only limit.
+        /// The limit of a dimension that is bounded only by the module's deployed or compiled size.
         const ANY: u64 = u64::MAX;
         match self {
             //                                                              most               compile start  bytes
@@ -118,7 +121,7 @@ impl Dimension {
     }
 }
 
-/// A limit that a module breaks.
+/// A limit that a module exceeds.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum Excess {
     #[error("it has {found} {words}, the most allowed are {most}")]
@@ -135,7 +138,8 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    /// Fails as soon as the module is too large to compile, which also bounds the work of reading it.
+    /// Adds `count` to a dimension. Fails as soon as the module is too large to compile, which also bounds
+    /// the work of reading it.
     pub fn add(&mut self, dimension: Dimension, count: impl Into<u64>) -> Result<(), Excess> {
         let count = count.into();
         let sum = &mut self.counts[dimension as usize];
@@ -143,23 +147,23 @@ impl Shape {
         let bytes = count.saturating_mul(dimension.rule().each.compiled_bytes);
         self.compiled_bytes = self.compiled_bytes.saturating_add(bytes);
         if self.compiled_bytes() > MAX_COMPILED_BYTES {
-            // A dimension says better what to change.
+            // Prefer an error that names a dimension, because it shows the author what to change.
             return Err(self.check().err().unwrap_or(Excess::Compiled));
         }
         Ok(())
     }
 
-    /// For a dimension of which the largest counts.
+    /// Raises a dimension to at least `count`. This is for dimensions that measure the largest occurrence.
     pub fn reach(&mut self, dimension: Dimension, count: impl Into<u64>) -> Result<(), Excess> {
         self.add(dimension, count.into().saturating_sub(self.counts[dimension as usize]))
     }
 
-    /// No less than the compiled module takes.
+    /// Returns an upper bound on the size of the compiled module.
     pub fn compiled_bytes(&self) -> u64 {
         LEAST.compiled_bytes.saturating_add(self.compiled_bytes)
     }
 
-    /// The cost of a module that keeps all limits.
+    /// Checks that the module is within all limits, and returns its cost.
     pub fn check(&self) -> Result<Cost, Excess> {
         let mut cost = Cost { compiled_bytes: self.compiled_bytes(), ..LEAST };
         for dimension in Dimension::ALL {
@@ -176,7 +180,8 @@ impl Shape {
     }
 }
 
-/// What a module costs. The state keeps it by the code's hash, so that a call pays before any work is done.
+/// The cost of a module. It is stored in the state under the code's hash, so that a call pays before any work
+/// is done.
 #[derive(Clone, Copy, Debug, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Cost {
     pub fuel_to_compile: u64,

@@ -1,4 +1,5 @@
-//! Measures a module before it is compiled, in time and memory that its size bounds.
+//! Measures a module before it is compiled. The time and memory needed for that are bounded by the module's
+//! size.
 
 use wasmparser::{
     BinaryReaderError, ElementItems, FuncValidator, FuncValidatorAllocations, FunctionBody, ModuleArity as _,
@@ -7,11 +8,11 @@ use wasmparser::{
 
 use crate::shape::{Dimension, Excess, MAX_CODE_BYTES, Shape};
 
-/// As in [`crate::config`].
+/// The enabled WebAssembly features, which are the same as in [`crate::config`].
 const FEATURES: WasmFeatures =
     WasmFeatures::WASM2.difference(WasmFeatures::FLOATS).difference(WasmFeatures::SIMD);
 
-/// Why a module was not measured to its end.
+/// Why a module could not be measured completely.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unfit {
     #[error("it is no compiled WebAssembly")]
@@ -22,7 +23,7 @@ pub(crate) enum Unfit {
     Excess(#[from] Excess),
 }
 
-/// What can be told without reading the module.
+/// Checks the size and the magic number, which needs no parsing of the module.
 pub(crate) fn glance(bytes: &[u8]) -> Result<(), Unfit> {
     let found = bytes.len() as u64;
     if found > MAX_CODE_BYTES {
@@ -31,7 +32,8 @@ pub(crate) fn glance(bytes: &[u8]) -> Result<(), Unfit> {
     if bytes.starts_with(b"\0asm") { Ok(()) } else { Err(Unfit::NoModule) }
 }
 
-/// The shape of a valid module that is not too large to compile. It may still break a limit.
+/// Returns the shape of a module that is valid and not too large to compile. The module may still exceed a
+/// limit.
 pub(crate) fn survey(bytes: &[u8]) -> Result<Shape, Unfit> {
     glance(bytes)?;
     let mut shape = Shape::default();
@@ -107,7 +109,8 @@ fn measure_function(
     while !reader.eof() {
         let offset = reader.original_position();
         let operator = reader.read_operator()?;
-        // Counted first: the validator, too, works on each value that a jump takes along.
+        // Count the instruction before validating it, because the validator also does work for each value
+        // that a jump carries along.
         measure_instruction(shape, function, offset, &operator)?;
         function.op(offset, &operator)?;
         shape.reach(Dimension::Nesting, function.control_stack_height())?;
@@ -140,13 +143,14 @@ fn measure_instruction(
         | Operator::CallIndirect { .. } => 1,
         _ => return Ok(()),
     };
-    // An instruction without an arity is invalid, which the validator says next.
+    // An instruction without an arity is invalid, which the validator reports next.
     let arity = operator.operator_arity(&function.visitor(offset));
     let (taken, given) = arity.unwrap_or_default();
     let values = match operator {
-        // Each target gets all but the index.
+        // Each target receives all operands except the index.
         Operator::BrTable { .. } => taken.saturating_sub(1),
-        // What is only taken was paid for where it was made. The validator still checks a long list.
+        // Values that are only consumed were paid for where they were produced. A long list of them still
+        // costs the validator time.
         _ => given.max(taken / 8),
     };
     shape.add(Dimension::Jumps, jumps)?;

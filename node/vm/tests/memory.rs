@@ -1,4 +1,5 @@
-//! Contracts take a bounded part of the machine's memory, and a lack of it is never a transaction's result.
+//! Tests that contracts take a bounded amount of memory, and that running out of memory never becomes a
+//! transaction's result.
 //!
 //! These tests are a program of their own, because they replace the global allocator.
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
@@ -24,13 +25,13 @@ use netsplit_vm::Vm;
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
 const MIB: usize = 1 << 20;
 
-/// The heap is that of all tests in this file.
+/// Takes the lock that runs the tests in this file one at a time, since they share one heap.
 fn alone() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Empties the cache, and tells how much it held.
+/// Empties the cache, and returns how many bytes that freed.
 fn drop_cache(chain: &mut Chain) -> usize {
     let before = HEAP.allocated();
     chain.vm = Vm::default();
@@ -82,7 +83,8 @@ fn the_cache_is_bounded_in_bytes_under_all_rules() {
     }
 }
 
-/// Has all its memory, and fills its stack before it calls the next contract. The last one burns the fuel.
+/// Returns a contract that takes the maximum memory, and fills its stack before it calls `next`. The last
+/// contract in the chain burns the remaining fuel.
 fn glutton(next: Option<Address>, instructions: usize) -> Vec<u8> {
     let Asking { data, step } = match next {
         Some(next) => asking(&Request::Call(call_of(next, "run", None))),

@@ -83,7 +83,7 @@ impl World {
         world
     }
 
-    /// Also checks that a failure has cost the fees, and changed nothing else.
+    /// Sends a transaction. If it fails, this also checks that it has cost the fees and changed nothing else.
     fn send(&mut self, from: u8, action: impl Into<Action>) -> Receipt {
         let before = read_account(&self.state, &who(from)).unwrap();
         let body = TransactionBody {
@@ -177,7 +177,8 @@ fn contracts_store_emit_call_each_other_and_fail_whole() {
         [(counter, "counted"), (ballot, "voted")]
     );
     world.fails(1, call(ballot, "vote tea", None), "voted already");
-    // It reads its context, so the node cannot tell; the library does.
+    // The method reads its context, so the node cannot detect the unwanted money. The contract library
+    // refuses it instead.
     world.fails(2, call(ballot, "vote tea", Some(coins(5))), "`vote` takes no money");
     for (words, why) in [
         ("init 0", "only at the deploy"),
@@ -323,7 +324,7 @@ fn a_stall_ends_the_second_lock_of_a_swap_and_not_the_first() {
     }
 }
 
-/// Mostly about things that exist, so that many succeed.
+/// Draws a random action. Most actions refer to things that exist, so that many of them succeed.
 fn draw(world: &World, kind: u8, pick: u8, amount: Amount) -> Option<Action> {
     fn one<T>(all: Vec<T>, pick: u8) -> Option<T> {
         let place = usize::from(pick).checked_rem(all.len())?;

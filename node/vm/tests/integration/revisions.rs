@@ -6,7 +6,7 @@ use netsplit_contract::abi::Request;
 use netsplit_core::ledger::{Amount, COIN, MAX_FUEL, Receipt, Revision, Value, balance};
 use netsplit_core::{Domain, Hash, encode};
 
-/// The examples as they were compiled while there were only the first rules.
+/// The example contracts as they were compiled for the first revision.
 const EARLY_COUNTER: &[u8] = include_bytes!("../fixtures/counter.wasm");
 const EARLY_AUCTION: &[u8] = include_bytes!("../fixtures/auction.wasm");
 
@@ -15,7 +15,7 @@ fn coins(units: u64) -> Option<Amount> {
     Some(Amount::new(units, COIN))
 }
 
-/// The figures are those of a node that knew no other rules.
+/// The expected figures come from a node that knew only the first revision.
 #[test]
 fn the_first_rules_give_the_receipts_and_the_state_that_they_always_gave() {
     let mut chain = Chain::new(Revision::First);
@@ -35,7 +35,7 @@ fn the_first_rules_give_the_receipts_and_the_state_that_they_always_gave() {
     let fuel: Vec<u64> = receipts.iter().map(|receipt| receipt.fuel).collect();
     assert_eq!(fuel, [4_593_459, 5_621_497, 73_216, 32_262, 95_047]);
 
-    // An endless loop burns all fuel at any price, so these end.
+    // An endless loop burns all fuel whatever the prices are, so these contracts return after one step.
     let once = |fields: &str, step: &str| contract(1, fields, &format!("{step} return"));
     let table = "(table 9 funcref) (elem (i32.const 0) $get)";
     let codes = [

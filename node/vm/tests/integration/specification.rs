@@ -15,7 +15,7 @@ use wasmi::{
 struct Script {
     store: Store<()>,
     linker: Linker<()>,
-    /// The newest one also without a name.
+    /// The instances by name. The newest instance is also stored under `None`.
     instances: HashMap<Option<String>, Instance>,
 }
 
@@ -119,7 +119,7 @@ impl Script {
         }
     }
 
-    /// Whether the directive holds.
+    /// Runs a directive, and returns whether it passed.
     fn obey(&mut self, directive: WastDirective<'_>) -> Result<bool, Error> {
         let traps = |ended: Result<_, Error>| ended.is_err_and(|error| error.as_trap_code().is_some());
         Ok(match directive {
@@ -153,7 +153,8 @@ impl Script {
     }
 }
 
-/// A file ends at the first module that is refused with one of `excuses`.
+/// Checks that the specification's tests pass. The rest of a file is skipped once one of its modules is
+/// refused with one of `excuses`.
 fn assert_passes(config: &Config, excuses: &[&str], at_least: usize) {
     let (mut passed, mut failed) = (0, Vec::new());
     for file in spec(SpecVersion::V2) {
@@ -178,7 +179,7 @@ fn the_specification_holds_for_all_that_is_not_refused() {
     assert_passes(&netsplit_vm::config(Revision::NEWEST), &["floating-point", "start"], 10_000);
 }
 
-/// Most files have a float somewhere, also those about blocks, calls and memory.
+/// Most files use a float somewhere, even those about blocks, calls and memory.
 #[test]
 fn all_of_it_holds_once_floats_and_start_functions_are_let_in() {
     assert_passes(netsplit_vm::config(Revision::NEWEST).floats(true).allow_start_fn(true), &[], 27_000);

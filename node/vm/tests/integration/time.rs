@@ -1,4 +1,5 @@
-//! Fuel bounds time: whatever a contract is made of, a unit takes at most 5 times as long as in a plain loop.
+//! Tests that fuel bounds time: whatever a contract is made of, a unit of fuel takes at most 5 times as long
+//! as in a plain loop.
 //!
 //! `cargo test --workspace --test integration time:: -- --nocapture` prints each ratio.
 
@@ -14,9 +15,10 @@ use netsplit_vm::Vm;
 use nix::time::ClockId;
 
 const MOST: f64 = 5.0;
-/// For what never ends.
+/// The fuel limit for contracts that never return.
 const FUEL: u64 = 1_000_000;
-/// The best of them counts. More are made while the ratio is too high, since a busy machine slows some.
+/// The range for the number of measurements, of which the best counts. More are taken while the ratio is too
+/// high, since a busy machine slows some of them down.
 const TRIES: std::ops::Range<usize> = 2..20;
 
 #[derive(Clone, Copy)]
@@ -71,7 +73,7 @@ impl Race {
         }
     }
 
-    /// The contract's `run` must burn all fuel.
+    /// Measures a contract's `run` method, which must burn all its fuel.
     fn run(&mut self, name: &str, code: &[u8]) {
         let run = call(self.chain.deploy(code), "run", None);
         assert_eq!(self.chain.send_with(&run, FUEL).failure.unwrap(), "the fuel has run out", "{name}");

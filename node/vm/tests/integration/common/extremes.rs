@@ -1,4 +1,4 @@
-//! For each dimension of a module and each kind of instruction, a contract with as much of it as is allowed.
+//! Contracts that reach the limit of each dimension of a module and each kind of instruction.
 
 use netsplit_contract::abi::Request;
 use netsplit_core::Address;
@@ -29,7 +29,8 @@ fn sevens(count: usize) -> String {
     "i64.const 7 ".repeat(count)
 }
 
-/// Leaves its block early at each of `branches`, with all `results`.
+/// Returns a function whose block has `results` results and `branches` early exits, each of which carries all
+/// the results.
 fn wide_function(results: usize, branches: usize) -> String {
     let types = i64s(results);
     let values = sevens(results + 1);
@@ -45,7 +46,7 @@ pub fn exports(count: usize) -> Vec<u8> {
     contract(1, &numbered(count, |number| format!(r#"(export "{number:x}" (func $get))"#)), "")
 }
 
-/// These cost when they are compiled and started.
+/// Returns the contracts that are expensive to compile and to start.
 pub fn modules() -> Vec<Extreme> {
     sections().into_iter().chain(functions()).collect()
 }
@@ -82,7 +83,8 @@ fn sections() -> Vec<Extreme> {
     ]
 }
 
-/// Each kind of code twice: in one function, and in many.
+/// Returns two contracts for each kind of code: one with the code in a single function, and one with it
+/// spread over many.
 fn functions() -> Vec<Extreme> {
     let wide = format!(
         "(type $wide (func (param {0}) (result {0}))) (func $wide (type $wide) unreachable)",
@@ -129,7 +131,7 @@ fn functions() -> Vec<Extreme> {
     all
 }
 
-/// These cost while they run.
+/// Returns the contracts that are expensive to run.
 pub fn loops() -> Vec<Extreme> {
     let with = |name, fields: &str, step: &str| Extreme::new(name, contract(32, fields, step));
     let often = |name, fields: &str, step: &str| with(name, fields, &format!("{step} ").repeat(200));
@@ -191,7 +193,7 @@ pub fn loops() -> Vec<Extreme> {
     ]
 }
 
-/// These make requests.
+/// Returns the contracts that make requests to the node.
 pub fn requests() -> Vec<Extreme> {
     let one = |name, request| Extreme::new(name, asker(&request));
     let letters = vec![Value::Text("x".to_owned()); 2700];

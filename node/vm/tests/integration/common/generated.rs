@@ -5,7 +5,7 @@ use wasm_smith::{Config, Module};
 
 use super::assemble;
 
-/// A valid module with the exports of [`super::contract`]. Every second one does not trap.
+/// Generates a valid module with the exports of [`super::contract`]. Modules with an even seed do not trap.
 pub fn generated(seed: u64) -> Vec<u8> {
     let exports = r#"(module (memory (export "memory") 1) (func (export "get")) (func (export "run")))"#;
     let scale = 1 << (seed % 7);

@@ -1,4 +1,4 @@
-//! A chain of one account, and modules that go as far as they can.
+//! A chain with one account, and modules that reach the limits.
 
 pub mod extremes;
 pub mod generated;
@@ -39,7 +39,7 @@ impl Chain {
         Self { state, block, vm: Vm::default(), nonce: 0 }
     }
 
-    /// Changes nothing.
+    /// Performs an operation without changing the state.
     pub fn perform(
         &self,
         machine: &dyn Machine,
@@ -78,7 +78,7 @@ pub fn deploy(code: &[u8], arguments: &[Value], send: Option<Amount>) -> Operati
     Operation::Contract(ContractAction::Deploy { code: code.to_vec(), arguments: arguments.to_vec(), send })
 }
 
-/// `words` are the method and its arguments.
+/// Builds a call from `words`, which are the method and its arguments, separated by spaces.
 pub fn call_of(contract: Address, words: &str, send: Option<Amount>) -> Call {
     let mut words = words.split(' ');
     let method = words.next().unwrap().to_owned();
@@ -94,7 +94,8 @@ pub fn assemble(text: &str) -> Vec<u8> {
     wast::parser::parse::<wast::Wat<'_>>(&tokens).unwrap().encode().unwrap()
 }
 
-/// A contract whose `get` does nothing, and whose `run` does `step` for ever. `$zero` is a local.
+/// Returns a contract whose `get` does nothing, and whose `run` repeats `step` for ever. `step` can use the
+/// local `$zero`.
 pub fn contract(pages: u32, fields: &str, step: &str) -> Vec<u8> {
     let mut code = assemble(&format!(
         r#"(module
@@ -104,7 +105,7 @@ pub fn contract(pages: u32, fields: &str, step: &str) -> Vec<u8> {
             (func $get (export "get"))
             (func (export "run") (local $zero i32) (loop $again {step} br $again)))"#
     ));
-    // The names of the text come last, in a section that only adds bytes.
+    // Cut off the last section, which contains the names from the text format and only adds bytes.
     let names = wasmparser::Parser::new(0).parse_all(&code).filter_map(|payload| {
         let (id, range) = payload.unwrap().as_section()?;
         (id != 0).then_some(range.end)
@@ -132,13 +133,13 @@ pub fn asking(request: &Request<Address>) -> Asking {
     }
 }
 
-/// Its `run` makes the request for ever.
+/// Returns a contract whose `run` repeats the request for ever.
 pub fn asker(request: &Request<Address>) -> Vec<u8> {
     let Asking { data, step } = asking(request);
     contract(1, &data, &step)
 }
 
-/// The same contract with another hash: a custom section is added.
+/// Returns the same contract with another hash, by adding a custom section.
 pub fn variant(code: &[u8], number: u8) -> Vec<u8> {
     [code, &[0, 2, 0, number]].concat()
 }
