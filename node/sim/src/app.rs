@@ -1,4 +1,5 @@
-//! The real ledger over a store in memory, as the engine's application, with a fuse around each effect.
+//! The engine's application in the simulator: the real ledger over an in-memory store. Each effect counts
+//! against the node's fuse, so the node can crash there.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -42,7 +43,7 @@ pub struct SimApp {
     fuse: Fuse,
     rng: Rng,
     checked: Option<CheckedBlock>,
-    /// When it got `checked`, by a correct clock.
+    /// The time at which this node got `checked`, according to a correct clock.
     checked_since_ms: u64,
     pace: Pace,
 }
@@ -62,7 +63,7 @@ impl SimApp {
         Ok(Self { chain, evidence: None, node, shared, fuse, rng, checked: None, checked_since_ms: 0, pace })
     }
 
-    /// Returns the validators of the next height.
+    /// Restores a snapshot, and returns the validators of the next height.
     pub fn restore(&mut self, snapshot: CheckedSnapshot) -> Result<ValidatorSet, Fatal> {
         self.burn("restore")?;
         self.chain.restore(snapshot).map_err(|error| self.failed("restore", error))?;
@@ -70,7 +71,7 @@ impl SimApp {
         Ok((*self.chain.validators(self.height() + 1)).clone())
     }
 
-    /// The time by this node's clock.
+    /// Returns the time according to this node's clock.
     fn now_ms(&self) -> u64 {
         self.shared.clock_ms.get().saturating_add_signed(self.shared.off_ms.borrow()[self.node])
     }
@@ -100,7 +101,7 @@ impl SimApp {
         Ok(transfers)
     }
 
-    /// Some do not apply, and are left out of the block.
+    /// Returns a random action. Some actions do not apply, and are left out of the block.
     fn action(&mut self, to: Address) -> Action {
         let amount = self.rng.range(1, 100);
         if self.shared.genesis.rules.is_fixed() {
@@ -188,7 +189,7 @@ impl Application for SimApp {
         self.waiting(id.short()).is_some()
     }
 
-    /// Each node has missed a quarter of the transactions.
+    /// Looks up a transaction in the simulated mempool. Each node has missed a quarter of the transactions.
     fn waiting(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
         let has_arrived = short_id % 4 != self.node as u64 % 4;
         self.shared.signed.borrow().get(&short_id).filter(|_| has_arrived).cloned().map(Arc::new)

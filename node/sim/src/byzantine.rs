@@ -14,8 +14,8 @@ use netsplit_core::{Address, Block, Commit, Domain, Hash, Height, SecretKey, Sig
 
 use crate::rng::Rng;
 
-/// Builds a valid block of a height, a different one for each number; `None` if no node can
-/// build on that height.
+/// A function that builds a valid block of a height, a different one for each number. It returns `None` if no
+/// node can build on that height.
 pub type Builder<'a> = &'a dyn Fn(Height, u64) -> Option<Block>;
 
 pub struct Byzantine {
@@ -68,8 +68,8 @@ impl Byzantine {
         Hash::of(Domain::Seed, &self.rng.next().to_be_bytes())
     }
 
-    /// Votes of "all" validators, none of them theirs: this node's signature under their names, or
-    /// its own vote repeated.
+    /// Forges a full set of votes. They are either this node's signature under each validator's name, or its
+    /// own vote repeated.
     fn fake_votes(
         &mut self,
         kind: VoteKind,
@@ -131,7 +131,7 @@ impl Byzantine {
         out.push((from, Message::SyncResponse(Arc::new(answer))));
     }
 
-    /// A different vote for each neighbour; two proposals if it is its turn.
+    /// Sends each neighbour a randomly chosen vote, or makes two proposals if it is this validator's turn.
     fn equivocate(&mut self, height: Height, round: u32, build: Builder<'_>, out: &mut Out) {
         let ids: Vec<Hash> = self.seen.get(&(height, round)).into_iter().flatten().copied().collect();
         if !self.done.insert((height, round, ids.is_empty())) {

@@ -8,7 +8,7 @@ use netsplit_core::{Address, Commit, Evidence, Hash, Height, ValidatorSet};
 
 use crate::node::validator;
 
-/// What a validator signs once for a height and round.
+/// The kinds of messages that a validator may sign only once for each height and round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Proposal,
@@ -21,11 +21,13 @@ pub struct Checker {
     pub validators: ValidatorSet,
     pub verifier: Arc<dyn Verifier>,
     byzantine: Option<usize>,
-    /// What each node sent. A vote that was lost in a crash before its sync was never cast.
+    /// The votes and proposals that each node has sent. A vote that was lost in a crash before it was synced
+    /// does not count as cast.
     cast: BTreeMap<(usize, Height, u32, Kind), Option<Hash>>,
-    /// The chain, as the first node to decide a height had it.
+    /// The id of the block at each height, as decided by the first node that reached the height.
     pub chain: Vec<Hash>,
-    /// Heights checked so far, and heights that each node has reported to others or its user.
+    /// The number of heights checked so far for each node. `claimed` is the height that each node has
+    /// reported to its peers or its user.
     checked: Vec<usize>,
     claimed: Vec<Height>,
     pub failure: Option<String>,
@@ -62,7 +64,7 @@ impl Checker {
         self.failure.get_or_insert(text);
     }
 
-    /// A message leaves an honest node.
+    /// Records a message that an honest node sends, and checks that the node has not double-signed.
     pub fn sent(&mut self, from: usize, message: &Message) {
         let me = validator(from);
         let kind = |kind| if kind == VoteKind::Prevote { Kind::Prevote } else { Kind::Precommit };
@@ -120,7 +122,7 @@ impl Checker {
         self.verifier.verify(&vote.validator, &vote.sign_bytes(&self.chain_id), &vote.signature)
     }
 
-    /// A node reports to its user that a block is final.
+    /// Checks a block that a node reports to its user as final.
     pub fn reported(&mut self, node: usize, height: Height, id: Hash) {
         self.claimed[node] = self.claimed[node].max(height);
         if self.chain.get(height as usize - 1) != Some(&id) {
@@ -128,13 +130,14 @@ impl Checker {
         }
     }
 
-    /// A node has lost all its data, or has replaced it with a snapshot: its chain begins at this height.
+    /// Records that a node's chain now begins at height `first`, because the node has lost all its data or
+    /// has replaced it with a snapshot.
     pub fn begins_anew(&mut self, node: usize, first: Height) {
         self.claimed[node] = 0;
         self.checked[node] = first as usize - 1;
     }
 
-    /// A node came up with a chain of this height.
+    /// Checks that a node which booted with a chain of this height has lost no decision that it had reported.
     pub fn booted(&mut self, node: usize, height: Height) {
         if height < self.claimed[node] {
             let claimed = self.claimed[node];
@@ -144,7 +147,7 @@ impl Checker {
         self.checked[node] = self.checked[node].min(height as usize);
     }
 
-    /// The chain of a node, from the first height not checked so far.
+    /// Checks the chain of a node, starting at the first height that has not been checked yet.
     pub fn chain_of(
         &mut self,
         node: usize,
@@ -173,7 +176,8 @@ impl Checker {
         self.checked[node] = self.checked[node].max(height as usize);
     }
 
-    /// Independent of the engine's own check on purpose.
+    /// Returns whether `commit` has valid signatures of a quorum. This is deliberately independent of the
+    /// engine's own check.
     fn is_proof(&self, commit: &Commit, validators: &ValidatorSet) -> bool {
         let mut signers = BTreeSet::new();
         let mut power = 0;

@@ -1,4 +1,4 @@
-//! When a node crashes: at its n-th effect.
+//! Decides when a node crashes, which is at its n-th effect.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,12 +12,12 @@ pub struct Fuse(Rc<Cell<u64>>);
 pub struct Crash;
 
 impl Fuse {
-    /// Burns out at the `effects`-th effect.
+    /// Creates a fuse that burns out at the `effects`-th effect.
     pub fn new(effects: u64) -> Self {
         Self(Rc::new(Cell::new(effects.max(1))))
     }
 
-    /// To be called before (and after) each effect.
+    /// Counts one effect, and fails if the fuse has burnt out. Call this before (and after) each effect.
     pub fn burn(&self) -> Result<(), Crash> {
         let left = self.0.get().saturating_sub(1);
         self.0.set(left);
@@ -28,7 +28,7 @@ impl Fuse {
         self.0.get() == 0
     }
 
-    /// No crash from now on.
+    /// Prevents any further crash, unless the fuse has already burnt out.
     pub fn disarm(&self) {
         if !self.is_burnt() {
             self.0.set(u64::MAX);

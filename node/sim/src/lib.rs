@@ -1,6 +1,8 @@
-//! The real consensus engine, log and ledger of many nodes in one thread, under virtual time: lossy and
-//! partitioned links, nodes that crash at any effect and forget what was not synced, wrong clocks, a node that
-//! loses all its data and restores a snapshot, and one Byzantine validator. A seed fixes all of it, so that a failure can be run again.
+//! Runs the real consensus engine, log and ledger of many nodes in one thread, under virtual time.
+//!
+//! The simulated faults are lossy and partitioned links, nodes that crash at any effect and forget what was
+//! not synced, wrong clocks, a node that loses all its data and restores a snapshot, and one Byzantine
+//! validator. A seed determines all of them, so that a failure can be reproduced.
 //!
 //! ```text
 //! seed -> Scenario -> World: events by virtual time -> Engine::step -> outputs -> network -> events
@@ -53,7 +55,7 @@ fn run_with(scenario: Scenario, verifier: &Arc<dyn Verifier>) -> Outcome {
     }
 }
 
-/// A difference between the two runs is a failure, too.
+/// Runs a scenario twice. A difference between the two runs is also a failure.
 fn run_twice(scenario: Scenario) -> Outcome {
     // Whether a signature is good does not depend on the run.
     let verifier = verifier::CachingVerifier::shared();
@@ -65,7 +67,8 @@ fn run_twice(scenario: Scenario) -> Outcome {
     first
 }
 
-/// Runs seeds on `threads` threads; outcomes in the order of seeds. A panic is an outcome, too.
+/// Runs seeds on `threads` threads, and returns the outcomes in the order of the seeds. A panic becomes a
+/// failed outcome.
 pub fn run_many(
     seeds: std::ops::Range<u64>,
     consensus: Consensus,

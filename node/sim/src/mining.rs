@@ -1,5 +1,5 @@
-//! A scenario under proof of work, in steps of 10 ms. Powers are hash rates, and the Byzantine node mines
-//! selfishly and sends blocks without work.
+//! Runs a scenario under proof of work, in steps of 10 ms. The validators' powers serve as hash rates. The
+//! Byzantine node mines selfishly and sends blocks without valid work.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,14 +23,14 @@ use crate::{Micros, Outcome, SECOND, Scenario};
 
 const STEP: Micros = 10_000;
 const BOUND: Micros = 400 * SECOND;
-/// Of each account. Every node knows them, and each must become final once.
+/// The number of transfers from each account. Every node knows them, and each must become final exactly once.
 const TRANSFERS: u64 = 4;
 
 type SimChain = Arc<Chain<Arc<MemoryStore>>>;
 
 #[derive(Default)]
 struct Shared {
-    /// By a correct clock.
+    /// The current time according to a correct clock.
     now_ms: u64,
     /// The current offset of each node's clock.
     off_ms: Vec<i64>,
@@ -70,7 +70,8 @@ impl Host for SimHost {
         }
     }
 
-    /// They arrive one a second, so that forks hold different ones.
+    /// Returns the transfers that have arrived. One arrives each second, so that forks contain different
+    /// ones.
     fn take(&self) -> Vec<Arc<SignedTransaction>> {
         let arrived = (self.uptime_ms() - self.chain.genesis_time_ms()) / 1000;
         self.shared.borrow().transfers.iter().take(arrived as usize).cloned().collect()
@@ -105,7 +106,7 @@ struct World {
     shared: Rc<RefCell<Shared>>,
     network: Network,
     engines: Vec<Engine<Arc<MemoryStore>, SimHost>>,
-    /// By arrival and number: sender, receiver, frame.
+    /// The sender, receiver and bytes of each frame in flight, keyed by arrival time and sequence number.
     in_flight: BTreeMap<(Micros, u64), (usize, usize, Bytes)>,
 }
 
@@ -158,7 +159,8 @@ impl World {
             if now >= self.scenario.faults_until {
                 self.shared.borrow_mut().off_ms.fill(0);
             }
-            // Spread over the run, so that some come after the first final block.
+            // The time is stretched over the run, so that some of these faults come after the first final
+            // block.
             if self.scenario.wipe.is_some_and(|wipe| 4 * wipe.at / STEP == now / STEP) {
                 let node = self.engines.len() - 1;
                 self.engines[node] = self.boot(node, Arc::default())?;
@@ -199,13 +201,14 @@ impl World {
         if now.is_multiple_of(SECOND) {
             engine.tick();
         }
-        // Spread over the run, so that some come after the first final block.
+        // The time is stretched over the run, so that some of these faults come after the first final block.
         if crashes[node].iter().any(|effects| 2 * effects == now / STEP)
             || power_loss.is_some_and(|at| 4 * at / STEP == now / STEP)
         {
             let store = Arc::clone(engine.host.chain.store());
             let height = engine.host.chain.height();
-            // Not by `rng`: without this crash the miners must have the same luck, or it could not be shrunk away.
+            // Do not use `rng` here. The miners must have the same luck without this crash, or shrinking
+            // could not remove it.
             store.crash_keeping((now / STEP / 2) as usize % (store.unsynced() + 1));
             self.engines[node] = self.boot(node, store)?;
             self.shared.borrow_mut().out.crashes += 1;
@@ -249,7 +252,8 @@ impl World {
         Ok(())
     }
 
-    /// No reorganisation has left a trace: all money is that of the genesis or a reward, and each transfer counts once.
+    /// Checks that no reorganisation has left a trace: all money comes from the genesis or from a reward, and
+    /// each transfer was applied exactly once.
     fn audit(&self, engine: &Engine<Arc<MemoryStore>, SimHost>) -> Result<()> {
         let chain = &engine.host.chain;
         let node = engine.host.node;

@@ -1,4 +1,4 @@
-//! Links that delay, reorder and lose.
+//! Links that delay, reorder and lose messages.
 
 use crate::Micros;
 use crate::rng::Rng;
@@ -24,7 +24,7 @@ impl Network {
         }
     }
 
-    /// When a message sent now arrives, or `None` if it is lost.
+    /// Returns when a message that is sent now arrives, or `None` if it is lost.
     pub fn route(&mut self, now: Micros, from: usize, to: usize) -> Option<Micros> {
         let delay = self.rng.range(self.delay.0, self.delay.1);
         let lost = now < self.faults_until && self.rng.percent(self.loss_percent);
@@ -35,7 +35,7 @@ impl Network {
         self.cuts.iter().any(|cut| (cut.from..cut.until).contains(&now) && cut.separates(a, b))
     }
 
-    /// Whether a cut that ends sessions lies between two nodes now.
+    /// Returns whether the two nodes are currently separated by a cut that ends sessions.
     pub fn ends_session(&self, now: Micros, a: usize, b: usize) -> bool {
         let active = |cut: &&Cut| cut.ends_sessions && (cut.from..cut.until).contains(&now);
         self.cuts.iter().filter(active).any(|cut| cut.separates(a, b))

@@ -38,7 +38,7 @@ pub enum Slot {
     Byzantine,
 }
 
-/// Deriving a public key is slow, and the keys of a node never change.
+/// Returns the cached keys of all nodes. Deriving a public key is slow, and the keys of a node never change.
 fn keys() -> &'static [(SecretKey, PublicKey, PeerId)] {
     static KEYS: OnceLock<Vec<(SecretKey, PublicKey, PeerId)>> = OnceLock::new();
     let node = |i: u8| {
@@ -49,22 +49,22 @@ fn keys() -> &'static [(SecretKey, PublicKey, PeerId)] {
     KEYS.get_or_init(|| (0..16).map(node).collect())
 }
 
-/// The node key of node `i`, which is not its validator key.
+/// Returns the node key of node `i`, which is not its validator key.
 pub fn peer_id(i: usize) -> PeerId {
     keys()[i].2
 }
 
-/// The validator key of node `i`.
+/// Returns the secret validator key of node `i`.
 pub fn validator_key(i: usize) -> &'static SecretKey {
     &keys()[i].0
 }
 
-/// Its public half.
+/// Returns the public validator key of node `i`.
 pub fn validator(i: usize) -> PublicKey {
     keys()[i].1
 }
 
-/// Boots a node. An error is a crash if the fuse is burnt.
+/// Boots a node. If the fuse has burnt out, an error stands for a simulated crash.
 pub fn boot(
     scenario: &Scenario,
     i: usize,

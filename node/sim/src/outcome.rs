@@ -9,17 +9,18 @@ use crate::Micros;
 pub struct Outcome {
     pub seed: u64,
     pub failure: Option<String>,
-    /// Equal for equal histories.
+    /// A hash of the run's events, which is equal for equal histories.
     pub trace: u64,
 
-    /// Least height of an honest node at the end.
+    /// The lowest height of any honest node at the end.
     pub heights: Height,
     pub virtual_time: Micros,
-    /// From the last fault until every honest node had three more heights.
+    /// The time from the last fault until every honest node had decided three more heights.
     pub recovery: Micros,
     pub crashes: u64,
     pub crashes_in_boot: u64,
-    /// Nodes that have lost all their data, and those of them that have restored a snapshot.
+    /// The number of nodes that have lost all their data. `snapshots` counts those that then restored a
+    /// snapshot.
     pub wipes: u64,
     pub snapshots: u64,
     pub messages: u64,
@@ -27,6 +28,6 @@ pub struct Outcome {
     pub forged: u64,
     pub evidence: u64,
     pub max_round: u32,
-    /// Changes of the validators; with proof of work, reorganisations.
+    /// The number of changes of the validator set or, under proof of work, the number of reorganisations.
     pub changes: u64,
 }

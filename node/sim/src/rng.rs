@@ -1,6 +1,7 @@
-//! A small generator whose streams never change between versions of a library: seeds must stay reproducible.
+//! A small random number generator. Unlike a library's, its output cannot change with a new version, so seeds
+//! stay reproducible.
 
-/// splitmix64.
+/// The splitmix64 generator.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
@@ -17,7 +18,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Below `n`; 0 for 0.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         if n == 0 { 0 } else { self.next() % n }
     }

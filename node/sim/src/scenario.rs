@@ -9,7 +9,7 @@ use crate::node;
 use crate::rng::Rng;
 use crate::{Micros, SECOND};
 
-/// The keys from this number on are those of funded accounts.
+/// The numbers of the keys that belong to funded accounts.
 pub(crate) const ACCOUNTS: std::ops::Range<usize> = 8..12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -22,13 +22,13 @@ pub enum Consensus {
 /// A defect injected on purpose; the simulator must find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutation {
-    /// The disk acknowledges syncs and writes back each second.
+    /// The disk acknowledges syncs without performing them, and writes its data back only once a second.
     NoFsync,
     /// Certificates are accepted unchecked.
     NoCertificateCheck,
     /// The log is not replayed at boot.
     NoReplay,
-    /// A neighbour is never sent the same bytes twice, even if it reports that it lacks them.
+    /// A neighbour is never sent the same bytes twice, even if it reports that it is missing them.
     NoReexchange,
 }
 
@@ -50,7 +50,7 @@ pub enum Topology {
 }
 
 impl Topology {
-    /// Neighbours of node `i` of `n`. The star's hub is node 0.
+    /// Returns the neighbours of node `i` among `n` nodes. The star's hub is node 0.
     pub fn neighbours(self, n: usize, i: usize) -> Vec<usize> {
         let mut neighbours: Vec<usize> = match self {
             Self::Mesh => (0..n).filter(|j| *j != i).collect(),
@@ -64,13 +64,14 @@ impl Topology {
     }
 }
 
-/// A partition: nodes on either side of `side` (a bit mask) do not reach each other.
+/// A partition. The nodes in the bit mask `side` and the other nodes cannot reach each other.
 #[derive(Clone, Copy, Debug)]
 pub struct Cut {
     pub from: Micros,
     pub until: Micros,
     pub side: u64,
-    /// Sessions across the cut end, and begin anew when it heals. Otherwise messages are lost silently.
+    /// Whether sessions across the cut end, and start again when it heals. Otherwise messages are lost
+    /// silently.
     pub ends_sessions: bool,
 }
 
@@ -80,11 +81,11 @@ impl Cut {
     }
 }
 
-/// The last node, which signs no votes, loses all its data.
+/// A fault in which the last node, which signs no votes, loses all its data.
 #[derive(Clone, Copy, Debug)]
 pub struct Wipe {
     pub at: Micros,
-    /// It goes on from a neighbour's snapshot. Miners have none.
+    /// Whether the node continues from a neighbour's snapshot. Miners have no snapshots.
     pub takes_snapshot: bool,
 }
 
@@ -93,21 +94,22 @@ pub struct Scenario {
     pub seed: u64,
     pub rules: Rules,
     pub mutation: Option<Mutation>,
-    /// Validators come first, then full nodes.
+    /// The voting power of each validator. The validators have the lowest node numbers, and the full nodes
+    /// follow.
     pub powers: Vec<u64>,
     pub full_nodes: usize,
     pub topology: Topology,
     /// The validator that breaks the rules.
     pub byzantine: Option<usize>,
-    /// One-way delay, least and most.
+    /// The minimum and maximum one-way delay.
     pub delay: (Micros, Micros),
     pub loss_percent: u64,
     pub cuts: Vec<Cut>,
-    /// No loss, no cut and no crash from then on.
+    /// The time after which there is no more loss, cut or crash.
     pub faults_until: Micros,
-    /// For each node the effects after which it crashes, one for each of its lives.
+    /// The number of effects after which each node crashes, with one entry for each time that it starts.
     pub crashes: Vec<Vec<u64>>,
-    /// All nodes crash at once.
+    /// The time at which all nodes crash at once.
     pub power_loss: Option<Micros>,
     pub wipe: Option<Wipe>,
     pub block_time: Duration,
@@ -129,7 +131,7 @@ impl Scenario {
         } else {
             vec![1; validators]
         };
-        // Never the hub of the star, and always less than a third of the power.
+        // The Byzantine node is never the hub of the star, and always has less than a third of the power.
         let byzantine = rng.percent(50).then(|| rng.range(1, validators as u64 - 1) as usize);
         let byzantine = byzantine.filter(|i| 3 * powers[*i] < powers.iter().sum());
         let faults_until = rng.range(6, 14) * SECOND;
@@ -174,12 +176,13 @@ impl Scenario {
         }
     }
 
-    /// With clock offsets far beyond what a block's time allows. Every validator is honest.
+    /// Adds clock offsets far beyond what a block's time allows, and makes every validator honest.
     fn with_clocks_off(mut self) -> Self {
         let one = self.rng.below(self.powers.len() as u64) as usize;
         let kind = self.seed / 5 % 5;
         let off = |node: usize, rng: &mut Rng| match kind {
-            // One is behind; all but one are ahead; one is ahead; each has a time of its own; all are ahead.
+            // The cases are: one clock is behind, all but one are ahead, one is ahead, each has a random
+            // offset, and all are ahead.
             0 if node == one => -30_000,
             1 if node != one => 60_000,
             2 if node == one => 3_600_000,
@@ -199,13 +202,14 @@ impl Scenario {
         Self { wipe: Some(Wipe { at, takes_snapshot: self.rng.percent(70) }), ..self }
     }
 
-    /// The same faults under another consensus.
+    /// Returns the scenario with the same faults under another consensus.
     #[must_use]
     pub fn under(mut self, consensus: Consensus) -> Self {
         match consensus {
             Consensus::Bft => {}
             Consensus::Dpos => {
-                // Close stakes: each bond may decide an election, and none makes the Byzantine node a third.
+                // The stakes are close, so each bond may decide an election, but none gives the Byzantine
+                // node a third of the power.
                 self.powers.iter_mut().for_each(|power| *power += 100_000);
                 self.rules = Rules::Stake(StakeRules {
                     validators: 5,
@@ -215,7 +219,7 @@ impl Scenario {
                 });
             }
             Consensus::Pow => {
-                // No partition lasts for as many blocks.
+                // No partition lasts for `final_depth` blocks.
                 self.block_time = Duration::from_secs(1);
                 self.rules = Rules::Work(WorkRules {
                     first_difficulty: 100,

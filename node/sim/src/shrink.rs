@@ -1,10 +1,11 @@
-//! From a scenario that fails to a smallest one that fails in the same way.
+//! Shrinks a failing scenario to a minimal one that fails in the same way.
 
 use std::fmt;
 
 use crate::{Outcome, Scenario, Topology, run_scenario};
 
-/// Leaves out one fault after the other, for as long as the failure stays. No single further step keeps it.
+/// Removes one fault after another, for as long as the failure remains. In the result, no single further
+/// simplification keeps the failure.
 pub fn shrink(mut scenario: Scenario) -> (Scenario, Outcome) {
     let kind = |outcome: &Outcome| {
         outcome.failure.as_ref().map(|text| {
@@ -52,7 +53,7 @@ fn simpler(scenario: &Scenario) -> Vec<Scenario> {
     all
 }
 
-/// One line for the network, and one for each fault.
+/// Writes one line for the network, and one for each fault.
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(

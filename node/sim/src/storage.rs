@@ -24,8 +24,8 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// The machine crashes. Of what was not synced nothing remains, or (half of the time) a prefix of any
-    /// length, sometimes with zeros at its end, as on a real disk.
+    /// Simulates a crash of the machine. Half of the time, all unsynced data is lost. Otherwise a prefix of
+    /// random length survives, sometimes with zeros at its end, as on a real disk.
     pub fn crash(&mut self, rng: &mut Rng) {
         for segment in self.segments.values_mut() {
             let unsynced = segment.content.len() - segment.synced;
@@ -40,7 +40,7 @@ impl Disk {
         }
     }
 
-    /// Writes back, for the disk that lies about syncs.
+    /// Makes everything durable. A disk that lies about syncs does this only once a second.
     pub fn write_back(&mut self) {
         self.segments.values_mut().for_each(|segment| segment.synced = segment.content.len());
     }
@@ -51,7 +51,7 @@ impl Disk {
 pub struct SimLog {
     pub disk: Rc<RefCell<Disk>>,
     pub fuse: Fuse,
-    /// A mutation: syncs do nothing.
+    /// Whether syncs do nothing, which is an injected defect.
     pub lies: bool,
 }
 

@@ -1,5 +1,6 @@
-//! All nodes of a run live in one process, so each distinct check of a signature is made once. The cache is
-//! looked up by the whole input, so that no result is used for another check.
+//! A verifier that caches its results. All nodes of a run live in one process, so each distinct signature
+//! check is made only once. The cache is keyed by the whole input, so that no result is used for another
+//! check.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use netsplit_sim::{Consensus, Mutation, Outcome, SECOND, Scenario, run, run_many, shrink};
 
-/// `make soak` runs ten thousand.
+/// The number of seeds that are tested here. `make soak` runs ten thousand.
 const SEEDS: u64 = 140;
 
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
-/// Each seed twice, with equal traces. About 30 heights each.
+/// Runs each seed twice, for about 30 heights, and expects equal traces.
 #[test]
 fn every_seed_agrees() {
     let start = Instant::now();
@@ -35,7 +35,7 @@ fn every_seed_agrees() {
     assert!(recovery < 3 * SECOND, "mean recovery {recovery} us");
 }
 
-/// Runs seeds until one fails; says why it did.
+/// Runs seeds until one fails, and returns the reason.
 fn caught(mutation: Mutation, within: u64) -> String {
     let failure = |seed| run(seed, Some(mutation)).failure.map(|failure| (seed, failure));
     // The same seeds pass without the defect: see above.
@@ -89,7 +89,7 @@ fn elected_validators_and_miners_agree() {
     }
 }
 
-/// Where blocks are final too soon, a partition forks the chain.
+/// If blocks become final too soon, a partition forks the chain.
 #[test]
 fn a_fork_of_miners_is_caught_and_shrunk() {
     let hasty = |seed| {
@@ -97,7 +97,7 @@ fn a_fork_of_miners_is_caught_and_shrunk() {
         if let netsplit_core::ledger::Rules::Work(rules) = &mut scenario.rules {
             rules.final_depth = 1;
         }
-        // This is about partitions.
+        // This test is about partitions, so the clocks are correct.
         scenario.clocks_off_ms.fill(0);
         scenario
     };

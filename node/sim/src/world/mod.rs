@@ -1,4 +1,4 @@
-//! Virtual time: events in their order, and what they do.
+//! The event loop, which handles the events of a run in the order of virtual time.
 
 mod wipe;
 
@@ -20,7 +20,7 @@ use crate::node::{self, Durable, Slot, peer_id, validator_key};
 use crate::scenario::{ACCOUNTS, Mutation, Scenario};
 use crate::{Micros, Outcome, SECOND};
 
-/// Heights that every honest node must reach.
+/// The height that every honest node must reach.
 pub const HEIGHTS: Height = 30;
 /// How long after the last fault every honest node must have decided three more heights (and [`HEIGHTS`]).
 const BOUND: Micros = 60 * SECOND;
@@ -57,15 +57,15 @@ pub struct World {
     peers: BTreeMap<PeerId, usize>,
     slots: Vec<Slot>,
     byzantine: Option<Byzantine>,
-    /// Counts the lives of each node.
+    /// The number of times that each node has started, which identifies its current life.
     lives: Vec<u64>,
-    /// The life of each neighbour that a node has a session with.
+    /// The sessions of each node, as a map from each neighbour to the life of it that the session is with.
     sessions: Vec<BTreeMap<usize, u64>>,
     queue: BTreeMap<(Micros, u64), Event>,
     sequence: u64,
     now: Micros,
     last_fault: Micros,
-    /// For the next boot of the node that has lost its data.
+    /// The snapshot that the node which has lost its data restores at its next boot.
     snapshot: Option<wipe::Snapshot>,
     checker: Checker,
     out: Outcome,
@@ -187,7 +187,8 @@ impl World {
         self.out
     }
 
-    /// Whatever the clocks have done, the last three blocks have together added at least the block time.
+    /// Checks that the last three blocks together have advanced the chain's time by at least one block time,
+    /// whatever the clocks have done.
     fn check_block_time(&mut self) {
         let Some(Slot::Up(live, _)) = self.slots.first().filter(|_| self.scenario.byzantine.is_none()) else {
             return;
@@ -216,7 +217,7 @@ impl World {
         })
     }
 
-    /// Heights of honest nodes; 0 for one that is down.
+    /// Returns the heights of the honest nodes, with 0 for a node that is down.
     fn heights(&self) -> impl Iterator<Item = Height> + '_ {
         self.slots.iter().filter_map(|slot| match slot {
             Slot::Up(live, _) => Some(live.engine.app().height()),
@@ -393,7 +394,7 @@ impl World {
         self.go_on(node, result);
     }
 
-    /// Checks a node after a step of its engine, and does what that has asked for.
+    /// Checks a node after a step of its engine, and performs the step's outputs.
     fn go_on(&mut self, node: usize, result: Result<Vec<Output>, Fatal>) {
         let Slot::Up(live, _) = &mut self.slots[node] else { return };
         let burnt = live.fuse.is_burnt();
@@ -447,7 +448,7 @@ impl World {
         self.crashed(node);
     }
 
-    /// Drops what the disks lose, and schedules a restart.
+    /// Discards what the disks lose in the crash, and schedules a restart.
     fn crashed(&mut self, node: usize) {
         let Slot::Down(durable) = &self.slots[node] else { return };
         let rng = &mut self.scenario.rng;

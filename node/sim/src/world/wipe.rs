@@ -1,4 +1,4 @@
-//! The last node loses all its data, and may go on from the snapshot of a neighbour.
+//! The fault in which the last node loses all its data, and may continue from a neighbour's snapshot.
 
 use std::time::Duration;
 
@@ -40,8 +40,11 @@ impl World {
         self.snapshot = self.neighbours[node].iter().filter(|_| takes_snapshot).find_map(of_donor);
     }
 
-    /// A Byzantine node makes a line of a ring. A node that skips to this height then lacks the blocks which
-    /// only it could pass on, and a chain that waits for the votes of the late node gives that one no snapshot.
+    /// Returns whether restoring a snapshot of `height` could leave another node unable to catch up.
+    ///
+    /// A Byzantine node relays nothing, so it turns a ring into a line. If the wiped node skips to `height`,
+    /// it does not have the earlier blocks, which only it could pass on to a node that lags behind. That node
+    /// gets no snapshot either, if the chain is waiting for its votes.
     fn would_strand_a_node(&self, wiped: usize, height: Height) -> bool {
         let Some(byzantine) = self.scenario.byzantine else { return false };
         let mut others = (0..self.slots.len()).filter(|node| ![wiped, byzantine].contains(node));
@@ -49,7 +52,8 @@ impl World {
             && others.any(|node| self.app(node).is_none_or(|app| app.height() + 1 < height))
     }
 
-    /// After a boot. Without the header that proves the snapshot, the node fetches all blocks.
+    /// Restores the pending snapshot after the wiped node has booted. If the header that proves the snapshot
+    /// is not available, the node fetches all blocks instead.
     pub(super) fn restore(&mut self, node: usize) {
         let is_wiped = node + 1 == self.slots.len();
         let Some(Snapshot { donor, height, bytes }) = self.snapshot.take_if(|_| is_wiped) else { return };
