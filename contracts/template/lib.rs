@@ -1,4 +1,4 @@
-//! A stored number that anybody can raise, and a jar for tips.
+//! An example contract: a stored number that anybody can increase, and a tip jar.
 
 use netsplit_contract::{Address, Global, context, emit, export, fail, pay};
 
@@ -8,7 +8,7 @@ const COUNT: Global<u64> = Global::named("count");
 // Only a method that is marked `payable` takes money.
 export!(init(start), add(by), get(), tip() payable);
 
-/// Runs once, at the deploy.
+/// Initializes the contract. It runs once, when the contract is deployed.
 fn init(start: u64) {
     OWNER.set(&context().caller);
     COUNT.set(&start);
@@ -25,7 +25,7 @@ fn get() -> u64 {
     COUNT.get().unwrap_or(0)
 }
 
-/// Passes what is sent on to the account that has deployed the contract.
+/// Forwards the money sent with the call to the account that deployed the contract.
 fn tip() {
     let tip = context().sent.unwrap_or_else(|| fail("send a tip"));
     pay(OWNER.get().expect("`init` has stored the owner"), tip);
