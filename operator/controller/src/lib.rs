@@ -52,52 +52,57 @@ use self::{
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]
 pub struct OperatorArgs {
-    /// Only look after this namespace; without it after all
+    /// Manage only this namespace [default: all namespaces]
     #[arg(long, value_name = "NAME")]
     pub namespace: Option<String>,
-    /// Image of the nodes
+    /// The container image of the nodes
     #[arg(long, value_name = "IMAGE", default_value = concat!("netsplit-node:", env!("CARGO_PKG_VERSION")))]
     pub node_image: String,
-    /// Image of the link agents: this program's own
+    /// The container image of the link agents, which is the image of this program
     #[arg(long, value_name = "IMAGE", default_value = concat!("netsplit:", env!("CARGO_PKG_VERSION")))]
     pub agent_image: String,
-    /// A resource request of each link agent, such as cpu=10m
+    /// A resource request for each link agent, such as `cpu=10m`
     #[arg(long = "agent-request", value_name = "RESOURCE=QUANTITY", value_parser = request)]
     pub agent_requests: Vec<(String, String)>,
-    /// Always, IfNotPresent or Never
+    /// The image pull policy: `Always`, `IfNotPresent` or `Never`
     #[arg(long, value_name = "POLICY", default_value = "IfNotPresent")]
     pub image_pull_policy: String,
-    /// A secret that nodes and link agents are pulled with, in the namespace of each testnet
+    /// A Secret for pulling the images of nodes and link agents. It must exist in each testnet's namespace
     #[arg(long = "image-pull-secret", value_name = "NAME")]
     pub image_pull_secrets: Vec<String>,
-    /// A fault expires when no leader has renewed it for this time: several times the leader's own Lease
+    /// The time after which a fault expires if no leader renews it. Choose several times the duration of the
+    /// leader's own Lease
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = lease::read)]
     pub fault_lease: Duration,
-    /// Where link agents are served
+    /// The address on which the operator serves the link agents
     #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:26610")]
     pub listen_tables: SocketAddr,
-    /// Where /metrics, /live and /ready are served
+    /// The address on which the operator serves `/metrics`, `/live` and `/ready`
     #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:8080")]
     pub listen_http: SocketAddr,
-    /// Export each link also above 64 nodes, where links are otherwise summed by region or group
+    /// Export metrics for each link even if a testnet has more than 64 nodes. By default, the links of such a
+    /// testnet are aggregated by region or group
     #[arg(long)]
     pub all_link_metrics: bool,
-    /// Put the annotations prometheus.io/scrape, port and path on the Service of each testnet
+    /// Add the annotations `prometheus.io/scrape`, `prometheus.io/port` and `prometheus.io/path` to each
+    /// testnet's Service
     #[arg(long)]
     pub scrape_annotations: bool,
-    /// The Service by which link agents find all operators; a name with a dot is taken as it is
+    /// The Service through which link agents find all operator pods. A name that contains a dot is used as a
+    /// full DNS name
     #[arg(long, value_name = "NAME", default_value = "netsplit-tables")]
     pub tables_service: String,
-    /// The Deployment of this pod: the operator's own objects are deleted with it
+    /// The Deployment that this pod belongs to. The operator's own objects are deleted together with it
     #[arg(long, value_name = "NAME")]
     pub deployment: Option<String>,
     /// The name of this pod
     #[arg(long, value_name = "NAME", env = "POD_NAME", default_value = "netsplit-operator")]
     pub pod_name: String,
-    /// Where this pod is: the operator keeps its own objects there
+    /// The namespace of this pod, in which the operator keeps its own objects
     #[arg(long, value_name = "NAME", env = "POD_NAMESPACE", default_value = "default")]
     pub pod_namespace: String,
-    /// Its first address: nodes have addresses of that family, unless their testnet says otherwise
+    /// The first IP address of this pod. Nodes use addresses of the same family, unless their testnet
+    /// specifies another
     #[arg(long, value_name = "ADDRESS", env = "POD_IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     pub pod_ip: IpAddr,
 }

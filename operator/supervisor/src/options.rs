@@ -22,13 +22,15 @@ const REMEDY: &str = "install it with `apt-get install prometheus`, or from http
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Observe {
-    /// Start a Prometheus for this testnet, and prepare Grafana's dashboards
+    /// Start a Prometheus server for this testnet, and prepare the Grafana dashboards
     #[arg(long = "observe")]
     pub prometheus: bool,
-    /// Serve the live page and the testnet's metrics on this loopback port, the nodes' metrics on the next ones
+    /// Serve the live page and the testnet's metrics on this loopback port, and the nodes' metrics on the
+    /// ports that follow it
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub metrics_port: Option<u16>,
-    /// Export each link also above 64 nodes, where links are otherwise summed by region or group
+    /// Export metrics for each link even if a testnet has more than 64 nodes. By default, the links of such a
+    /// testnet are aggregated by region or group
     #[arg(long)]
     pub all_link_metrics: bool,
 }
