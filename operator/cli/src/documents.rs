@@ -187,7 +187,7 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     let names: Vec<String> = all.iter().map(|(name, _)| name.clone()).collect();
     let place = match name {
         Some(name) => names.iter().position(|other| other == name).ok_or_else(|| {
-            Usage(format!("{file} holds no {kind} `{name}`{}", netsplit_host::nearest::hint(name, &names)))
+            Usage(format!("{file} holds no {kind} `{name}`{}", netsplit_spec::typo_hint(name, &names)))
         })?,
         None if names.len() == 1 => 0,
         None if names.is_empty() => return Err(Usage(format!("{file} holds no {kind}")).into()),

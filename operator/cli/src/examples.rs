@@ -3,7 +3,6 @@
 use std::{borrow::Cow, fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _, path::Path};
 
 use anyhow::{Context as _, Result};
-use netsplit_host::nearest;
 
 use crate::problem::Usage;
 
@@ -70,7 +69,7 @@ pub fn find(name: &str) -> Result<&'static Example, Usage> {
     ALL.iter().find(|example| example.file == name || example.name() == name).ok_or_else(|| {
         let mut names: Vec<String> = ALL.iter().map(|example| example.name().to_owned()).collect();
         names.dedup();
-        Usage(format!("there is no example `{name}`{}", nearest::hint(name, &names)))
+        Usage(format!("there is no example `{name}`{}", netsplit_spec::typo_hint(name, &names)))
     })
 }
 

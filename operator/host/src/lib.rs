@@ -3,7 +3,6 @@
 
 pub mod disk;
 pub mod lock;
-pub mod nearest;
 pub mod paths;
 pub mod shell;
 

@@ -5,7 +5,6 @@ use std::{os::unix::fs::PermissionsExt as _, pin::Pin, sync::Arc, time::Duration
 use anyhow::{Context as _, Result};
 use futures::Stream;
 use netsplit_engine::{LoadProgress, Shutdown, faults::Shape};
-use netsplit_host::nearest;
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, ChangeResponse, DownRequest, DownResponse, EndExperimentRequest,
     EndExperimentResponse, ExperimentEvent, Fault, GetLinksRequest, GetPageRequest, GetTestnetRequest,
@@ -210,7 +209,7 @@ impl Control for Service {
         let names: Vec<String> =
             self.testnet.session().plan.nodes.iter().map(|node| node.name.clone()).collect();
         if !names.contains(&node) {
-            let hint = nearest::hint(&node, &names);
+            let hint = netsplit_spec::typo_hint(&node, &names);
             return Err(Status::invalid_argument(format!("no node is called `{node}`{hint}")));
         }
         self.testnet.restart(&node, kill).await.map_err(failed)?;

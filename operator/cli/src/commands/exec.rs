@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use netsplit_host::nearest;
 
 use crate::{
     cli::ExecArgs,
@@ -23,6 +22,6 @@ fn has_node(found: &Found, node: &str) -> Result<(), Usage> {
     if names.iter().any(|name| name == node) {
         return Ok(());
     }
-    let hint = nearest::hint(node, &names);
+    let hint = netsplit_spec::typo_hint(node, &names);
     Err(Usage(format!("testnet `{}` has no node `{node}`{hint}", found.name())))
 }

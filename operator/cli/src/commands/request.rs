@@ -129,7 +129,7 @@ impl Files {
         if self.requests.is_empty() && self.problems.is_empty() {
             let paths: Vec<String> = args.paths.iter().map(|path| documents::name(path)).collect();
             let which = args.name.as_ref().map(|name| format!(" `{name}`"));
-            let hint = args.name.as_ref().map(|name| netsplit_host::nearest::hint(name, &names));
+            let hint = args.name.as_ref().map(|name| netsplit_spec::typo_hint(name, &names));
             self.problems.push(format!(
                 "there is no experiment{} in {}{}",
                 which.unwrap_or_default(),

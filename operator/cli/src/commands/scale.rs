@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use netsplit_host::nearest;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Role, Testnet};
 
@@ -74,8 +73,9 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
     let names: Vec<String> = testnet.nodes.iter().map(|group| group.name.clone()).collect();
     for (name, count) in counts {
         let group = testnet.nodes.iter_mut().find(|group| group.name == *name);
-        let group = group
-            .ok_or_else(|| Usage(format!("no group is called `{name}`{}", nearest::hint(name, &names))))?;
+        let group = group.ok_or_else(|| {
+            Usage(format!("no group is called `{name}`{}", netsplit_spec::typo_hint(name, &names)))
+        })?;
         if group.role == Role::Validator && group.count != *count {
             return Err(Usage(format!(
                 "the genesis names the validators of `{name}`: change the file, and `netsplit up --fresh` deletes its data and starts a new chain"

@@ -6,7 +6,6 @@ use anyhow::Result;
 use netsplit_builtin::wallet::Tell;
 use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
 use netsplit_engine::table;
-use netsplit_host::nearest;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
 
@@ -56,7 +55,8 @@ async fn apply(staker: &Staker<'_>, change: &StakeChange, patience: Duration, te
     };
     let candidates = staker.candidates().await?;
     let names: Vec<String> = candidates.iter().map(|one| one.node.clone()).collect();
-    let unknown = || Usage(format!("no validator is called `{node}`{}", nearest::hint(node, &names)));
+    let unknown =
+        || Usage(format!("no validator is called `{node}`{}", netsplit_spec::typo_hint(node, &names)));
     Ok(staker
         .act(candidates.iter().find(|one| one.node == *node).ok_or_else(unknown)?, action, patience, tell)
         .await?)

@@ -25,7 +25,7 @@ impl FromStr for Threshold {
         let kind = word.map(|word| {
             Kind::ALL.into_iter().find(|kind| kind.as_str() == word).ok_or_else(|| {
                 let known = Kind::ALL.map(|kind| kind.as_str().to_owned());
-                format!("unknown figure `{word}`{}", netsplit_host::nearest::hint(word, &known))
+                format!("unknown figure `{word}`{}", netsplit_spec::typo_hint(word, &known))
             })
         });
         let percent = amount.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());

@@ -5,7 +5,6 @@ mod listeners;
 
 use anyhow::Result;
 use netsplit_engine::table;
-use netsplit_host::nearest;
 use netsplit_spec::bundled::{self, Bundled};
 use serde_json::{Value, json};
 
@@ -29,7 +28,7 @@ pub fn list(as_json: bool) {
 pub fn show(name: &str) -> Result<()> {
     let chain = bundled::find(name).ok_or_else(|| {
         let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
-        Usage(format!("no chain `{name}` comes with netsplit{}", nearest::hint(name, &names)))
+        Usage(format!("no chain `{name}` comes with netsplit{}", netsplit_spec::typo_hint(name, &names)))
     })?;
     print!("{}", chain.text);
     Ok(())

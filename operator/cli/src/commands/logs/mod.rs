@@ -6,7 +6,6 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{Stream, StreamExt as _, stream};
-use netsplit_host::nearest;
 
 use self::merge::{Added, Merge, Sink};
 use crate::{
@@ -67,7 +66,7 @@ fn select(testnet: &str, logged: &Logged, selectors: &[String]) -> Result<Vec<St
     let others: Vec<String> = selectors.iter().filter(|selector| !is_node(selector)).cloned().collect();
     if let Some(unknown) = others.first() {
         let Some(spec) = &logged.spec else {
-            let hint = nearest::hint(unknown, &logged.nodes);
+            let hint = netsplit_spec::typo_hint(unknown, &logged.nodes);
             return Err(Usage(format!("testnet `{testnet}` has no node `{unknown}`{hint}")).into());
         };
         nodes.extend(netsplit_spec::select(spec, &[others]).map_err(Usage)?.into_iter().flatten());

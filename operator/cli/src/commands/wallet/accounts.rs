@@ -5,7 +5,6 @@ use std::{env, io::IsTerminal as _, path::PathBuf};
 use anyhow::{Result, ensure};
 use netsplit_builtin::wallet::keys::{Account, Keys};
 use netsplit_core::{Address, SecretKey};
-use netsplit_host::nearest;
 
 use crate::problem::Usage;
 
@@ -48,7 +47,11 @@ impl Accounts {
     pub fn find(&self, name: &str) -> Result<&Account, Usage> {
         self.keys.accounts.get(name).ok_or_else(|| {
             let names: Vec<_> = self.keys.accounts.keys().cloned().chain([READY.to_owned()]).collect();
-            Usage(format!("{} has no account `{name}`{}", self.file.display(), nearest::hint(name, &names)))
+            Usage(format!(
+                "{} has no account `{name}`{}",
+                self.file.display(),
+                netsplit_spec::typo_hint(name, &names)
+            ))
         })
     }
 

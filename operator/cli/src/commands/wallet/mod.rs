@@ -15,7 +15,6 @@ use netsplit_builtin::wallet::{
 };
 use netsplit_core::{Action, Address, Hash, ledger::LockState};
 use netsplit_engine::table;
-use netsplit_host::nearest;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use serde::Serialize;
 use serde_json::json;
@@ -95,7 +94,10 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
     });
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
     if let Some(unknown) = pinned.filter(|pinned| !names.iter().any(|name| name == pinned)) {
-        bail!(Usage(format!("no honest full node is called `{unknown}`{}", nearest::hint(unknown, &names))));
+        bail!(Usage(format!(
+            "no honest full node is called `{unknown}`{}",
+            netsplit_spec::typo_hint(unknown, &names)
+        )));
     }
     let port = netsplit_builtin::API_PORT;
     Ok(Ledger::connect(

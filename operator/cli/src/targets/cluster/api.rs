@@ -18,7 +18,6 @@ use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state};
 use netsplit_chain_api::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
-use netsplit_host::nearest;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
@@ -285,7 +284,7 @@ impl Cluster {
     pub async fn restart(&self, testnet: &str, spec: &Testnet, request: &RestartRequest) -> Result<()> {
         let names = netsplit_spec::node_names(spec);
         if !names.contains(&request.node) {
-            let hint = nearest::hint(&request.node, &names);
+            let hint = netsplit_spec::typo_hint(&request.node, &names);
             return Err(Usage(format!("no node is called `{}`{hint}", request.node)).into());
         }
         if node_faults(&self.list(&self.experiments()).await?, spec).contains_key(&request.node) {
