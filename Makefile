@@ -46,8 +46,7 @@ setup-observe: ## install what the tests of metrics, dashboards and the live pag
 	@e2e/tools/python.sh -c ''
 	@e2e/tools/node.sh --eval ''
 
-setup-bench: ## install what the baseline of the benchmarks needs (Debian packages)
-	@scripts/setup.sh bench
+setup-bench: setup-chains ## install what the benchmarks need, apart from Go, which builds CometBFT
 
 setup-dist: ## install what packing needs (Debian packages)
 	@scripts/setup.sh dist
@@ -177,7 +176,6 @@ sim: setup ## more seeds of the consensus simulation under each consensus (SEEDS
 
 bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
 	$(call try,setup-bench)
-	$(call try,setup-chains)
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
-# `bench` those of the benchmarks' baseline, with `observe` Prometheus, a browser and Node.js.
+# `observe` Prometheus, a browser and Node.js.
 # `chains` is for other chains' nodes, `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
 set -euo pipefail
@@ -37,12 +37,6 @@ for_cluster() {
     [ -x /usr/lib/cni/ptp ] || [ -x /opt/cni/bin/ptp ] || missing+=(containernetworking-plugins)
 }
 
-# scripts/cometbft.sh checks for Go, which the first run needs too.
-for_bench() {
-    need curl curl
-    need jq jq
-}
-
 for_observe() {
     need prometheus prometheus
     # From Debian 13 on it is a package of its own.
@@ -66,12 +60,11 @@ for_dist() {
 case ${1-build} in
 build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
-bench) for_bench ;;
 observe) for_observe ;;
 chains) for_chains ;;
 dist) for_dist ;;
 check) need shellcheck shellcheck ;;
-*) echo "usage: setup.sh [build|cluster|bench|observe|chains|dist|check]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [build|cluster|observe|chains|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 
