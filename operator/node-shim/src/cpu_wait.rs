@@ -122,7 +122,7 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
 fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
-        let read = |file: &str| fs::read_to_string(entry.path().join(file)).ok();
+        let read = |file: &str| kernel::read_lossy(entry.path().join(file));
         Some((id, parse(&read("stat")?, &read("schedstat")?)?))
     })
 }

@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    path::Path,
     time::{Duration, Instant},
 };
 
@@ -19,8 +20,15 @@ pub(crate) fn after_name(stat: &str) -> Option<&str> {
     Some(stat.rsplit_once(") ")?.1)
 }
 
+/// Reads a file under `/proc` that contains the name or the arguments of a process.
+///
+/// These need not be UTF-8. The kernel cuts a name after 15 bytes, even in the middle of a character.
+pub fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
+}
+
 fn stat(pid: Pid) -> Option<String> {
-    after_name(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?).map(str::to_owned)
+    after_name(&read_lossy(format!("/proc/{pid}/stat"))?).map(str::to_owned)
 }
 
 /// Whether the kernel has stopped a process.
@@ -50,7 +58,7 @@ pub fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Instant>) -> nix::Res
 
 /// Whether a process has a handler for this signal.
 pub(crate) fn catches(pid: Pid, signal: Signal) -> bool {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = read_lossy(format!("/proc/{pid}/status")).unwrap_or_default();
     let mask =
         status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigCgt:")?.trim(), 16).ok());
     mask.is_some_and(|mask| mask & (1 << (signal as u32 - 1)) != 0)
@@ -130,4 +138,35 @@ fn listeners() -> Vec<Listener> {
     };
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].into_iter().flat_map(fs::read_to_string);
     tables.flat_map(|table| table.lines().filter_map(listener).collect::<Vec<_>>()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::{BufRead, BufReader},
+        process::{Command, Stdio},
+    };
+
+    use nix::unistd::getpid;
+
+    use super::*;
+
+    #[test]
+    fn a_process_is_found_if_its_name_is_cut_within_a_character() {
+        let mut child = Command::new("sh")
+            .args(["-c", "printf валидатор >/proc/$$/comm; echo renamed; read line"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+        let pid = Pid::from_raw(child.id() as i32);
+        let name = fs::read(format!("/proc/{pid}/comm")).unwrap();
+        let (family, shown_name) = (family_of(getpid()), name_of_running(pid));
+        child.wait().unwrap();
+
+        assert!(str::from_utf8(&name).is_err(), "{name:?}");
+        assert!(family.contains(&pid), "{family:?}");
+        assert!(shown_name.is_some());
+    }
 }

@@ -154,6 +154,6 @@ fn flaw_of(descriptor: &Path, captured: &[Channel], processes: &[Pid]) -> Option
 }
 
 fn has_argument(pid: Pid, wanted: &[&str]) -> bool {
-    let arguments = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let arguments = kernel::read_lossy(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     arguments.split('\0').any(|argument| wanted.contains(&argument))
 }

@@ -1,8 +1,9 @@
 //! The memory that nodes hold, as the kernel counts it.
 
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
 use netsplit_backend::NodeStatus;
+use netsplit_node_shim::kernel;
 use nix::unistd::Pid;
 
 use super::families;
@@ -16,7 +17,7 @@ pub(super) fn of(nodes: &[NodeStatus]) -> BTreeMap<String, u64> {
 
 /// `None` if the process has ended.
 fn resident_bytes(pid: Pid) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let status = kernel::read_lossy(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }

@@ -9,6 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
+use netsplit_node_shim::kernel;
 use nix::{
     errno::Errno,
     sys::{
@@ -85,13 +86,7 @@ fn sweep(group: Pid) -> io::Result<()> {
     if fs::read_link("/proc/self")?.as_os_str() != own.as_str() {
         return Ok(());
     }
-    let is_child = |pid: &i32| {
-        let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
-        // The name before the state and the parent may contain anything.
-        String::from_utf8_lossy(&stat)
-            .rsplit_once(") ")
-            .is_some_and(|(_, rest)| rest.split(' ').nth(1) == Some(&own))
-    };
+    let is_child = |pid: &i32| kernel::parent_of(Pid::from_raw(*pid)) == Some(getpid());
     loop {
         let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
         for child in pids.filter(is_child) {
