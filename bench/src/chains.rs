@@ -3,12 +3,12 @@
 use std::{
     io::{BufRead as _, BufReader, Write as _},
     net::{TcpListener, TcpStream},
-    sync::Mutex,
     thread::{self, sleep},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
+use parking_lot::Mutex;
 
 use crate::{
     harness::{self, Harness, Testnet, unix_ms},
@@ -202,7 +202,7 @@ fn serve(mut stream: &TcpStream, genesis_ms: u64) -> Result<()> {
             continue;
         }
         let age = unix_ms() - genesis_ms;
-        let mut lags = LAGS.lock().map_err(|_| anyhow!("a thread has panicked"))?;
+        let mut lags = LAGS.lock();
         let body = match path.strip_prefix("/block/") {
             Some(height) => {
                 let height: u64 = height.parse()?;

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        OnceLock,
         mpsc::{self, RecvTimeoutError},
     },
     time::{Duration, Instant},
@@ -14,6 +14,7 @@ use std::{
 
 use netsplit_testkit::{until, until_some};
 use nix::{sys::signal::Signal, unistd::geteuid};
+use parking_lot::{Mutex, MutexGuard};
 use tempfile::TempDir;
 
 use crate::{
@@ -140,8 +141,7 @@ impl Lab {
     }
 
     fn at(programs: PathBuf, user: Option<u32>) -> Self {
-        // A scenario that failed has reported it; the next one starts clean.
-        let alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+        let alone = ALONE.lock();
         let root = tempfile::Builder::new().prefix("ns-e2e-").tempdir().expect("a temporary directory");
         for dir in ["state", "work"] {
             fs::create_dir(root.path().join(dir)).expect("the lab's directory is writable");

@@ -3,7 +3,6 @@
 use std::{
     net::SocketAddr,
     process::{Command, Output},
-    sync::MutexGuard,
     time::Duration,
 };
 
@@ -11,6 +10,7 @@ use netsplit_e2e::{
     Cluster, Edit as _, Namespace, http_get, process_of_pod, until, until_some, with_generous_limits,
     without_links,
 };
+use parking_lot::MutexGuard;
 
 use crate::{
     alone,

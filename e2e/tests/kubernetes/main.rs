@@ -11,11 +11,10 @@ mod namespaced;
 mod soak;
 mod turns;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 
 /// Scenarios of one process run one after another; .config/nextest.toml sets how many run side by side.
 fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
-    // A scenario that failed has cleaned up.
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+    ALONE.lock()
 }

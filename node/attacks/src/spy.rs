@@ -1,12 +1,13 @@
 //! The spy attack, which records the peer from which it first hears about each transaction.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use netsplit_core::SignedTransaction;
 use netsplit_net::{Frame, NetEvent};
 use netsplit_proto::node::Sighting;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::Attacker;
@@ -21,7 +22,7 @@ pub(crate) struct Spy(Mutex<Vec<Sighting>>);
 
 impl Spy {
     pub(crate) fn take(&self) -> Vec<Sighting> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 
@@ -48,7 +49,7 @@ fn note(attacker: &Attacker, frame: &Frame, seen: &mut Generations) {
         _ => return,
     };
     let time_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-    let mut sightings = attacker.spy.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut sightings = attacker.spy.0.lock();
     for id in ids.iter().filter(|id| seen.insert(id)).take(MAX_SIGHTINGS - sightings.len()) {
         attacker.count();
         sightings.push(Sighting {

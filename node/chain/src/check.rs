@@ -1,7 +1,7 @@
 //! Checks whether a block may follow the head: cheap rules first, then signatures, then execution.
 
 use std::fmt::Display;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
@@ -223,7 +223,7 @@ impl<S: Store> Chain<S> {
                 Err(field("body", "without votes", "one with votes").into())
             };
         }
-        let verified = self.verified_commit.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let verified = self.verified_commit.read().clone();
         block
             .last_commit
             .verify_beside(verified.as_ref(), &self.id, head.height, &head.id, &self.validators(head.height))

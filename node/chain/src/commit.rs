@@ -1,6 +1,6 @@
 //! Storing a decided block: one atomic batch.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use netsplit_core::ledger::Diff;
 use netsplit_core::{Commit, Hash, ValidatorSet};
@@ -29,7 +29,7 @@ impl<S: Store> Chain<S> {
     /// [`Chain::sync`], but consensus decides lost blocks again from its log. A block that does not follow
     /// the head is refused without changing anything. Any other error is fatal.
     pub fn commit(&self, checked: CheckedBlock, commit: &Commit) -> Result<Applied, StoreError> {
-        let _writer = self.writer();
+        let _writer = self.writer.lock();
         let head = self.head();
         let header = &checked.block.header;
         let height = header.height;
@@ -52,7 +52,7 @@ impl<S: Store> Chain<S> {
         let state_root = tree::update(&self.store, height, &checked.changes, &mut batch)?;
         put_state(&mut batch, &checked.changes);
         if let Some(elected) = checked.elected {
-            self.sets().add(height + 1, elected, &mut batch);
+            self.sets.lock().add(height + 1, elected, &mut batch);
         }
         put_index(&mut batch, height, &checked.ids);
         super::ledger::put_receipts(&mut batch, height, &checked.receipts);
@@ -61,8 +61,8 @@ impl<S: Store> Chain<S> {
         let head = HeadInfo { height, id: checked.id, time_ms: header.time_ms, state_root };
         record::put(&mut batch, &HeadRecord::from(head));
         self.store.commit(batch)?;
-        *self.head.write().unwrap_or_else(PoisonError::into_inner) = head;
-        *self.verified_commit.write().unwrap_or_else(PoisonError::into_inner) = Some(commit.clone());
+        *self.head.write() = head;
+        *self.verified_commit.write() = Some(commit.clone());
         Ok(Applied { head, next_validators: self.validators(height + 1), transactions: checked.ids })
     }
 }

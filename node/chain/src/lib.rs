@@ -20,13 +20,14 @@ mod unfinal;
 mod validators;
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use netsplit_core::ledger::{
     Account, Diff, GenesisParts, Limits, Moment, Revision, Rules, StateError, StateView, read_account,
 };
 use netsplit_core::{Address, CertifiedHeader, Commit, Hash, Header, Height, ValidatorSet, encode};
+use parking_lot::{Mutex, RwLock};
 
 use netsplit_store::StoreError;
 use netsplit_store::{Batch, Column, Store};
@@ -155,16 +156,12 @@ impl<S: Store> Chain<S> {
     }
 
     pub fn head(&self) -> HeadInfo {
-        *self.head.read().unwrap_or_else(PoisonError::into_inner)
+        *self.head.read()
     }
 
     /// Returns the validators that decide the block at `height`.
     pub fn validators(&self, height: Height) -> Arc<ValidatorSet> {
-        self.sets().at(height)
-    }
-
-    fn sets(&self) -> MutexGuard<'_, Sets> {
-        self.sets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sets.lock().at(height)
     }
 
     /// Returns the encoded block at `height` and the commit that decided it, or `None` if `height` is above
@@ -197,7 +194,7 @@ impl<S: Store> Chain<S> {
     /// Returns the value of `key` at the head, with a proof. No header contains the head's state root yet, so
     /// a value that the last block has not changed is proven for the previous height.
     pub fn prove(&self, key: &[u8]) -> Result<ProvenValue, StoreError> {
-        let _unchanging = self.writer();
+        let _unchanging = self.writer.lock();
         let head = self.height();
         let value = self.store.get(Column::State, key)?.map(Vec::from);
         let before = head.saturating_sub(1);
@@ -232,7 +229,7 @@ impl<S: Store> Chain<S> {
 
     /// Returns the lowest height whose block is kept. It is above the head if no block is kept.
     pub fn first_block(&self) -> Height {
-        self.writer().pruned.first_block
+        self.writer.lock().pruned.first_block
     }
 
     /// Returns the account at the head, or the default account if it has never been paid.
@@ -248,11 +245,6 @@ impl<S: Store> Chain<S> {
     /// Makes everything committed so far durable.
     pub fn sync(&self) -> Result<(), StoreError> {
         self.store.sync()
-    }
-
-    fn writer(&self) -> MutexGuard<'_, Writer> {
-        // The guarded record is replaced only after its batch is stored, so it is correct even after a panic.
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

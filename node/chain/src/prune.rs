@@ -33,7 +33,7 @@ impl<S: Store> Chain<S> {
     /// Deletes a bounded part of what `retention` does not cover, in one atomic batch. Calling this once for
     /// each height is enough to keep up. The last block and its state are always kept.
     pub fn prune(&self, retention: Retention) -> Result<Pruned, StoreError> {
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         let head = self.height();
         let keep_from = |kept: u64| (head + 1).saturating_sub(kept.max(1));
         let mut batch = Batch::default();
@@ -43,7 +43,7 @@ impl<S: Store> Chain<S> {
             self.delete_block(height, &mut batch)?;
         }
         let nodes = tree::prune(&self.store, keep_from(retention.states), NODES_A_CALL, &mut batch)?;
-        self.sets().prune(until, &mut batch);
+        self.sets.lock().prune(until, &mut batch);
         if batch.is_empty() {
             return Ok(Pruned::default());
         }

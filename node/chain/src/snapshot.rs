@@ -1,8 +1,6 @@
 //! Snapshots. A snapshot consists of the last block and the whole state after it, and lets a node continue
 //! without the earlier blocks.
 
-use std::sync::PoisonError;
-
 use bytes::Bytes;
 use netsplit_core::ledger::{Diff, EmptyState, Overlay, Staking};
 use netsplit_core::{
@@ -53,7 +51,7 @@ impl<S: Store> Chain<S> {
     /// Returns the snapshot of the head, with its height. Returns `None` at genesis, or if the snapshot would
     /// exceed `max_bytes`. Reading the state does not block commits.
     pub fn snapshot(&self, max_bytes: usize) -> Result<Option<(Height, Bytes)>, StoreError> {
-        let unchanging = self.writer();
+        let unchanging = self.writer.lock();
         let Some((block, commit)) = self.block(self.height())? else { return Ok(None) };
         let state = self.store.cursor(Column::State);
         drop(unchanging);
@@ -123,7 +121,7 @@ impl<S: Store> Chain<S> {
         // Pruning first keeps the final batch small.
         while self.prune(Retention { blocks: 2, states: 1 })? != Pruned::default() {}
 
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         let mut batch = Batch::default();
         for column in
             Column::ALL.into_iter().filter(|column| !matches!(column, Column::Meta | Column::Validators))
@@ -134,15 +132,15 @@ impl<S: Store> Chain<S> {
         }
         batch.append(new);
         if let Some(staking) = staking {
-            self.sets().add(head.height, staking.last_validators, &mut batch);
-            self.sets().add(head.height + 1, staking.validators, &mut batch);
+            self.sets.lock().add(head.height, staking.last_validators, &mut batch);
+            self.sets.lock().add(head.height + 1, staking.validators, &mut batch);
         }
         let pruned = PruneRecord { first_block: head.height };
         record::put(&mut batch, &HeadRecord::from(head));
         record::put(&mut batch, &pruned);
         self.store.commit(batch)?;
         writer.pruned = pruned;
-        *self.head.write().unwrap_or_else(PoisonError::into_inner) = head;
+        *self.head.write() = head;
         self.sync()
     }
 }

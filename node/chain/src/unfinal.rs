@@ -1,7 +1,7 @@
 //! Mined blocks that may still be replaced. They are stored, since other nodes may already consider them
 //! final.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use netsplit_core::ledger::{Account, Diff, Stacked, read_account};
 use netsplit_core::{Address, Block, SignedTransaction};
@@ -64,12 +64,12 @@ impl<S: Store> Chain<S> {
 
     /// Sets the state changes of the best branch, newest first, for [`Chain::account_at_tip`].
     pub fn set_tip(&self, changes: Vec<Arc<Diff>>) {
-        *self.tip.write().unwrap_or_else(PoisonError::into_inner) = changes;
+        *self.tip.write() = changes;
     }
 
     /// Returns the account as the next block will find it.
     pub fn account_at_tip(&self, address: &Address) -> Result<Account, StoreError> {
-        let changes = self.tip.read().unwrap_or_else(PoisonError::into_inner);
+        let changes = self.tip.read();
         Ok(read_account(&Stacked(&changes, self.state()), address)?)
     }
 }

@@ -1,8 +1,9 @@
 //! Rate-limits the log lines about connections whose peer is not known yet, so that unknown peers cannot fill
 //! the log.
 
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Lets through `per_second` lines a second and counts the rest.
 #[derive(Debug)]
@@ -19,7 +20,7 @@ impl LogBudget {
     /// Checks whether a line may be written now. If so, returns the number of lines that were suppressed
     /// before it.
     pub(crate) fn take(&self, now: Instant) -> Option<u64> {
-        let mut state = self.state.lock().expect("no panic while the budget is held");
+        let mut state = self.state.lock();
         let (window, used, suppressed) = &mut *state;
         if window.is_none_or(|start| now.duration_since(start) >= Duration::from_secs(1)) {
             (*window, *used) = (Some(now), 0);

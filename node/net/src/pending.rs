@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::config::Limits;
 
@@ -22,7 +24,7 @@ impl PendingLimit {
 
     pub(crate) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<Pending> {
         let ip = host(ip);
-        let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = self.count.lock();
         let (all, by_ip) = &mut *count;
         if *all >= self.max || by_ip.get(&ip).copied().unwrap_or(0) >= self.max_per_ip {
             return None;
@@ -74,7 +76,7 @@ impl Slot {
         if self.released.swap(true, Ordering::AcqRel) {
             return;
         }
-        let mut count = self.limit.count.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = self.limit.count.lock();
         let (all, by_ip) = &mut *count;
         *all = all.saturating_sub(1);
         if let Some(of_ip) = by_ip.get_mut(&self.ip) {
@@ -122,7 +124,7 @@ mod tests {
         let _second = limit.admit(ip).unwrap();
         first.begin_session();
         drop(first);
-        assert_eq!(limit.count.lock().unwrap().0, 1);
+        assert_eq!(limit.count.lock().0, 1);
     }
 
     #[test]

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
 use netsplit_core::PublicKey;
 use netsplit_proto::peer::refusal::Reason;
+use parking_lot::{Mutex, RwLock};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -92,18 +93,8 @@ impl Registry {
         self.local_address.get().copied().unwrap_or(self.config.listen)
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<PublicKey, Peer>> {
-        self.peers.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Locks the peers for writing. Poisoning is ignored, because no code under this lock can panic halfway
-    /// through a change.
-    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<PublicKey, Peer>> {
-        self.peers.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn is_configured(&self, key: &PublicKey) -> bool {
-        self.read().get(key).is_some_and(|peer| peer.is_configured)
+        self.peers.read().get(key).is_some_and(|peer| peer.is_configured)
     }
 
     pub(crate) fn accepts(&self, key: &PublicKey) -> bool {
@@ -111,7 +102,7 @@ impl Registry {
     }
 
     pub(crate) fn ban(&self, key: &PublicKey) {
-        let (mut banned, now) = (self.banned.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut banned, now) = (self.banned.lock(), Instant::now());
         banned.retain(|_, until| *until > now);
         if banned.len() < MAX_BANNED {
             banned.insert(*key, now + self.config.timing.ban);
@@ -119,17 +110,17 @@ impl Registry {
     }
 
     fn is_banned(&self, key: &PublicKey) -> bool {
-        let banned = self.banned.lock().unwrap_or_else(PoisonError::into_inner);
+        let banned = self.banned.lock();
         banned.get(key).is_some_and(|until| *until > Instant::now())
     }
 
     /// Returns the peer's name, or its key if the peer is unknown.
     pub(crate) fn name_of(&self, key: &PublicKey) -> String {
-        self.read().get(key).map_or_else(|| key.to_string(), |peer| peer.name.clone())
+        self.peers.read().get(key).map_or_else(|| key.to_string(), |peer| peer.name.clone())
     }
 
     pub(crate) fn random<T>(&self, draw: impl FnOnce(&mut SmallRng) -> T) -> T {
-        draw(&mut self.random.lock().unwrap_or_else(PoisonError::into_inner))
+        draw(&mut self.random.lock())
     }
 
     pub(crate) fn nonce(&self) -> u64 {
@@ -154,7 +145,7 @@ impl Registry {
     /// Records why the last attempt with this peer failed. Returns true if the reason differs from the
     /// previous one.
     pub(crate) fn failed(&self, key: &PublicKey, error: &str) -> bool {
-        let mut peers = self.write();
+        let mut peers = self.peers.write();
         peers
             .get_mut(key)
             .is_some_and(|peer| peer.last_error.replace(error.to_owned()).as_deref() != Some(error))
@@ -178,7 +169,7 @@ impl Registry {
         let limits = &self.config.limits;
         let preferred =
             if self.config.key.public() < *key { Direction::Outbound } else { Direction::Inbound };
-        let mut peers = self.write();
+        let mut peers = self.peers.write();
         let current = peers.get(key).and_then(Peer::direction);
         if current == Some(preferred) && direction != preferred {
             return Err(HandshakeError::refuse(Reason::Duplicate, "a session in the other direction exists"));
@@ -217,7 +208,7 @@ impl Registry {
     /// Closes a session that [`Registry::begin`] has registered, and removes it from the registry.
     pub(crate) fn end(&self, session: &Arc<Session>) {
         session.closed.cancel();
-        let mut peers = self.write();
+        let mut peers = self.peers.write();
         if let Some(peer) = peers.get_mut(&session.peer)
             && peer.session.take_if(|current| Arc::ptr_eq(current, session)).is_some()
             && !peer.is_configured
@@ -227,7 +218,7 @@ impl Registry {
     }
 
     pub(crate) fn session(&self, key: &PublicKey) -> Option<Arc<Session>> {
-        self.read().get(key)?.session.clone()
+        self.peers.read().get(key)?.session.clone()
     }
 
     pub(crate) fn send(&self, key: &PublicKey, class: Class, bytes: Bytes) -> Result<(), SendError> {
@@ -243,11 +234,11 @@ impl Registry {
     }
 
     pub(crate) fn connected(&self) -> Vec<PublicKey> {
-        self.read().values().filter_map(|peer| Some(peer.session.as_ref()?.peer)).collect()
+        self.peers.read().values().filter_map(|peer| Some(peer.session.as_ref()?.peer)).collect()
     }
 
     pub(crate) fn peers(&self) -> Vec<PeerStatus> {
-        let mut peers: Vec<_> = self.read().iter().map(|(key, peer)| peer.status(*key)).collect();
+        let mut peers: Vec<_> = self.peers.read().iter().map(|(key, peer)| peer.status(*key)).collect();
         peers.sort_by(|a, b| a.name.cmp(&b.name));
         peers
     }

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use netsplit_core::PublicKey;
 use netsplit_proto::peer as wire;
 use netsplit_proto::peer::frame::Kind;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tracing::info;
@@ -92,7 +92,7 @@ impl Session {
     /// Registers `close` as the token of the lane's current connection, and closes the previous connection.
     pub(crate) fn take_lane(&self, class: Class, close: &CancellationToken) {
         let lane = &self.lanes[class as usize];
-        let mut current = lane.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = lane.connection.lock();
         std::mem::replace(&mut *current, close.clone()).cancel();
     }
 }

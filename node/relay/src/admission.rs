@@ -5,7 +5,7 @@
 //! signatures together costs a third as much as verifying them one by one.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use ahash::HashMap;
@@ -15,6 +15,7 @@ use netsplit_core::ledger::Account;
 use netsplit_core::mempool::Refusal;
 use netsplit_core::{Address, DecodeError, Hash, SignedTransaction, verify_batch};
 use netsplit_store::{Store, StoreError};
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::pool::Pool;
@@ -126,14 +127,10 @@ struct Shared {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn push(&self, request: Request) -> bool {
         let count = request.len();
         let bytes = request.bytes();
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         let full = queue.transactions + count > MAX_WAITING || queue.bytes + bytes > MAX_WAITING_BYTES;
         if queue.stopped || full {
             return false;
@@ -148,12 +145,12 @@ impl Shared {
 
     /// Waits for requests and takes a batch of them. Returns `None` once admission has stopped.
     fn take(&self) -> Option<Vec<Request>> {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         while queue.requests.is_empty() {
             if queue.stopped {
                 return None;
             }
-            queue = self.ready.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            self.ready.wait(&mut queue);
         }
         let mut taken = Vec::new();
         let mut count = 0;
@@ -247,7 +244,7 @@ impl Admission {
 impl Drop for Admission {
     fn drop(&mut self) {
         let requests = {
-            let mut queue = self.shared.lock();
+            let mut queue = self.shared.queue.lock();
             queue.stopped = true;
             std::mem::take(&mut queue.requests)
         };

@@ -3,13 +3,14 @@
 //! Every transaction in the pool has a verified signature, so the signature is not verified again when the
 //! transaction appears in a block.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ahash::{HashMap, HashSet};
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::{Mempool, MempoolLimits, Refusal};
 use netsplit_core::{Address, Hash, Height, Signature, SignedTransaction};
+use parking_lot::Mutex;
 
 /// The number of settled ids that are remembered, whether they have left the pool or never entered it. Up to
 /// twice as many are stored.
@@ -47,17 +48,13 @@ impl Pool {
         }))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Checks which transactions an insertion would refuse, and takes the lock only once. Each transaction is
     /// paired with its signer's account.
     pub(crate) fn precheck<'a>(
         &self,
         items: impl Iterator<Item = (&'a SignedTransaction, Account)>,
     ) -> Vec<Result<(), Refusal>> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         items.map(|(transaction, account)| inner.mempool.precheck(transaction, &account)).collect()
     }
 
@@ -67,7 +64,7 @@ impl Pool {
         &self,
         items: impl Iterator<Item = (Arc<SignedTransaction>, Account)>,
     ) -> Vec<Result<Hash, Refusal>> {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         let height = inner.height;
         let now = Instant::now();
         items
@@ -81,7 +78,7 @@ impl Pool {
 
     /// Returns the ids that are neither in the pool nor known to be settled.
     pub(crate) fn unknown(&self, ids: &[Hash]) -> Vec<Hash> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         ids.iter()
             .filter(|id| !inner.by_short_id.contains_key(&id.short()) && !inner.settled.contains(id))
             .copied()
@@ -90,51 +87,51 @@ impl Pool {
 
     /// Returns the pending transactions that have one of these ids.
     pub fn get_many(&self, ids: &[Hash]) -> Vec<Arc<SignedTransaction>> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         ids.iter().filter_map(|id| inner.mempool.get(id).cloned()).collect()
     }
 
     /// Returns the pending transaction that has this id.
     pub fn get(&self, id: &Hash) -> Option<Arc<SignedTransaction>> {
-        self.lock().mempool.get(id).cloned()
+        self.0.lock().mempool.get(id).cloned()
     }
 
     /// Returns the pending transaction whose id has this [`Hash::short`] form.
     pub fn get_by_short_id(&self, short_id: u64) -> Option<Arc<SignedTransaction>> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         inner.mempool.get(&inner.by_short_id.get(&short_id)?.0).cloned()
     }
 
     /// Returns the next nonce that the sender should use, taking its pending transactions into account.
     pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
-        self.lock().mempool.next_nonce(sender, account_nonce)
+        self.0.lock().mempool.next_nonce(sender, account_nonce)
     }
 
     /// Returns how long ago a transaction entered the pool.
     pub fn age(&self, id: &Hash) -> Option<Duration> {
-        self.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())
+        self.0.lock().by_short_id.get(&id.short()).map(|(_, arrived)| arrived.elapsed())
     }
 
     /// Returns the ids of up to `max` pending transactions.
     pub fn ids(&self, max: usize) -> Vec<Hash> {
-        self.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
+        self.0.lock().by_short_id.values().take(max).map(|(id, _)| *id).collect()
     }
 
     /// Returns whether the pool contains the transaction with this same signature, which means that the
     /// signature has been verified.
     pub fn is_verified(&self, id: &Hash, signature: &Signature) -> bool {
-        self.lock().mempool.get(id).is_some_and(|held| held.signature == *signature)
+        self.0.lock().mempool.get(id).is_some_and(|held| held.signature == *signature)
     }
 
     /// Returns the transactions to propose for the next block. They stay in the pool.
     pub fn take(&self, max_count: usize, max_bytes: usize) -> Vec<Arc<SignedTransaction>> {
-        self.lock().mempool.take(max_count, max_bytes)
+        self.0.lock().mempool.take(max_count, max_bytes)
     }
 
     /// Returns the ids of the transactions that have waited for longer than `age`, among the first `max` that
     /// would go into the next block.
     pub(crate) fn next_older_than(&self, age: Duration, max: usize) -> Vec<Hash> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         let next = inner.mempool.take(max, usize::MAX);
         let arrivals = next.iter().filter_map(|transaction| inner.by_short_id.get(&transaction.id().short()));
         arrivals.filter(|(_, arrived)| arrived.elapsed() > age).map(|(id, _)| *id).collect()
@@ -142,7 +139,7 @@ impl Pool {
 
     /// Removes transactions that can no longer be applied.
     pub fn remove(&self, transactions: &[Arc<SignedTransaction>]) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         for transaction in transactions {
             let id = transaction.id();
             inner.mempool.remove(transaction);
@@ -153,7 +150,7 @@ impl Pool {
 
     /// Removes the transactions of a block that was decided at `height`. `ids` are the ids of `transactions`.
     pub fn decided(&self, height: Height, ids: &[Hash], transactions: &[Arc<SignedTransaction>]) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.height = height;
         inner.mempool.remove_committed(height, transactions);
         for id in ids {
@@ -172,7 +169,7 @@ impl Pool {
     /// Empties the pool after a snapshot was restored, because it is unknown which transactions the skipped
     /// blocks contained.
     pub fn clear(&self, height: Height) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.mempool.drain();
         inner.by_short_id.clear();
         inner.height = height;
@@ -186,7 +183,7 @@ impl Pool {
         undone: Vec<Arc<SignedTransaction>>,
         account: impl Fn(&Address) -> Result<Account, E>,
     ) -> Result<Vec<Hash>, E> {
-        let waiting = self.lock().mempool.drain();
+        let waiting = self.0.lock().mempool.drain();
         let count = undone.len();
         let with_account = |transaction: Arc<SignedTransaction>| {
             account(&transaction.signer()).map(|account| (transaction, account))
@@ -198,16 +195,16 @@ impl Pool {
 
     /// Returns the height of the last block that the pool was notified of.
     pub(crate) fn height(&self) -> Height {
-        self.lock().height
+        self.0.lock().height
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.lock().mempool.is_empty()
+        self.0.lock().mempool.is_empty()
     }
 
     /// Returns the number of pending transactions, and their encoded size in bytes.
     pub fn size(&self) -> (usize, usize) {
-        let inner = self.lock();
+        let inner = self.0.lock();
         (inner.mempool.len(), inner.mempool.bytes())
     }
 }
@@ -308,6 +305,6 @@ mod tests {
         assert!(pool.insert(all).iter().all(Result::is_ok));
         pool.decided(10, &[], &[]);
         assert_eq!(pool.size().0, 0);
-        assert!(pool.lock().by_short_id.is_empty());
+        assert!(pool.0.lock().by_short_id.is_empty());
     }
 }

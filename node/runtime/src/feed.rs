@@ -5,10 +5,11 @@
 //! that were cut off.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use netsplit_chain::Receipts;
 use netsplit_core::{Address, Commit, Hash, Header, Height};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The limits on the blocks in memory: the total number of their transaction ids (32 bytes each), and the
@@ -101,28 +102,24 @@ impl Feed {
     /// Clears the feed because the node has skipped blocks. The next block to be published has the given
     /// height.
     pub fn join_at(&self, height: Height) {
-        *self.lock() = Inner { joined_height: height, ..Inner::default() };
+        *self.inner.lock() = Inner { joined_height: height, ..Inner::default() };
     }
 
     /// Returns the height to which the node has skipped, or 0 if it has not skipped any block.
     pub fn joined_height(&self) -> Height {
-        self.lock().joined_height
+        self.inner.lock().joined_height
     }
 
     /// Returns the height of the oldest block in memory.
     pub fn first(&self) -> Option<Height> {
-        self.lock().blocks.front().map(|block| block.height)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().blocks.front().map(|block| block.height)
     }
 
     /// Adds a final block and notifies the followers. Blocks must be published in order of height, without
     /// gaps after the first one.
     pub fn publish(&self, block: FinalBlock) {
         let height = block.height;
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.own.is_empty() {
             inner.first_own = height;
         }
@@ -149,14 +146,14 @@ impl Feed {
 
     /// Returns the block at `height`, if it is still in memory.
     pub fn get(&self, height: Height) -> Option<Arc<FinalBlock>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let first = inner.blocks.front()?.height;
         inner.blocks.get(usize::try_from(height.checked_sub(first)?).ok()?).cloned()
     }
 
     /// Returns this node's observations of a block, or the default value if they are no longer kept.
     pub fn own(&self, height: Height) -> Own {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         height
             .checked_sub(inner.first_own)
             .and_then(|index| inner.own.get(usize::try_from(index).ok()?).copied())
@@ -204,9 +201,9 @@ mod tests {
         for height in 1..=10 {
             feed.publish(block(height, MAX_IDS / 2));
         }
-        assert!(feed.lock().ids <= MAX_IDS);
+        assert!(feed.inner.lock().ids <= MAX_IDS);
         feed.publish(block(11, MAX_IDS * 2));
-        assert_eq!(feed.lock().blocks.len(), 1);
+        assert_eq!(feed.inner.lock().blocks.len(), 1);
         assert!(feed.get(11).is_some());
     }
 }

@@ -3,10 +3,11 @@
 //! check.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use netsplit_bft::{Ed25519Verifier, Verifier};
 use netsplit_core::{PublicKey, Signature};
+use parking_lot::Mutex;
 
 type Key = (Signature, PublicKey, Vec<u8>);
 
@@ -21,7 +22,7 @@ impl CachingVerifier {
 
 impl Verifier for CachingVerifier {
     fn verify(&self, key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         *known
             .entry((*signature, *key, message.to_vec()))
             .or_insert_with(|| Ed25519Verifier.verify(key, message, signature))

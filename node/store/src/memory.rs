@@ -1,9 +1,9 @@
 //! A store in memory that can lose what was not synced, for tests and the simulator.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::error::StoreError;
 use crate::store::{Batch, Column, Cursor, Pairs, Store};
@@ -39,7 +39,7 @@ impl MemoryStore {
     /// Simulates a crash like [`MemoryStore::crash`], but the first `kept` batches since the last sync
     /// survive.
     pub fn crash_keeping(&self, kept: usize) {
-        let mut contents = self.lock();
+        let mut contents = self.contents.lock();
         while contents.unsynced.len() > kept {
             let Some(undo) = contents.unsynced.pop() else { break };
             for (column, key, old) in undo.into_iter().rev() {
@@ -52,26 +52,21 @@ impl MemoryStore {
 
     /// Returns the number of batches since the last sync.
     pub fn unsynced(&self) -> usize {
-        self.lock().unsynced.len()
+        self.contents.lock().unsynced.len()
     }
 
     /// Makes every write fail without changing anything, until the next crash.
     pub fn fail_writes(&self) {
-        self.lock().failing = true;
+        self.contents.lock().failing = true;
     }
 
     /// Returns the number of key-value pairs in a column.
     pub fn len(&self, column: Column) -> usize {
-        self.lock().columns[column.index()].len()
+        self.contents.lock().columns[column.index()].len()
     }
 
     pub fn is_empty(&self, column: Column) -> bool {
         self.len(column) == 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Contents> {
-        // A poisoned lock is harmless, because no operation can panic while the contents are half changed.
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,25 +86,25 @@ impl Contents {
 
 impl Store for MemoryStore {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.lock().columns[column.index()].get(key).cloned())
+        Ok(self.contents.lock().columns[column.index()].get(key).cloned())
     }
 
     fn scan(&self, column: Column, from: &[u8], until: &[u8], limit: usize) -> Result<Pairs, StoreError> {
         if from >= until {
             return Ok(Vec::new());
         }
-        let contents = self.lock();
+        let contents = self.contents.lock();
         let range = contents.columns[column.index()].range(from.to_vec()..until.to_vec());
         Ok(range.take(limit).map(|(key, value)| (Bytes::copy_from_slice(key), value.clone())).collect())
     }
 
     fn cursor(&self, column: Column) -> Cursor<'_> {
-        let pairs = self.lock().columns[column.index()].clone();
+        let pairs = self.contents.lock().columns[column.index()].clone();
         Box::new(pairs.into_iter().map(|(key, value)| Ok((key.into(), value))))
     }
 
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut contents = self.lock();
+        let mut contents = self.contents.lock();
         contents.writable("commit a batch")?;
         let undo = batch
             .into_operations()
@@ -123,7 +118,7 @@ impl Store for MemoryStore {
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        let mut contents = self.lock();
+        let mut contents = self.contents.lock();
         contents.writable("sync")?;
         contents.unsynced.clear();
         Ok(())

@@ -4,13 +4,13 @@
 //! MiB for all columns together), one cache (4 MiB, index and filter blocks included) and [`Recent`].
 
 use std::path::Path;
-use std::sync::{PoisonError, RwLock};
 
 use ::rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
     DEFAULT_COLUMN_FAMILY_NAME, Env, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use crate::error::StoreError;
 use crate::recent::Recent;
@@ -131,7 +131,7 @@ fn column_options(column: Column, cache: &Cache) -> Options {
 
 impl Store for RocksStore {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if let Some(value) = self.recent.try_read().ok().and_then(|recent| recent.get(column, key)) {
+        if let Some(value) = self.recent.try_read().and_then(|recent| recent.get(column, key)) {
             return Ok(Some(value));
         }
         let value = self.db.get_cf(self.family(column), key);
@@ -163,7 +163,7 @@ impl Store for RocksStore {
                 None => writes.delete_cf(self.family(*column), key),
             }
         }
-        let mut recent = self.recent.write().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.write();
         self.db
             .write_opt(writes, &WriteOptions::default())
             .map_err(|error| StoreError::backend("commit a batch", error))?;

@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use netsplit_bft::{Misbehaviour, PeerId};
 use netsplit_net::{Class, NetHandle};
+use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -28,10 +29,6 @@ impl Client {
         Arc::new(Self { net, metrics, open: Mutex::default() })
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the peers that answer questions, in random order.
     pub(crate) fn servers(&self) -> Vec<PeerId> {
         let mut peers = self.net.servers();
@@ -43,14 +40,14 @@ impl Client {
     pub async fn ask(&self, peer: PeerId, question: Question) -> Option<Answer> {
         let number = rand::random();
         let (reply, answer) = oneshot::channel();
-        self.open().retain(|_, reply| !reply.is_closed());
-        self.open().insert((peer, number), reply);
+        self.open.lock().retain(|_, reply| !reply.is_closed());
+        self.open.lock().insert((peer, number), reply);
         self.net.send(&peer, Class::Bulk, ProofMessage::Question(number, question).to_bytes()).ok()?;
         tokio::time::timeout(2 * (LONG_POLL + self.net.round_trip(&peer)), answer).await.ok()?.ok()
     }
 
     pub(crate) fn answered(&self, peer: PeerId, number: u64, answer: Answer) {
-        if let Some(reply) = self.open().remove(&(peer, number)) {
+        if let Some(reply) = self.open.lock().remove(&(peer, number)) {
             // The asker may have given up.
             reply.send(answer).ok();
         }

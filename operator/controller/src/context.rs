@@ -1,11 +1,6 @@
 //! What all tasks of a leader share.
 
-use std::{
-    collections::HashMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
@@ -20,6 +15,7 @@ use kube::{
 };
 use netsplit_backend_kubernetes::{TableHub, TablesAddress, WATCH_SECONDS};
 use netsplit_spec::crd::{Condition, ConditionStatus};
+use parking_lot::Mutex;
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
@@ -90,7 +86,7 @@ impl Context {
 
     pub fn succeeded(&self, kind: &str, key: &str) {
         self.metrics.reconciles.with_label_values(&[kind, "ok"]).inc();
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.failures.lock().remove(key);
     }
 
     /// The objects of a kind that wait for a reconciliation: their newest spec is not observed, or the last
@@ -99,7 +95,7 @@ impl Context {
     where
         K: Resource<DynamicType = ()> + Clone,
     {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         let waits = |object: &Guarded<K>| {
             failures.contains_key(&ObjectRef::from_obj(object).to_string())
                 || object.0.as_ref().is_ok_and(|read| observed(read) != read.meta().generation)
@@ -110,7 +106,7 @@ impl Context {
     /// When to try again what failed.
     pub fn failed(&self, kind: &str, key: &str) -> Action {
         self.metrics.reconciles.with_label_values(&[kind, "error"]).inc();
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         let count = failures.entry(key.to_owned()).or_default();
         let pause = (BACKOFF.0 * 2_u32.pow((*count).min(8))).min(BACKOFF.1);
         *count += 1;
@@ -132,12 +128,12 @@ impl Leadership {
 
     pub fn set(&self, context: Option<Arc<Context>>) {
         self.metrics.leads(context.is_some());
-        *self.context.lock().unwrap_or_else(PoisonError::into_inner) = context;
+        *self.context.lock() = context;
     }
 
     /// `None` while another operator leads.
     pub fn context(&self) -> Option<Arc<Context>> {
-        self.context.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.context.lock().clone()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -11,6 +10,7 @@ use kube::{
     Client,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
+use parking_lot::Mutex;
 
 /// An event that is repeated within this time is counted, not published anew.
 const SAME_EVENT_WITHIN: Duration = Duration::from_mins(6);
@@ -47,7 +47,7 @@ impl Events {
     }
 
     fn recorder(&self, note: &str) -> Recorder {
-        let mut recorders = self.recorders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recorders = self.recorders.lock();
         recorders.retain(|_, (needed, _)| needed.elapsed() < SAME_EVENT_WITHIN);
         let new = || Recorder::new(self.client.clone(), self.reporter.clone());
         let (needed, recorder) = recorders.entry(note.to_owned()).or_insert_with(|| (Instant::now(), new()));
@@ -71,7 +71,7 @@ mod tests {
         let seen = Arc::clone(&written);
         // An API server that accepts everything.
         let answer = move |request: Request<Body>| {
-            seen.lock().unwrap().push(request.method().clone());
+            seen.lock().push(request.method().clone());
             async { Ok::<_, Infallible>(Response::new(Body::from(br#"{"metadata":{"name":"e"}}"#.to_vec()))) }
         };
         let events = Events::new(Client::new(tower::service_fn(answer), "n"), "operator-0".to_owned());
@@ -79,6 +79,6 @@ mod tests {
         for note in ["the Service was changed", "the ConfigMap was changed", "the Service was changed"] {
             events.tell(&object, EventType::Warning, "PutBack", note.to_owned()).await;
         }
-        assert_eq!(*written.lock().unwrap(), [Method::POST, Method::POST, Method::PATCH]);
+        assert_eq!(*written.lock(), [Method::POST, Method::POST, Method::PATCH]);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -14,6 +14,7 @@ use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_live_view::Monitor;
 use netsplit_spec::crd::{Experiment, Testnet};
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::MissedTickBehavior};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
@@ -88,26 +89,22 @@ struct Inner {
 }
 
 impl Fleet {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Every change is one insertion or removal.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the stores that show which objects exist.
     pub fn watch_objects(&self, testnets: Store<Guarded<Testnet>>, experiments: Store<Guarded<Experiment>>) {
-        self.inner().stores = Some(Stores { testnets, experiments });
+        self.inner.lock().stores = Some(Stores { testnets, experiments });
     }
 
     pub fn testnet(&self, key: &Key) -> Option<Followed> {
-        self.inner().testnets.get(key).cloned()
+        self.inner.lock().testnets.get(key).cloned()
     }
 
     pub fn stores(&self) -> Option<Stores> {
-        self.inner().stores.clone()
+        self.inner.lock().stores.clone()
     }
 
     pub fn monitors(&self) -> Vec<(Key, Arc<Monitor>)> {
-        self.inner()
+        self.inner
+            .lock()
             .testnets
             .iter()
             .map(|(key, followed)| (key.clone(), Arc::clone(&followed.monitor)))
@@ -115,17 +112,17 @@ impl Fleet {
     }
 
     pub fn put_testnet(&self, key: Key, followed: Followed) {
-        self.inner().testnets.insert(key, followed);
+        self.inner.lock().testnets.insert(key, followed);
     }
 
     pub fn remove_testnet(&self, key: &Key) {
-        self.inner().testnets.remove(key);
+        self.inner.lock().testnets.remove(key);
     }
 
     /// Also true for one that has just ended, until the object shows its verdict: else it would begin again.
     /// Also true while a deleted one of the same name still heals: their faults have the same names.
     pub fn is_running(&self, object: &ObjectRef<Guarded<Experiment>>) -> bool {
-        self.inner().runs.values().any(|run| run.object == *object)
+        self.inner.lock().runs.values().any(|run| run.object == *object)
     }
 
     /// Waits until the experiments of a testnet whose session has failed have ended: each by itself, so that
@@ -135,7 +132,8 @@ impl Fleet {
         loop {
             let is_late = began.elapsed() >= ENDS_WITHIN;
             let alive = self
-                .inner()
+                .inner
+                .lock()
                 .runs
                 .values()
                 .filter(|run| run.testnet == *testnet && !run.task.is_finished())
@@ -161,12 +159,12 @@ impl Fleet {
         cancel: CancellationToken,
         task: AbortOnDropHandle<()>,
     ) {
-        self.inner().runs.insert(uid, Run { object, testnet, cancel, task, ended: None });
+        self.inner.lock().runs.insert(uid, Run { object, testnet, cancel, task, ended: None });
     }
 
     /// Drops all tasks without healing: a successor adopts the faults.
     pub fn abandon(&self) {
-        *self.inner() = Inner::default();
+        *self.inner.lock() = Inner::default();
     }
 
     /// Ends what belongs to objects that are gone, going or over, for as long as this operator leads.
@@ -177,7 +175,7 @@ impl Fleet {
             tick.tick().await;
             let mut lost = Vec::new();
             {
-                let inner = &mut *self.inner();
+                let inner = &mut *self.inner.lock();
                 let Some(Stores { testnets, experiments }) = inner.stores.clone() else { continue };
                 inner.runs.retain(|uid, run| {
                     let object = experiments.get(&run.object).filter(|object| is(&**object, uid));

@@ -5,13 +5,14 @@
 //! answer by then is cancelled. Retries pass this check again. Link agents need no such check: they refuse
 //! tables of an earlier term.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::Request;
 use kube::{
     Client,
     client::{Body, ClientBuilder, retry::RetryPolicy},
 };
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tower::retry::RetryLayer;
 
@@ -30,12 +31,12 @@ impl Tenure {
     }
 
     pub fn extend(&self, end: Instant) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = end;
+        *self.0.lock() = end;
     }
 
     /// When it is over, unless it is extended before.
     pub fn end(&self) -> Instant {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 
     /// Returns when it is over.

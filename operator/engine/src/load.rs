@@ -1,13 +1,11 @@
 //! The testnet's load. One generator runs at a time, since two would use the same nonces.
 
-use std::{
-    sync::{Mutex as SyncMutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
 use netsplit_plan::experiment::Accepted;
+use parking_lot::Mutex as SyncMutex;
 use tokio::sync::{Mutex, mpsc, watch};
 
 /// How often a load by hand reports its progress.
@@ -139,7 +137,7 @@ impl LoadSlot {
 
     /// The progress of the load that was started last, by the spec or by hand. Never waits.
     pub fn newest_report(&self) -> Option<LoadReport> {
-        let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = self.newest.lock();
         newest.as_ref().map(|reports| reports.borrow().clone())
     }
 
@@ -150,7 +148,7 @@ impl LoadSlot {
     fn generator(&self, config: LoadConfig) -> Result<LoadGenerator> {
         let source = self.source.clone().context("the testnet's chain takes no load")?;
         let generator = LoadGenerator::start_with(config, source, self.finals.clone())?;
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(generator.live());
+        *self.newest.lock() = Some(generator.live());
         Ok(generator)
     }
 }

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex as SyncMutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -20,6 +20,7 @@ use netsplit_plan::{
     experiment::{ConductObserved, Observed, State as Run},
 };
 use netsplit_spec::{IpFamily, Role, Testnet as Spec};
+use parking_lot::Mutex as SyncMutex;
 use tokio::{
     sync::{Mutex, MutexGuard, RwLock, watch},
     task::JoinSet,
@@ -164,7 +165,7 @@ impl Session {
         let config = ObserverConfig { from_height, ..ObserverConfig::default() };
         let observer = Arc::new(Observer::start_with(config, followed));
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         self.faults.observe(observer);
         if let Some(spies) = self.extras.spies.clone() {
             tasks.spawn(spies.follow());
@@ -177,7 +178,7 @@ impl Session {
     /// has no block yet.
     pub fn start_hooks(&self, is_new: bool) {
         if let Some(hooks) = self.extras.hooks.clone() {
-            let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tasks = self.tasks.lock();
             tasks.spawn(hooks.run(self.processes.subscribe(), is_new));
         }
     }
@@ -223,8 +224,8 @@ impl Session {
         self.load_script().take();
     }
 
-    pub(crate) fn load_script(&self) -> std::sync::MutexGuard<'_, Option<LoadScript>> {
-        self.load_script.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn load_script(&self) -> parking_lot::MutexGuard<'_, Option<LoadScript>> {
+        self.load_script.lock()
     }
 
     /// Reads the nodes' state regularly; returns the reason when the backend is lost.
@@ -261,7 +262,7 @@ impl Session {
             self.processes.send_replace(self.plan.nodes.iter().map(process).collect());
         }
         let view = |name: &str| self.observer()?.node(self.plan.node(name)?.index);
-        self.software.lock().unwrap_or_else(PoisonError::into_inner).see(&nodes, view, crate::unix_ms());
+        self.software.lock().see(&nodes, view, crate::unix_ms());
         self.state.write().await.nodes = nodes;
         Ok(())
     }
@@ -269,7 +270,7 @@ impl Session {
     /// What the nodes have run from this Unix time on. From [`u64::MAX`] on, that is what each has run last.
     pub fn software(&self, from_ms: u64) -> Vec<Ran> {
         let nodes = self.plan.nodes.iter().map(|node| node.name.as_str());
-        self.software.lock().unwrap_or_else(PoisonError::into_inner).since(nodes, from_ms)
+        self.software.lock().since(nodes, from_ms)
     }
 
     /// A chain that has begun again on every node is followed in place of the old one, but not within a run: to
@@ -292,7 +293,7 @@ impl Session {
     /// To be called before a user's restart of a node, so that no experiment takes its exit for a crash.
     pub async fn expect_restart(&self, node: &str) {
         self.faults.confirm_settings(&[node.to_owned()]).await;
-        let mut restarts = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut restarts = self.restarts_by_hand.lock();
         *restarts.entry(node.to_owned()).or_default() += 1;
     }
 
@@ -331,15 +332,15 @@ impl Session {
 
     /// The experiment with expectations that runs, or else the last one.
     pub fn last_run(&self) -> Option<RunView> {
-        self.last_run.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.last_run.lock().clone()
     }
 
     pub(crate) fn show_run(&self, run: RunView) {
-        *self.last_run.lock().unwrap_or_else(PoisonError::into_inner) = Some(run);
+        *self.last_run.lock() = Some(run);
     }
 
     pub(crate) fn update_run(&self, update: impl FnOnce(&mut RunView)) {
-        if let Some(run) = &mut *self.last_run.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(run) = &mut *self.last_run.lock() {
             update(run);
         }
     }
@@ -369,7 +370,7 @@ impl Session {
         let mut observed = watch.snapshot(&processes, faults);
         let statuses: BTreeMap<_, _> = state.nodes.iter().map(|status| (&status.name, status)).collect();
         let mut crashes = self.faults.crashes(owner);
-        let by_hand = self.restarts_by_hand.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_hand = self.restarts_by_hand.lock();
         for (seen, planned) in observed.nodes.iter_mut().zip(&self.plan.nodes) {
             if let Some(status) = statuses.get(&seen.name) {
                 let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });

@@ -7,12 +7,13 @@ mod proc;
 
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use netsplit_plan::experiment::HostPressure;
+use parking_lot::Mutex;
 
 use self::proc::{CpuTimes, StealWindow};
 use crate::ring::{Cursor, Ring};
@@ -38,12 +39,6 @@ struct Lags {
 struct Shared {
     lags: Mutex<Lags>,
     stop: AtomicBool,
-}
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Lags> {
-        self.lags.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Samples from its start until it is dropped. Costs a hundred wake-ups a second.
@@ -92,7 +87,11 @@ impl HostSampler {
     /// For a reader that starts now.
     pub fn cursor(&self) -> HostCursor {
         let times = CpuTimes::read();
-        HostCursor { lags: self.shared.lock().samples.end(), steal: StealWindow::new(times.clone()), times }
+        HostCursor {
+            lags: self.shared.lags.lock().samples.end(),
+            steal: StealWindow::new(times.clone()),
+            times,
+        }
     }
 
     /// The pressure since that cursor's last use; the steal of the last half second, if that is longer.
@@ -100,7 +99,7 @@ impl HostSampler {
         let times = CpuTimes::read();
         let since = std::mem::replace(&mut cursor.times, times.clone());
         let mut lags = {
-            let lags = self.shared.lock();
+            let lags = self.shared.lags.lock();
             let (samples, _) = lags.samples.read(&mut cursor.lags);
             let mut found: Vec<_> = samples.copied().collect();
             // A thread that is not scheduled writes no sample, so its current lag counts as one.
@@ -127,10 +126,10 @@ impl Drop for HostSampler {
 fn sample(shared: &Shared, sleep: &impl Fn(Duration)) {
     while !shared.stop.load(Ordering::Relaxed) {
         let begun = Instant::now();
-        shared.lock().asleep_since = begun;
+        shared.lags.lock().asleep_since = begun;
         sleep(SLEEP);
         let lag = begun.elapsed().saturating_sub(SLEEP);
-        let mut lags = shared.lock();
+        let mut lags = shared.lags.lock();
         lags.samples.push(lag);
         lags.asleep_since = Instant::now();
     }
@@ -179,7 +178,7 @@ mod tests {
         let sampler = HostSampler::start_with(|time| thread::sleep(time + Duration::from_millis(60)));
         let mut cursor = sampler.cursor();
         wait_for("two samples", || {
-            sampler.shared.lock().samples.read(&mut Ring::<Duration>::beginning()).0.count() >= 2
+            sampler.shared.lags.lock().samples.read(&mut Ring::<Duration>::beginning()).0.count() >= 2
         });
         let pressure = sampler.pressure(&mut cursor);
         assert!(pressure.lag_max_ms >= 60.0, "{pressure:?}");

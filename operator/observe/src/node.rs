@@ -1,10 +1,11 @@
 //! The observed state of one node.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use netsplit_chain_api::{BlockSeen, ClientError, Complaint, ConsensusState, Id, NodeState};
 use netsplit_plan::experiment::{Fall, limits::MUTE_MS};
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::offset::Offset;
@@ -266,29 +267,24 @@ impl Node {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Every change is complete before the lock is released.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn view(&self) -> NodeView {
-        self.lock().view.clone()
+        self.inner.lock().view.clone()
     }
 
     /// For a reader that starts now.
     pub fn cursor(&self) -> NodeCursor {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         NodeCursor { blocks: inner.blocks.end(), skipped: inner.skipped }
     }
 
     /// For a reader that knows the node's blocks up to a height.
     pub fn cursor_after(&self, height: u64) -> NodeCursor {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         NodeCursor { blocks: inner.blocks.first(|block| block.height > height), skipped: inner.skipped }
     }
 
     pub fn news(&self, cursor: &mut NodeCursor) -> News {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let (blocks, overflown) = inner.blocks.read(&mut cursor.blocks);
         let news = News {
             blocks: blocks.cloned().collect(),
@@ -304,7 +300,7 @@ impl Node {
 
     /// Its stream begins at that height.
     pub fn connected(&self, height: u64, now_ms: u64) {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.inner.lock();
         inner.awaited = Awaited { height, since_ms: now_ms };
         inner.has_streamed = false;
         inner.view.following = true;
@@ -312,12 +308,12 @@ impl Node {
     }
 
     pub fn holds(&self) -> Holds {
-        self.lock().holds
+        self.inner.lock().holds
     }
 
     /// Its blocks so far were of a chain that no node holds any more.
     pub fn forget_blocks(&self) {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.inner.lock();
         inner.unread.clear();
         inner.holds = Holds::Followed;
         inner.awaited = Awaited::default();
@@ -327,7 +323,7 @@ impl Node {
     }
 
     pub fn disconnected(&self, reason: &str) {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.inner.lock();
         inner.holds = Holds::Followed;
         let view = &mut inner.view;
         view.following = false;
@@ -338,21 +334,21 @@ impl Node {
 
     pub fn failed(&self, error: &ClientError) {
         if matches!(error, ClientError::Unusable { .. }) {
-            self.lock().view.unusable = Some(Complaint::of(error));
+            self.inner.lock().view.unusable = Some(Complaint::of(error));
         }
     }
 
     pub fn requested(&self, at_ms: u64) {
-        self.lock().view.asked_at_ms = Some(at_ms);
+        self.inner.lock().view.asked_at_ms = Some(at_ms);
     }
 
     pub fn doubt(&self) {
-        self.lock().doubted = true;
+        self.inner.lock().doubted = true;
     }
 
     /// Records the answer to the request of that time.
     pub fn status(&self, state: NodeState, requested_at_ms: u64, now_ms: u64) {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.inner.lock();
         if let Some(reported_ms) = state.time_ms {
             let newest = Offset::of(requested_at_ms, reported_ms, now_ms);
             inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
@@ -395,7 +391,7 @@ impl Node {
     /// clock, and `now_ms` at the latest. That also stands in if the node tells no time or its clock is not
     /// used.
     pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.inner.lock();
         let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
@@ -419,15 +415,15 @@ impl Node {
 
     /// Another block at a height that the node has reported before.
     pub fn replaced(&self, block: &BlockSeen, now_ms: u64) {
-        self.lock().blocks.push(Final::of(block, now_ms, true));
+        self.inner.lock().blocks.push(Final::of(block, now_ms, true));
     }
 
     pub fn joined(&self, height: u64) {
-        self.lock().view.joined_height = height;
+        self.inner.lock().view.joined_height = height;
     }
 
     pub fn skipped(&self, blocks: u64) {
-        self.lock().skipped += blocks;
+        self.inner.lock().skipped += blocks;
     }
 }
 

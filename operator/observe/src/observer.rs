@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_chain_api::{ChainClient, Id};
 use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observed};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -70,11 +71,11 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub fn chain(&self) -> MutexGuard<'_, ChainLog> {
-        self.chain.lock().unwrap_or_else(PoisonError::into_inner)
+        self.chain.lock()
     }
 
     pub fn event(&self, event: NodeEvent) {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner).push(event);
+        self.events.lock().push(event);
         self.changed();
     }
 
@@ -206,7 +207,7 @@ impl Observer {
 
     /// The events since that cursor's last use, and how many were dropped before it could read them.
     pub fn events_since(&self, cursor: &mut EventCursor) -> (Vec<NodeEvent>, u64) {
-        let events = self.shared.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.shared.events.lock();
         let (new, lost) = events.read(&mut cursor.0);
         (new.cloned().collect(), lost)
     }

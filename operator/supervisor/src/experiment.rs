@@ -4,7 +4,7 @@ use std::{
     collections::HashMap,
     io,
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use anyhow::{Context as _, Result};
@@ -17,6 +17,7 @@ use netsplit_host::disk;
 use netsplit_plan::experiment::{Observed, Problem, Reason, State};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::ValidExperiment;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::memory::OutOfMemory;
@@ -34,19 +35,15 @@ impl Runs {
     /// Lists a run until the result is dropped.
     pub fn begin(&self, run: String) -> Listed {
         let end = EndReason::default();
-        self.with(|runs| runs.insert(run.clone(), Arc::clone(&end)));
+        self.0.lock().insert(run.clone(), Arc::clone(&end));
         Listed { runs: self.clone(), run, end }
     }
 
     /// Ends a run; returns whether there is one of that name. Those without a name cannot be ended.
     pub fn end(&self, run: &str, reason: String) -> bool {
-        let end = self.with(|runs| runs.get(run).filter(|_| !run.is_empty()).cloned());
+        let end = self.0.lock().get(run).filter(|_| !run.is_empty()).cloned();
         // The first reason stays.
         end.inspect(|end| drop(end.set(reason))).is_some()
-    }
-
-    fn with<T>(&self, act: impl FnOnce(&mut HashMap<String, EndReason>) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -59,7 +56,7 @@ pub struct Listed {
 
 impl Drop for Listed {
     fn drop(&mut self) {
-        self.runs.with(|runs| runs.remove(&self.run));
+        self.runs.0.lock().remove(&self.run);
     }
 }
 

@@ -1,12 +1,10 @@
 //! Follows the final blocks of every node over its API, through every restart.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use netsplit_proto::node::{GetStatusRequest, Status, StreamBlocksRequest, node_client::NodeClient};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{runtime::Runtime, time::timeout};
 use tonic::transport::{Channel, Endpoint};
 
@@ -42,7 +40,7 @@ impl Followers {
     }
 
     pub fn agreement(&self) -> MutexGuard<'_, Agreement> {
-        lock(&self.agreement)
+        self.agreement.lock()
     }
 
     /// A node's status now.
@@ -50,11 +48,6 @@ impl Followers {
         let (_, api) = self.apis.iter().find(|(known, _)| known == name).context("no such node")?;
         self.runtime.block_on(async { status(&mut connect(api).await?).await })
     }
-}
-
-fn lock(agreement: &Mutex<Agreement>) -> MutexGuard<'_, Agreement> {
-    // Every change is complete before the lock is released.
-    agreement.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn follow(agreement: Arc<Mutex<Agreement>>, node: usize, api: String) {
@@ -68,11 +61,11 @@ async fn follow(agreement: Arc<Mutex<Agreement>>, node: usize, api: String) {
 async fn follow_once(agreement: &Mutex<Agreement>, node: usize, api: &str) -> Result<()> {
     let mut client = connect(api).await?;
     let first = status(&mut client).await?.first_height;
-    let from_height = lock(agreement).resume(node, first);
+    let from_height = agreement.lock().resume(node, first);
     let request = StreamBlocksRequest { from_height, include_transactions: false };
     let mut blocks = timeout(CALL_LIMIT, client.stream_blocks(request)).await??.into_inner();
     while let Some(block) = blocks.message().await? {
-        lock(agreement).record(node, block.height, &block.id);
+        agreement.lock().record(node, block.height, &block.id);
     }
     Ok(())
 }

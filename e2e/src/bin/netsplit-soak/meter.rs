@@ -7,7 +7,7 @@ use std::{
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         mpsc::{self, RecvTimeoutError},
     },
     thread::{self, JoinHandle},
@@ -15,6 +15,7 @@ use std::{
 };
 
 use netsplit_e2e::{Kind, processes_of};
+use parking_lot::{Mutex, MutexGuard};
 
 const MIB: f64 = (1 << 20) as f64;
 /// Of `stat`, whatever the file system's own blocks are.
@@ -106,7 +107,7 @@ impl Meter {
     }
 
     pub fn readings(&self) -> MutexGuard<'_, Readings> {
-        lock(&self.readings)
+        self.readings.lock()
     }
 }
 
@@ -117,11 +118,6 @@ impl Drop for Meter {
             eprintln!("the thread that measures has panicked");
         }
     }
-}
-
-fn lock(readings: &Mutex<Readings>) -> MutexGuard<'_, Readings> {
-    // A panic while it was held can only have lost one reading.
-    readings.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn read(state: &Path, root: &Path, at: f64, readings: &Mutex<Readings>) {
@@ -135,7 +131,7 @@ fn read(state: &Path, root: &Path, at: f64, readings: &Mutex<Readings>) {
         };
         // It may have ended meanwhile, or not have begun.
         if let Some(usage) = usage(process.pid, at) {
-            lock(readings).processes.entry(name).or_default().push(usage);
+            readings.lock().processes.entry(name).or_default().push(usage);
         }
     }
     let logs = root.join("logs");
@@ -147,10 +143,10 @@ fn read(state: &Path, root: &Path, at: f64, readings: &Mutex<Readings>) {
             wal: mib(&node.join("data/wal")),
             log: logs_of(&logs, name),
         };
-        lock(readings).disks.entry(name.to_owned()).or_default().push(disk);
+        readings.lock().disks.entry(name.to_owned()).or_default().push(disk);
     }
     let own = logs_of(root, "netsplit") + logs_of(&logs, "netsplit");
-    lock(readings).supervisor_log.push((at, own));
+    readings.lock().supervisor_log.push((at, own));
 }
 
 /// `None` if it is gone.

@@ -1,11 +1,12 @@
 //! The fault settings that a test can apply to a running node under a lease, and the clock that applies their
 //! offset.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use netsplit_node_runtime::clock::Clock;
 pub(crate) use netsplit_proto::admin::SetClockRequest as Setting;
+use parking_lot::Mutex;
 
 /// The maximum amount by which the time between two readings reduces a lease. The lease of a paused process
 /// cannot be renewed, yet the process must resume with its setting intact. A lease therefore counts only the
@@ -64,7 +65,7 @@ impl Adjustable {
     }
 
     fn read_at(&self, now: Instant) -> Reading {
-        let set = self.lock().as_mut().map(|set| {
+        let set = self.set.lock().as_mut().map(|set| {
             let step = now.saturating_duration_since(set.read_at).min(LONGEST_STEP);
             set.lease_left = set.lease_left.saturating_sub(step);
             set.read_at = set.read_at.max(now);
@@ -85,7 +86,7 @@ impl Adjustable {
     pub(crate) fn set(&self, setting: Setting) {
         let lease_left = Duration::from_millis(setting.lease_ms);
         let setting = Setting { lease_ms: 0, ..setting };
-        let mut set = self.lock();
+        let mut set = self.set.lock();
         let before = set.filter(|set| set.setting.write_delay_ms == setting.write_delay_ms);
         let delayed_writes = before.map_or(0, |set| set.delayed_writes);
         *set = (setting != Setting::default()).then_some(Set {
@@ -98,13 +99,9 @@ impl Adjustable {
 
     /// Counts a delayed write, provided that `delay_ms` is still the configured delay.
     pub(crate) fn count_delayed(&self, delay_ms: u32) {
-        if let Some(set) = self.lock().as_mut().filter(|set| set.setting.write_delay_ms == delay_ms) {
+        if let Some(set) = self.set.lock().as_mut().filter(|set| set.setting.write_delay_ms == delay_ms) {
             set.delayed_writes += 1;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Set>> {
-        self.set.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

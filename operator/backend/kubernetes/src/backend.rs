@@ -13,7 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr},
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -29,6 +29,7 @@ use netsplit_backend::{
     NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit, ScriptRequest,
     ScriptSink, SettingsSeen, Upgrade,
 };
+use parking_lot::Mutex;
 use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
 
 pub use self::{
@@ -132,7 +133,7 @@ impl KubernetesBackend {
     }
 
     fn config(&self) -> KubernetesConfig {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.config.lock().clone()
     }
 
     /// Renders the nodes with another configuration (scale, images, storage) and applies what changed.
@@ -147,11 +148,11 @@ impl KubernetesBackend {
             ));
         }
         let objects = render(&config, nodes).map_err(|error| BackendError::Invalid(error.to_string()))?;
-        *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config.clone();
+        *self.config.lock() = config.clone();
         self.config_changed.send_replace(config);
         let programs = nodes.iter().filter_map(|node| Some((node.node.clone(), node.program()?)));
-        *self.programs.lock().unwrap_or_else(PoisonError::into_inner) = programs.collect();
-        self.sets.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&objects.stateful_sets);
+        *self.programs.lock() = programs.collect();
+        self.sets.lock().clone_from(&objects.stateful_sets);
         apply(&self.client, &objects).await
     }
 
@@ -259,7 +260,7 @@ impl Backend for KubernetesBackend {
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
         let pods = self.listed().await?.statuses(&self.config());
         let observed = self.links.as_ref().map(|links| links.nodes()).transpose()?.unwrap_or_default();
-        let programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
+        let programs = self.programs.lock();
         let merge = |pod: NodeStatus| {
             let mut status = match observed.get(&pod.name) {
                 Some(node) => node.merge(pod),

@@ -14,7 +14,7 @@ pub(crate) mod wire;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -24,6 +24,7 @@ use netsplit_backend::{
     Settings, SettingsSeen,
 };
 use netsplit_proto::agent::tables_server::TablesServer;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use self::testnet::{Awaited, TestnetState};
@@ -78,14 +79,14 @@ impl TableHub {
 
     /// Starts to serve as the leader of this term, which must be higher than all earlier ones.
     pub fn lead(&self, term: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.term = Some(term);
         state.testnets.clear();
     }
 
     /// Stops serving and closes all streams. Invalidates all handles of testnets.
     pub fn resign(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.term = None;
         state.testnets.clear();
     }
@@ -93,7 +94,7 @@ impl TableHub {
     /// Registers a testnet, and invalidates earlier handles of it. Fails if this operator does not lead.
     pub fn testnet(self: &Arc<Self>, namespace: &str, testnet: &str) -> Result<TestnetLinks, BackendError> {
         let key = (namespace.to_owned(), testnet.to_owned());
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let term = state.term.ok_or_else(not_the_leader)?;
         state.registrations += 1;
         let registration = state.registrations;
@@ -101,11 +102,6 @@ impl TableHub {
         state.testnets.insert(key.clone(), Entry { registration, testnet });
         drop(state);
         Ok(TestnetLinks { hub: Arc::clone(self), key, registration, changing: tokio::sync::Mutex::default() })
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // A panic under the lock affects one testnet, whose next change composes its tables again.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -138,7 +134,7 @@ type Changed<T> = Result<(Option<T>, Awaited), BackendError>;
 
 impl TestnetLinks {
     fn with<T>(&self, work: impl FnOnce(&mut TestnetState) -> T) -> Result<T, BackendError> {
-        let mut state = self.hub.state();
+        let mut state = self.hub.state.lock();
         let entry = state.testnets.get_mut(&self.key).filter(|entry| entry.registration == self.registration);
         entry.map(|entry| work(&mut entry.testnet)).ok_or_else(not_the_leader)
     }
@@ -299,7 +295,7 @@ impl Parts for TestnetLinks {
 
 impl Drop for TestnetLinks {
     fn drop(&mut self) {
-        let mut state = self.hub.state();
+        let mut state = self.hub.state.lock();
         if state.testnets.get(&self.key).is_some_and(|entry| entry.registration == self.registration) {
             state.testnets.remove(&self.key);
         }

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -26,6 +26,7 @@ use netsplit_links::{
     frame::{self, Assembly},
     shape::LinkEntry,
 };
+use parking_lot::Mutex;
 use tokio::{
     net::TcpStream,
     sync::{oneshot, watch},
@@ -35,7 +36,7 @@ use tokio::{
 
 use super::{
     LAUNCH_COMMAND, SANDBOX_COMMAND,
-    client::{Client, io_error, locked, unexpected},
+    client::{Client, io_error, unexpected},
     config::LocalConfig,
     cpu_waits::Meters,
     files::{is_file_name, write_files},
@@ -203,7 +204,7 @@ impl LocalBackend {
         };
         let directory = self.directory(name)?;
         let environment = artifacts.environment.clone();
-        let address = locked(&self.places).address(name)?;
+        let address = self.places.lock().address(name)?;
         let is_changed = write_files(&directory, artifacts)?;
         let own = launch.as_ref().map_or(&command, |launch| &launch.command);
         let program = own.first().cloned().unwrap_or_default();
@@ -214,7 +215,7 @@ impl LocalBackend {
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
             name: name.clone(),
-            place: locked(&self.placed).iter().take_while(|other| *other != name).count(),
+            place: self.placed.lock().iter().take_while(|other| *other != name).count(),
             is_changed,
             address,
             directory,
@@ -319,7 +320,7 @@ impl Backend for LocalBackend {
                 "{bad:?} cannot be a node's name, since it is no file name"
             )));
         }
-        let mut placed = locked(&self.placed);
+        let mut placed = self.placed.lock();
         let new: Vec<String> = nodes.iter().filter(|name| !placed.contains(name)).cloned().collect();
         if placed.len() + new.len() > MAX_NODES {
             return Err(BackendError::Invalid(format!(
@@ -327,7 +328,7 @@ impl Backend for LocalBackend {
             )));
         }
         placed.extend(new);
-        let mut names = locked(&self.places);
+        let mut names = self.places.lock();
         *names = Names::new(placed.iter().cloned().zip((0..).map(|place| self.network.node(place))));
         let place = |name: &String| {
             Ok(NodePlace {
@@ -379,7 +380,7 @@ impl Backend for LocalBackend {
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {
         let connect = |source| BackendError::Connect { node: node.to_owned(), port, source };
         // Faults use the same address, so an exchanged node is found by the key that answers here.
-        let address = locked(&self.places).address(node)?;
+        let address = self.places.lock().address(node)?;
         let request = Request::Connect { address, port };
         let (_, fds) = self.client.call(request, Vec::new()).await.map_err(|error| match error {
             BackendError::Io { source, .. } => connect(source),
@@ -395,7 +396,7 @@ impl Backend for LocalBackend {
 
     async fn links(&self) -> Result<LinksEvidence, BackendError> {
         match self.call(Request::Links).await? {
-            Response::Links(evidence) => Ok(links_evidence(evidence, &locked(&self.places))),
+            Response::Links(evidence) => Ok(links_evidence(evidence, &self.places.lock())),
             other => Err(unexpected(&other)),
         }
     }

@@ -6,13 +6,14 @@ use std::{
     io,
     os::fd::OwnedFd,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use netsplit_backend::{BackendError, rpc::Channel};
 use netsplit_links::frame::{self, Assembly};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::wire::{Failure, FromSandbox, Request, Response, ToSandbox};
@@ -37,11 +38,6 @@ struct Calls {
 
 type Answer = (Result<Response, Failure>, Vec<OwnedFd>);
 
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds a lock.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 pub(super) fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> BackendError {
     let what = what.into();
     move |source| BackendError::Io { what, source }
@@ -61,13 +57,13 @@ impl Client {
     pub(super) async fn read(self: Arc<Self>, mut assembly: Assembly) {
         while let Ok(Some(frame)) = self.channel.receive(&mut assembly).await {
             let Ok(FromSandbox { id, result }) = frame::decode(&frame.bytes) else { break };
-            let waiting = locked(&self.calls).waiting.remove(&id);
+            let waiting = self.calls.lock().waiting.remove(&id);
             if let Some(waiting) = waiting {
                 // The caller may have given up; then the descriptors are closed with the answer.
                 drop(waiting.send((result, frame.fds)));
             }
         }
-        let mut calls = locked(&self.calls);
+        let mut calls = self.calls.lock();
         calls.closed = true;
         calls.waiting.clear();
     }
@@ -80,7 +76,7 @@ impl Client {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         {
-            let mut calls = locked(&self.calls);
+            let mut calls = self.calls.lock();
             if calls.closed {
                 return Err(self.lost());
             }
@@ -124,7 +120,7 @@ struct CancelGuard {
 
 impl Drop for CancelGuard {
     fn drop(&mut self) {
-        if !self.armed || locked(&self.client.calls).waiting.remove(&self.id).is_none() {
+        if !self.armed || self.client.calls.lock().waiting.remove(&self.id).is_none() {
             return;
         }
         let (client, id) = (Arc::clone(&self.client), self.id);

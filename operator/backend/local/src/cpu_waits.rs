@@ -1,15 +1,12 @@
 //! How long the nodes of this machine wait for a processor.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Instant,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use netsplit_backend::{BackendError, NodeStatus};
 use netsplit_node_shim::cpu_wait::{CpuWait, Meter};
+use parking_lot::Mutex;
 
-use super::{client::locked, families};
+use super::families;
 
 /// One meter for each node, by its name.
 #[derive(Debug, Default)]
@@ -23,7 +20,7 @@ impl Meters {
     ) -> Result<BTreeMap<String, CpuWait>, BackendError> {
         let meters = Arc::clone(&self.0);
         let sample = move || {
-            let mut meters = locked(&meters);
+            let mut meters = meters.lock();
             let mut totals = BTreeMap::new();
             for (name, family) in families::of(&nodes) {
                 let total = meters.entry(name.clone()).or_default().sample(family, Instant::now());

@@ -2,12 +2,13 @@
 //! again. When this process hangs, the watchdog resumes paused nodes.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use netsplit_backend::NodeHold;
 use netsplit_node_shim::Lease;
+use parking_lot::Mutex;
 use tokio::{sync::Notify, time::timeout};
 use tracing::{error, warn};
 
@@ -38,11 +39,6 @@ struct ActiveFaults {
 }
 
 impl Holds {
-    fn active(&self) -> MutexGuard<'_, Option<ActiveFaults>> {
-        // Nothing panics while it holds the lock.
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores the desired holds; all other nodes run. Returns the changed nodes, for [`Self::settle`].
     pub(super) fn take(
         &self,
@@ -62,7 +58,7 @@ impl Holds {
         let changed = nodes.iter().filter(is_changed).cloned().collect();
         let held: Vec<_> = nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
         let lease = Lease::new(lasts, Instant::now());
-        *self.active() = (!held.is_empty()).then_some(ActiveFaults { nodes: held, lease, grace });
+        *self.active.lock() = (!held.is_empty()).then_some(ActiveFaults { nodes: held, lease, grace });
         self.changed.notify_one();
         Ok(changed)
     }
@@ -77,14 +73,14 @@ impl Holds {
 
     /// Sends the paused processes and their lease to the watchdog.
     fn watch(&self) -> Result<(), Failure> {
-        let watched = match &*self.active() {
+        let watched = match &*self.active.lock() {
             Some(active) => Watched {
                 paused: active.nodes.iter().filter_map(|node| node.paused_pid()).collect(),
                 lease: active.lease.remaining(Instant::now()),
             },
             None => Watched { paused: Vec::new(), lease: Duration::ZERO },
         };
-        let mut watchdog = self.watchdog.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watchdog = self.watchdog.lock();
         match &*watchdog {
             None if watched.paused.is_empty() => return Ok(()),
             Some(running) if running.watch(&watched).is_ok() => return Ok(()),
@@ -101,7 +97,7 @@ impl Holds {
     /// Renews the lease, if there is one that has not expired.
     pub(super) fn renew(&self) -> Result<(), Failure> {
         let now = Instant::now();
-        if let Some(active) = self.active().as_mut() {
+        if let Some(active) = self.active.lock().as_mut() {
             active.lease.renew(now);
         }
         self.watch()
@@ -110,7 +106,7 @@ impl Holds {
     /// Releases all nodes when their lease expires. Runs forever.
     pub(super) async fn keep(&self) {
         loop {
-            let ends = self.active().as_ref().map(|active| active.lease.expires_at());
+            let ends = self.active.lock().as_ref().map(|active| active.lease.expires_at());
             let Some(ends) = ends else {
                 self.changed.notified().await;
                 continue;
@@ -120,7 +116,7 @@ impl Holds {
                 () = self.changed.notified() => continue,
             }
             // It may have been renewed meanwhile.
-            let ended = self.active().take_if(|active| active.lease.is_expired(Instant::now()));
+            let ended = self.active.lock().take_if(|active| active.lease.is_expired(Instant::now()));
             let Some(ended) = ended else { continue };
             let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
             warn!(nodes = names.join(", "), "lease expired: nodes that a fault held run again");

@@ -11,7 +11,7 @@ use netsplit_links::shape::LinkUpdate;
 
 use super::{
     backend::LocalBackend,
-    client::{locked, unexpected},
+    client::unexpected,
     wire::{Request, Response},
 };
 
@@ -19,7 +19,7 @@ use super::{
 impl Parts for LocalBackend {
     async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError> {
         let cuts = {
-            let names = locked(&self.places);
+            let names = self.places.lock();
             cuts.iter().map(|cut| names.cut(cut)).collect::<Result<Vec<_>, _>>()?
         };
         self.done(Request::SetCuts { cuts }).await
@@ -31,7 +31,7 @@ impl Parts for LocalBackend {
         // After a failure in between, the applied base is not known.
         let known = applied.take().filter(|(base, _)| *base == links.base).map(|(_, entries)| entries);
         let is_known = known.is_some();
-        let table = locked(&self.places).link_table(&links, known)?;
+        let table = self.places.lock().link_table(&links, known)?;
         let base = Arc::clone(table.base());
         self.done(Request::SetLinks { update: LinkUpdate::of(table, is_known) }).await?;
         *applied = Some((links.base, base));
@@ -55,7 +55,7 @@ impl LocalBackend {
     pub async fn cuts(&self) -> Result<Vec<CutEvidence>, BackendError> {
         match self.call(Request::Evidence).await? {
             Response::Evidence(evidence) => {
-                let names = locked(&self.places);
+                let names = self.places.lock();
                 Ok(evidence.into_iter().map(|evidence| cut_evidence(evidence, &names)).collect())
             }
             other => Err(unexpected(&other)),

@@ -7,7 +7,7 @@ use std::{
     os::unix::process::ExitStatusExt,
     path::PathBuf,
     process::{Command, ExitStatus, Stdio},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -23,6 +23,7 @@ use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
 };
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 
 use super::{
@@ -70,13 +71,8 @@ struct Current {
 }
 
 impl Node {
-    fn current(&self) -> MutexGuard<'_, Current> {
-        // Nothing panics while it holds the lock.
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn status(&self) -> NodeStatus {
-        let current = self.current();
+        let current = self.current.lock();
         let pid = current.pid.map(|pid| Pid::from_raw(pid.cast_signed()));
         let pid =
             pid.map(|pid| if current.is_launcher { control::node_pid(pid, &self.records()) } else { pid });
@@ -99,7 +95,7 @@ impl Node {
 
     /// For its next start.
     pub(super) fn upgrade(&self, to: Upgrade) {
-        self.current().startup.upgrade = to;
+        self.current.lock().startup.upgrade = to;
     }
 
     pub(super) fn name(&self) -> &str {
@@ -107,25 +103,25 @@ impl Node {
     }
 
     pub(super) fn is_held(&self) -> bool {
-        self.current().held.is_some()
+        self.current.lock().held.is_some()
     }
 
     /// The process id of a node that is paused or about to be.
     pub(super) fn paused_pid(&self) -> Option<u32> {
-        let current = self.current();
+        let current = self.current.lock();
         current.running().filter(|_| current.held == Some(ProcessFault::Paused))
     }
 
     /// Sets the hold that [`settle`] applies; returns whether it is new.
     pub(super) fn hold(&self, hold: Option<ProcessFault>) -> bool {
-        std::mem::replace(&mut self.current().held, hold) != hold
+        std::mem::replace(&mut self.current.lock().held, hold) != hold
     }
 
     /// Starts the program. A failure is also stored as the node's state.
     fn spawn(self: &Arc<Self>) -> Result<(), String> {
         let result = self.try_spawn();
         if let Err(reason) = &result {
-            self.current().state.send_replace(NodeState::Failed { reason: reason.clone() });
+            self.current.lock().state.send_replace(NodeState::Failed { reason: reason.clone() });
         }
         result
     }
@@ -140,7 +136,7 @@ impl Node {
             .open(&spec.log)
             .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
-        let startup = self.current().startup.clone();
+        let startup = self.current.lock().startup.clone();
         let upgrade = startup.upgrade.of_command();
         let mut words =
             if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
@@ -172,7 +168,7 @@ impl Node {
             .spawn()
             .map_err(|error| cannot(&format!("start {:?}", words[0]), &error))?;
         {
-            let mut current = self.current();
+            let mut current = self.current.lock();
             // Together with the new state, so that no status shows a restarted node with its old count.
             current.restarts += u32::from(current.pid.is_some());
             current.pid = child.id();
@@ -199,13 +195,13 @@ impl Node {
                 Err(error) => NodeState::Failed { reason: format!("cannot wait for the process: {error}") },
             };
             node.end_group(pid).await;
-            node.current().state.send_replace(state);
+            node.current.lock().state.send_replace(state);
         });
         Ok(())
     }
 
     fn record_exit(&self, status: ExitStatus) {
-        let current = self.current();
+        let current = self.current.lock();
         let cause = current.ending.unwrap_or(Cause::ByItself);
         let recorded = if current.is_launcher {
             exits::account_for_launcher(&self.records())
@@ -220,7 +216,7 @@ impl Node {
     /// A node ends with its first process. Without a launcher, its children may still be shutting down then.
     async fn end_group(&self, leader: Option<u32>) {
         let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
-        while self.current().awaits_children() && killpg(group, None).is_ok() {
+        while self.current.lock().awaits_children() && killpg(group, None).is_ok() {
             tokio::time::sleep(GROUP_POLL).await;
         }
         // Usually the group is empty.
@@ -232,12 +228,12 @@ impl Node {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
-        command.envs(self.current().startup.environment.iter().map(|(name, value)| (name, value)));
+        command.envs(self.current.lock().startup.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }
 
     pub(super) fn is_running(&self) -> bool {
-        *self.current().state.borrow() == NodeState::Running
+        *self.current.lock().state.borrow() == NodeState::Running
     }
 
     /// Sends a signal to the program and the children in its group; returns `false` if there is no process.
@@ -246,7 +242,7 @@ impl Node {
     }
 
     fn send(&self, signals: impl FnOnce(Pid) -> nix::Result<()>) -> Result<bool, String> {
-        let Some(pid) = self.current().running() else { return Ok(false) };
+        let Some(pid) = self.current.lock().running() else { return Ok(false) };
         match signals(Pid::from_raw(pid.cast_signed())) {
             Ok(()) => Ok(true),
             Err(nix::errno::Errno::ESRCH) => Ok(false),
@@ -255,20 +251,20 @@ impl Node {
     }
 
     fn is_shutting_down(&self) -> bool {
-        self.is_running() && self.current().ending == Some(Cause::Shutdown)
+        self.is_running() && self.current.lock().ending == Some(Cause::Shutdown)
     }
 
     /// Sends SIGTERM, unless the process was asked to end before. Returns `false` if there is no process.
     fn request_shutdown(&self) -> Result<bool, String> {
-        if self.current().ending.is_some() {
+        if self.current.lock().ending.is_some() {
             return Ok(self.is_running());
         }
-        self.current().ending = Some(Cause::Shutdown);
-        if self.current().is_launcher {
+        self.current.lock().ending = Some(Cause::Shutdown);
+        if self.current.lock().is_launcher {
             return self.send(control::stop);
         }
         self.send(|leader| {
-            self.current().output.begin_shutdown(leader);
+            self.current.lock().output.begin_shutdown(leader);
             killpg(leader, Signal::SIGTERM)?;
             // A stopped process handles SIGTERM only after it resumes.
             killpg(leader, Signal::SIGCONT)
@@ -277,8 +273,8 @@ impl Node {
 
     /// Returns `false` if there is no process.
     fn request_kill(&self) -> Result<bool, String> {
-        self.current().ending = Some(Cause::Killed);
-        if self.current().is_launcher {
+        self.current.lock().ending = Some(Cause::Killed);
+        if self.current.lock().is_launcher {
             return self.send(|launcher| control::kill(launcher, &self.records()));
         }
         self.kill(Signal::SIGKILL)
@@ -286,7 +282,7 @@ impl Node {
 
     /// Returns whether the process has ended within this time.
     async fn ends_within(&self, limit: Duration) -> bool {
-        let mut state = self.current().state.subscribe();
+        let mut state = self.current.lock().state.subscribe();
         timeout(limit, state.wait_for(|state| *state != NodeState::Running)).await.is_ok()
     }
 
@@ -294,7 +290,7 @@ impl Node {
     async fn end(&self, grace: Duration) -> Result<(), String> {
         self.request_shutdown()?;
         let limit = {
-            let current = self.current();
+            let current = self.current.lock();
             if current.is_launcher { current.startup.shutdown_limit } else { grace }
         };
         if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
@@ -308,7 +304,7 @@ impl Node {
 
     /// Sends SIGKILL to all processes, including a launcher.
     async fn kill_group(&self, cause: Cause) -> Result<(), String> {
-        self.current().ending = Some(cause);
+        self.current.lock().ending = Some(cause);
         if self.kill(Signal::SIGKILL)? && !self.ends_within(KILL_LIMIT).await {
             return Err(format!("{} did not end within 5 s of SIGKILL", self.spec.name));
         }
@@ -377,14 +373,14 @@ impl Nodes {
     /// Makes these added nodes the testnet. Members whose files and commands are unchanged are left alone.
     pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
         let stays = |node: &Node| {
-            let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current().startup;
+            let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current.lock().startup;
             specs.iter().any(|spec| spec.name == node.spec.name && is_same(spec))
         };
         self.spare.extend(self.members.extract_if(.., |_, node| !stays(node)));
         end_together(self.spare.values(), grace).await?;
         for spec in specs {
             let Some(node) = self.spare.remove(&spec.name) else { continue };
-            node.current().startup = spec.startup.clone();
+            node.current.lock().startup = spec.startup.clone();
             self.members.entry(spec.name.clone()).or_insert(node).spawn().map_err(Failure::Failed)?;
         }
         Ok(())
@@ -443,16 +439,16 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 /// applies the newest hold.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
-    let is_to_be_killed = node.current().held == Some(ProcessFault::Killed);
+    let is_to_be_killed = node.current.lock().held == Some(ProcessFault::Killed);
     if is_to_be_killed && node.is_shutting_down() {
         node.request_kill().map_err(Failure::Failed)?;
     }
     let _changing = node.changing.lock().await;
-    let hold = node.current().held;
+    let hold = node.current.lock().held;
     if let Some(fault) = hold.filter(|fault| fault.is_down()) {
         let action = fault.action(node.spec.is_launched);
         if node.is_running() {
-            let mut current = node.current();
+            let mut current = node.current.lock();
             current.is_owed = true;
             current.forgets |= action == FaultAction::ShutDownAndWipe;
         }
@@ -464,10 +460,10 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         return ended.map_err(Failure::Failed);
     }
     // A process that ended by itself stays down, as it would without a fault.
-    if std::mem::take(&mut node.current().is_owed) {
+    if std::mem::take(&mut node.current.lock().is_owed) {
         // A process that was expected to fail may still run.
         node.end(grace).await.map_err(Failure::Failed)?;
-        if std::mem::take(&mut node.current().forgets) {
+        if std::mem::take(&mut node.current.lock().forgets) {
             let cannot =
                 |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
             launch::forget(&node.spec.directory).map_err(cannot)?;

@@ -7,7 +7,7 @@ use std::{
     collections::HashMap,
     net::SocketAddr,
     os::fd::{AsFd as _, OwnedFd},
-    sync::{Arc, Mutex as StdMutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -17,6 +17,7 @@ use netsplit_links::{
     frame::{self, Assembly, Frame},
 };
 use nix::sys::{prctl::set_pdeathsig, signal::Signal};
+use parking_lot::Mutex as SyncMutex;
 use tokio::{
     net::TcpStream,
     sync::{Mutex, OnceCell},
@@ -83,7 +84,7 @@ struct Sandbox {
     agents: Agents,
     channel: Channel,
     /// Running calls, which can be cancelled.
-    running: StdMutex<HashMap<u64, AbortHandle>>,
+    running: SyncMutex<HashMap<u64, AbortHandle>>,
     stopped: tokio::sync::Notify,
 }
 
@@ -96,7 +97,7 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
         orphan_killer: Mutex::default(),
         agents: Agents::start(family, ports),
         channel,
-        running: StdMutex::default(),
+        running: SyncMutex::default(),
         stopped: tokio::sync::Notify::new(),
     });
     let holds = Arc::clone(&sandbox);
@@ -112,12 +113,12 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
         match frame::decode(&bytes).map_err(LocalError::Message)? {
             ToSandbox::Call { id, request } => {
                 let handler = Arc::clone(&sandbox);
-                let mut running = sandbox.running.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut running = sandbox.running.lock();
                 let task = tokio::spawn(async move { handler.call(id, request, fds).await });
                 running.insert(id, task.abort_handle());
             }
             ToSandbox::Cancel { id } => {
-                let task = sandbox.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+                let task = sandbox.running.lock().remove(&id);
                 if let Some(task) = task {
                     task.abort();
                 }
@@ -133,7 +134,7 @@ impl Sandbox {
             Ok((response, fds)) => (Ok(response), fds),
             Err(failure) => (Err(failure), Vec::new()),
         };
-        self.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        self.running.lock().remove(&id);
         let sandbox = Arc::clone(&self);
         // In its own task, so that a cancelled call cannot send half a message.
         let sent = tokio::spawn(async move {

@@ -3,15 +3,13 @@
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
 use futures::future::join_all;
 use netsplit_backend::{BackendError, NodeSetting, Setting, Settings, SettingsSeen};
+use parking_lot::Mutex;
 use tokio::time::timeout;
-
-use super::client::locked;
 
 /// A node that does not report its new setting within this time does not have it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,13 +48,9 @@ impl State {
 }
 
 impl AllSettings {
-    fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.state)
-    }
-
     /// Sets the paths of the nodes' admin sockets.
     pub(super) fn place(&self, sockets: BTreeMap<String, PathBuf>) {
-        self.state().sockets = sockets;
+        self.state.lock().sockets = sockets;
     }
 
     /// As [`Parts::set_settings`](netsplit_backend::Parts::set_settings). Waits only for nodes that `answers` accepts.
@@ -68,7 +62,7 @@ impl AllSettings {
     ) -> Result<(), BackendError> {
         let _changing = self.changing.lock().await;
         let (before, new) = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if let Some(node) = settings.keys().find(|node| !state.sockets.contains_key(*node)) {
                 return Err(BackendError::Invalid(format!(
                     "{node} has no admin socket, which this fault needs"
@@ -88,7 +82,7 @@ impl AllSettings {
         else {
             return Ok(());
         };
-        self.state().apply(before.0, before.1);
+        self.state.lock().apply(before.0, before.1);
         Err(BackendError::Failed(format!(
             "cannot set the fault in {node}: the node did not confirm it within {} s",
             CONFIRM_TIMEOUT.as_secs()
@@ -96,7 +90,7 @@ impl AllSettings {
     }
 
     async fn confirmed(&self, node: &str, setting: Setting) -> bool {
-        let shows = self.state().nodes.get(node).map(|node| node.shows(setting));
+        let shows = self.state.lock().nodes.get(node).map(|node| node.shows(setting));
         match shows {
             Some(shows) => timeout(CONFIRM_TIMEOUT, shows).await.is_ok(),
             None => false,
@@ -105,7 +99,7 @@ impl AllSettings {
 
     /// The error names the nodes whose lease had expired.
     pub(super) fn renew(&self) -> Result<(), BackendError> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let (desired, lasts) = (state.desired.clone(), state.lasts);
         if desired.is_empty() {
             return Ok(());
@@ -123,6 +117,6 @@ impl AllSettings {
     }
 
     pub(super) fn seen(&self) -> SettingsSeen {
-        self.state().nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.seen()?))).collect()
+        self.state.lock().nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.seen()?))).collect()
     }
 }

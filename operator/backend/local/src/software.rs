@@ -8,7 +8,7 @@ use std::{
     io::{self, ErrorKind, Read as _},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
@@ -16,13 +16,11 @@ use netsplit_backend::{
     BackendError, NodeState, NodeStatus, ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits,
 };
 use netsplit_node_shim::{exits, launch::RECORDS, processes};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{
-    client::{io_error, locked},
-    named_files,
-};
+use super::{client::io_error, named_files};
 
 const UPGRADE_FILE: &str = "upgrade.json";
 
@@ -107,8 +105,8 @@ impl Software {
     ) -> Result<Upgrade, BackendError> {
         let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
         // An earlier supervisor may have left some.
-        write_holds(node, &placed, &locked(&self.holds))?;
-        locked(&self.nodes).insert(node.to_owned(), placed);
+        write_holds(node, &placed, &self.holds.lock())?;
+        self.nodes.lock().insert(node.to_owned(), placed);
         let file = directory.join(RECORDS).join(UPGRADE_FILE);
         let read = || -> io::Result<Upgrade> {
             let record: Record = match fs::read(&file) {
@@ -125,7 +123,7 @@ impl Software {
     }
 
     pub(super) fn record(&self, node: &str, to: &Upgrade) -> Result<(), BackendError> {
-        let placed = locked(&self.nodes).get(node).cloned();
+        let placed = self.nodes.lock().get(node).cloned();
         let placed = placed.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
         let folder = placed.directory.join(RECORDS);
         let write = || -> io::Result<()> {
@@ -138,13 +136,13 @@ impl Software {
 
     /// Holds exactly these processes, for a lease from now on.
     pub(super) fn hold(&self, all: Vec<ProcessHold>, lease: Duration) -> Result<(), BackendError> {
-        let mut holds = locked(&self.holds);
+        let mut holds = self.holds.lock();
         let before = std::mem::replace(&mut *holds, Holds { all, lease });
         self.write(&holds, before.all.iter().chain(&holds.all))
     }
 
     pub(super) fn renew(&self) -> Result<(), BackendError> {
-        let holds = locked(&self.holds);
+        let holds = self.holds.lock();
         self.write(&holds, holds.all.iter())
     }
 
@@ -153,7 +151,7 @@ impl Software {
         holds: &Holds,
         concerned: impl Iterator<Item = &'a ProcessHold>,
     ) -> Result<(), BackendError> {
-        let nodes = locked(&self.nodes);
+        let nodes = self.nodes.lock();
         let concerned: BTreeSet<&String> = concerned.map(|held| &held.node).collect();
         concerned.into_iter().try_for_each(|node| {
             write_holds(node, nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?, holds)
@@ -164,7 +162,7 @@ impl Software {
     pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
         let mut digests = self.digests.lock().await;
         for status in nodes {
-            let placed = locked(&self.nodes).get(&status.name).cloned();
+            let placed = self.nodes.lock().get(&status.name).cloned();
             let Some((placed, pid)) = placed.zip(status.pid) else { continue };
             match digests.of_node(&status.name, pid, &placed, &status.runs).await {
                 Ok(Started { program, files, .. }) => {

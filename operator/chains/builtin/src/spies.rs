@@ -3,7 +3,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -13,6 +13,7 @@ use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Id, NodeState, Submission, Submitter,
 };
 use netsplit_plan::experiment::Guesses;
+use parking_lot::Mutex;
 
 use crate::client::NetsplitClient;
 
@@ -52,10 +53,6 @@ impl Spies {
         Arc::new(Self { clients, score: Mutex::default() })
     }
 
-    fn score(&self) -> MutexGuard<'_, Score> {
-        self.score.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A client for the load, which notes the true origins.
     pub(crate) fn noting(
         self: &Arc<Self>,
@@ -73,7 +70,7 @@ impl Spies {
 #[async_trait]
 impl netsplit_chain_api::Spies for Spies {
     fn guesses(&self) -> Guesses {
-        self.score().guesses
+        self.score.lock().guesses
     }
 
     async fn follow(self: Arc<Self>) {
@@ -82,7 +79,7 @@ impl netsplit_chain_api::Spies for Spies {
             let answers =
                 futures::future::join_all(self.clients.iter().map(NetsplitClient::take_sightings)).await;
             // A spy that is down has heard nothing.
-            self.score().add(answers.into_iter().flatten().flatten(), Instant::now());
+            self.score.lock().add(answers.into_iter().flatten().flatten(), Instant::now());
         }
     }
 }
@@ -115,7 +112,7 @@ struct Origin {
 impl Submitter for Origin {
     async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError> {
         let submissions = self.client.submit(transactions).await?;
-        let origins = &mut self.spies.score().origins;
+        let origins = &mut self.spies.score.lock().origins;
         for submission in &submissions {
             if let Submission::Accepted(id) = submission
                 && origins.len() < MAX_OPEN

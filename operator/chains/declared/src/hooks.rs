@@ -1,17 +1,12 @@
 //! Hooks make the calls that a chain needs to run: after a node's start, to connect nodes, and for blocks on demand.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use minijinja::Value;
 use netsplit_chain_api::{ClientError, Complaint, LifecycleHooks, NodeHost, Process};
+use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval, sleep},
@@ -20,7 +15,6 @@ use tokio::{
 use crate::{
     Shared,
     language::Expression,
-    locked,
     node::{Node, With, unique},
     variables::Variables,
 };
@@ -55,14 +49,10 @@ impl Hooks {
         Self { chain, nodes, state: Mutex::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.state)
-    }
-
     /// The node's process, if it takes calls.
     fn started(&self, processes: &Processes, node: usize) -> Option<Process> {
         let now = processes.borrow().get(node).copied().flatten();
-        now.filter(|now| self.state().started.get(&node) == Some(now))
+        now.filter(|now| self.state.lock().started.get(&node) == Some(now))
     }
 
     /// Here `host` is a node's address also in a pod, where it changes with the pod.
@@ -71,7 +61,7 @@ impl Hooks {
         let address =
             |node| processes.borrow().get(node).copied().flatten().map_or(unknown, |it: Process| it.address);
         let addresses: Vec<IpAddr> = (0..self.nodes.len()).map(address).collect();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some((_, variables)) = state.located.as_ref().filter(|(known, _)| *known == addresses) {
             return variables.clone();
         }
@@ -85,7 +75,7 @@ impl Hooks {
     /// Whether it has succeeded.
     async fn call(&self, node: usize, expression: &Expression, with: With<'_>) -> bool {
         let ended = self.nodes[node].run(expression, with).await;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match &ended {
             Ok(_) => drop(state.last_error_by_hook.remove(expression.field)),
             Err(error) => {
@@ -94,7 +84,7 @@ impl Hooks {
                 let complaint =
                     Complaint { text: format!("{}: {}", expression.place(), complaint.text), ..complaint };
                 if matches!(error, ClientError::Unusable { .. }) {
-                    *locked(&self.chain.unusable) = Some(complaint.clone());
+                    *self.chain.unusable.lock() = Some(complaint.clone());
                 }
                 state.last_error_by_hook.insert(expression.field, complaint);
             }
@@ -138,7 +128,7 @@ impl Hooks {
             return;
         }
         if self.set_up(processes, node, self.chain.expressions.after_start.as_ref()).await {
-            self.state().started.insert(node, process);
+            self.state.lock().started.insert(node, process);
         }
     }
 
@@ -158,7 +148,7 @@ impl Hooks {
             Some(prepare) => self.prepare(processes, prepare).await,
             None => 0,
         };
-        *locked(&self.chain.prepared_height) = Some(prepared_height);
+        *self.chain.prepared_height.lock() = Some(prepared_height);
         if let Some(produce) = &self.chain.expressions.produce {
             self.produce(processes, produce, prepared_height).await;
         }
@@ -166,7 +156,7 @@ impl Hooks {
 
     /// Returns the height that the first node has afterwards.
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
-        *locked(&self.chain.prepared_height) = None;
+        *self.chain.prepared_height.lock() = None;
         while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
             sleep(AGAIN).await;
         }
@@ -236,7 +226,7 @@ impl LifecycleHooks for Hooks {
     }
 
     fn complaints(&self) -> Vec<Complaint> {
-        let unusable = locked(&self.chain.unusable).clone();
-        unusable.into_iter().chain(self.state().last_error_by_hook.values().cloned()).collect()
+        let unusable = self.chain.unusable.lock().clone();
+        unusable.into_iter().chain(self.state.lock().last_error_by_hook.values().cloned()).collect()
     }
 }

@@ -21,16 +21,14 @@ mod launch;
 mod node;
 mod variables;
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use netsplit_chain_api::{
     ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network, Sender,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
+use parking_lot::Mutex;
 
 pub use self::node::{Exchange, Rpc, Step, Trace};
 use self::{
@@ -149,8 +147,4 @@ impl Chain for Declared {
         let hooks = Arc::new(Hooks::new(Arc::clone(&self.0), nodes));
         Ok(Extras { load: self.load(network)?, hooks: Some(hooks), ..Extras::default() })
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,6 @@
 //! An experiment's status: its state, written before the run acts, and its observations.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -13,6 +10,7 @@ use netsplit_plan::experiment::{ExpectationResult, Observed, Phase, State};
 use netsplit_spec::crd::{
     ExpectationStatus, Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict,
 };
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -73,15 +71,11 @@ impl Journal {
         Writer { journal: self.clone(), witness }
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn write(&self, mut status: ExperimentStatus, within: Duration) -> Result<(), WriteError> {
         status.observed_generation = self.generation;
         set_progress_of_verdict(&mut status.conditions);
         let written = timeout(within, write_unless_over(&self.api, &self.name, &self.uid, &status)).await;
-        let mut kept = self.kept();
+        let mut kept = self.kept.lock();
         kept.next = Instant::now() + KEEP_EVERY;
         match written {
             Ok(Ok(Written::Yes)) => {
@@ -98,7 +92,7 @@ impl Journal {
 
     /// Writes that the experiment waits for another one.
     pub async fn waits(&self) {
-        let mut status = self.kept().status.clone();
+        let mut status = self.kept.lock().status.clone();
         status.phase = Some("Waiting".to_owned());
         status.reason = None;
         status.reasons = vec!["waits for the experiment that runs on this testnet".to_owned()];
@@ -142,7 +136,7 @@ impl Journal {
 
     fn ended(&self, end: &End) -> ExperimentStatus {
         let verdict = &end.verdict;
-        let mut status = self.kept().status.clone();
+        let mut status = self.kept.lock().status.clone();
         let is_passed = verdict.phase == Phase::Passed;
         status.reason = verdict.reason_codes.first().map(ToString::to_string);
         status.reasons.clone_from(&verdict.reasons);
@@ -211,7 +205,7 @@ impl Writer {
 impl netsplit_engine::experiment::Journal for Writer {
     async fn save(&mut self, state: &State, acts: bool) -> Result<bool> {
         let journal = self.journal.clone();
-        let mut status = journal.kept().status.clone();
+        let mut status = journal.kept.lock().status.clone();
         let before = status.clone();
         status.phase = Some(state.phase().as_str().to_owned());
         status.observed_generation = journal.generation;
@@ -233,7 +227,7 @@ impl netsplit_engine::experiment::Journal for Writer {
             return Ok(true);
         }
         let is_news = status.phase != before.phase || status.fault_summary != before.fault_summary;
-        if !acts && !is_news && Instant::now() < journal.kept().next {
+        if !acts && !is_news && Instant::now() < journal.kept.lock().next {
             return Ok(true);
         }
         status.state = Some(self.text(state).context("cannot write the experiment's state as JSON")?);

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     hash::BuildHasher as _,
-    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result};
 use netsplit_backend::{INCOMPLETE_LOG, LogSink, REPEATING_LOG};
 use netsplit_plan::experiment::{Checked, LogLine, LogRead};
 use netsplit_spec::{NodeIndex, ValidExperiment, checks::ValidCheck};
+use parking_lot::Mutex;
 use regex::Regex;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
@@ -80,7 +81,7 @@ impl Logs {
             let ValidCheck::Log(wanted) = wanted else { continue };
             let regex = Regex::new(&wanted.pattern).context("a pattern of `log` is wrong")?;
             for node in &wanted.of {
-                nodes.entry(*node).or_default().scan().patterns.push(Pattern::new(check, regex.clone()));
+                nodes.entry(*node).or_default().0.lock().patterns.push(Pattern::new(check, regex.clone()));
             }
         }
         let flush_request = watch::Sender::new(0);
@@ -108,7 +109,7 @@ impl Logs {
     /// Whether a log is neither open nor given up.
     pub fn are_opening(&self) -> bool {
         let is_opening = |log: &&Arc<Log>| {
-            let scan = log.scan();
+            let scan = log.0.lock();
             !scan.is_open && scan.lost.is_none()
         };
         let mut opening = self.nodes.values().filter(is_opening);
@@ -125,7 +126,7 @@ impl Logs {
             self.flush_id_by_check.insert(check, *self.flush_request.borrow());
         }
         let read = |(node, log): (&NodeIndex, &Arc<Log>)| {
-            let scan = log.scan();
+            let scan = log.0.lock();
             let pattern = scan.patterns.iter().find(|pattern| pattern.check == check)?;
             let is_whole = self.flush_id_by_check.get(&check).is_some_and(|id| scan.flushed_up_to >= *id);
             // One that logs into a file of its own would pass every `never`.
@@ -143,15 +144,9 @@ impl Logs {
     }
 }
 
-impl Log {
-    fn scan(&self) -> MutexGuard<'_, Scan> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl LogSink for Log {
     fn opened(&self, beginning: Option<&[u8]>) {
-        let mut scan = self.scan();
+        let mut scan = self.0.lock();
         scan.is_open = true;
         scan.has_logged = beginning.is_some();
         for line in lines_of(&plain(beginning.unwrap_or_default())) {
@@ -163,7 +158,7 @@ impl LogSink for Log {
     }
 
     fn text(&self, bytes: &[u8]) {
-        let mut scan = self.scan();
+        let mut scan = self.0.lock();
         let mut unfinished = std::mem::take(&mut scan.unfinished);
         scan.has_logged = true;
         unfinished.extend_from_slice(bytes);
@@ -180,11 +175,11 @@ impl LogSink for Log {
     }
 
     fn lost(&self, why: String) {
-        self.scan().lost.get_or_insert(why);
+        self.0.lock().lost.get_or_insert(why);
     }
 
     fn whole(&self, number: u64) {
-        let mut scan = self.scan();
+        let mut scan = self.0.lock();
         // A node's last words may lack the end of their line.
         if std::mem::replace(&mut scan.flushed_up_to, number) < number && !scan.unfinished.is_empty() {
             let unfinished = scan.unfinished.clone();
@@ -268,7 +263,7 @@ mod tests {
 
     fn scanned(pattern: &str, pieces: &[&[u8]]) -> Log {
         let log = Log::default();
-        log.scan().patterns.push(Pattern::new(0, Regex::new(pattern).unwrap()));
+        log.0.lock().patterns.push(Pattern::new(0, Regex::new(pattern).unwrap()));
         for piece in pieces {
             log.text(piece);
         }
@@ -276,7 +271,7 @@ mod tests {
     }
 
     fn first(log: &Log) -> Option<String> {
-        log.scan().patterns[0].first.clone().map(|line| line.text)
+        log.0.lock().patterns[0].first.clone().map(|line| line.text)
     }
 
     #[test]
@@ -297,7 +292,7 @@ mod tests {
         before.opened(Some(notice.as_bytes()));
         for log in [before, scanned("error", &[notice.as_bytes()])] {
             assert_eq!(first(&log), None);
-            assert!(log.scan().lost.as_ref().unwrap().starts_with("output of `node` goes to error.log: "));
+            assert!(log.0.lock().lost.as_ref().unwrap().starts_with("output of `node` goes to error.log: "));
         }
     }
 
@@ -306,10 +301,10 @@ mod tests {
         let log = scanned("ready", &[]);
         log.opened(Some(format!("ready at 1\n{REPEATING_LOG}`tail`\n").as_bytes()));
         log.text(b"ready at 1\n");
-        assert!(first(&log).is_none() && log.scan().patterns[0].has_doubtful_line);
+        assert!(first(&log).is_none() && log.0.lock().patterns[0].has_doubtful_line);
         log.text(b"ready at 2\nready at 3\nready at 2\n");
         assert_eq!(first(&log).as_deref(), Some("ready at 2"));
-        assert_eq!(log.scan().patterns[0].last.as_ref().unwrap().text, "ready at 3");
+        assert_eq!(log.0.lock().patterns[0].last.as_ref().unwrap().text, "ready at 3");
     }
 
     #[test]
@@ -324,6 +319,6 @@ mod tests {
     #[test]
     fn a_line_without_an_end_takes_bounded_memory_and_is_a_loss() {
         let log = scanned("panic", &[&vec![b'x'; MAX_LINE], b"pa", b"nic\n"]);
-        assert!(log.scan().lost.is_some() && log.scan().unfinished.is_empty());
+        assert!(log.0.lock().lost.is_some() && log.0.lock().unfinished.is_empty());
     }
 }

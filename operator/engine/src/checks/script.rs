@@ -1,14 +1,11 @@
 //! Runs a user's script on the session's backend, and keeps the end of its output.
 
-use std::{
-    collections::VecDeque,
-    path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, path::PathBuf};
 
 use netsplit_backend::{CpuWait, ScriptExit, ScriptRequest, ScriptSink};
 use netsplit_plan::experiment::{self, Checked, ScriptEnd};
 use netsplit_spec::checks::{Script, ValidScript};
+use parking_lot::Mutex;
 
 use super::shown;
 use crate::Session;
@@ -30,12 +27,8 @@ struct Written {
 }
 
 impl Output {
-    fn lock(&self) -> MutexGuard<'_, Written> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn text(&self) -> String {
-        let Written { end, dropped, .. } = &mut *self.lock();
+        let Written { end, dropped, .. } = &mut *self.0.lock();
         let end = String::from_utf8_lossy(end.make_contiguous());
         if *dropped == 0 {
             end.into_owned()
@@ -51,11 +44,11 @@ impl Output {
 
 impl ScriptSink for Output {
     fn started(&self) {
-        self.lock().has_started = true;
+        self.0.lock().has_started = true;
     }
 
     fn wrote(&self, bytes: &[u8]) {
-        let Written { end, dropped, .. } = &mut *self.lock();
+        let Written { end, dropped, .. } = &mut *self.0.lock();
         end.extend(bytes);
         let excess = end.len().saturating_sub(MAX_BYTES);
         end.drain(..excess);
@@ -63,11 +56,11 @@ impl ScriptSink for Output {
     }
 
     fn may_overrun(&self) -> bool {
-        self.lock().may_overrun
+        self.0.lock().may_overrun
     }
 
     fn overruns(&self, waited: CpuWait) {
-        self.lock().overrun = Some(waited);
+        self.0.lock().overrun = Some(waited);
     }
 }
 
@@ -97,22 +90,22 @@ pub(super) async fn check(session: &Session, wanted: &ValidScript, output: &Outp
 
 impl Output {
     pub fn has_started(&self) -> bool {
-        self.lock().has_started
+        self.0.lock().has_started
     }
 
     pub fn allow_overrun(&self, is_allowed: bool) {
-        self.lock().may_overrun = is_allowed;
+        self.0.lock().may_overrun = is_allowed;
     }
 
     /// `None` unless it was left running after its deadline.
     pub fn overrun(&self) -> Option<Checked> {
-        let CpuWait { measured_ms, waited_ms } = self.lock().overrun?;
+        let CpuWait { measured_ms, waited_ms } = self.0.lock().overrun?;
         Some(Checked::ScriptOverdue(experiment::CpuWait { measured_ms, waited_ms }))
     }
 
     /// Until it is started again.
     pub fn forget_start(&self) {
-        self.lock().has_started = false;
+        self.0.lock().has_started = false;
     }
 
     pub fn end(&self, exit: Result<ScriptExit, netsplit_backend::BackendError>) -> ScriptEnd {

@@ -21,7 +21,7 @@ mod upkeep;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock, PoisonError, RwLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -31,6 +31,7 @@ pub use fault::Fault;
 use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence};
 use netsplit_observe::Observer;
 use netsplit_plan::{CutFault, Effect, LinkFault, experiment::FaultObserved};
+use parking_lot::RwLock;
 pub use shape::Shape;
 use tokio::{
     sync::{Mutex, watch},
@@ -140,12 +141,12 @@ impl FaultTable {
     }
 
     pub fn book(&self) -> Arc<LinkBook> {
-        Arc::clone(&self.book.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.book.read())
     }
 
     /// Returns the old book.
     fn replace_book(&self, book: Arc<LinkBook>) -> Arc<LinkBook> {
-        std::mem::replace(&mut *self.book.write().unwrap_or_else(PoisonError::into_inner), book)
+        std::mem::replace(&mut *self.book.write(), book)
     }
 
     /// Active and recently healed faults, with the newest evidence.

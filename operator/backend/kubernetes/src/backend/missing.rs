@@ -3,10 +3,7 @@
 
 mod outdated;
 
-use std::{
-    sync::PoisonError,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::{
@@ -62,7 +59,7 @@ impl KubernetesBackend {
             let ordinal = pod.strip_prefix(&set.name_any()).and_then(|rest| rest.strip_prefix('-'));
             ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
         };
-        let sets = self.sets.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let sets = self.sets.lock().clone();
         // `None`: nothing was applied yet. What prevents that is reported elsewhere.
         let set = sets.iter().find(of_node)?;
         let accepted = match would_take_claims(&self.client, set, &pod).await {

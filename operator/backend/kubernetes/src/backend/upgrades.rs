@@ -3,11 +3,7 @@
 //!
 //! A pod that is replaced later has its group's image again. Its node is held down until it has the right one.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{
@@ -15,6 +11,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use netsplit_backend::{BackendError, NodeState, NodeStatus, Upgrade};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::{
@@ -86,10 +83,6 @@ impl Upgrades {
         }
     }
 
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<String, OfNode>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn config_maps(&self) -> Api<ConfigMap> {
         Api::namespaced(self.client.clone(), &self.config.namespace)
     }
@@ -121,14 +114,14 @@ impl Upgrades {
         for Record { over, nodes, to } in records {
             for node in nodes {
                 if self.over(&node).as_ref() == Some(&over) {
-                    self.nodes().insert(node, OfNode { to: to.clone(), ..OfNode::default() });
+                    self.nodes.lock().insert(node, OfNode { to: to.clone(), ..OfNode::default() });
                 } else {
                     has_dropped = true;
                 }
             }
         }
         if has_dropped {
-            let kept = self.nodes().clone();
+            let kept = self.nodes.lock().clone();
             self.store(&kept).await?;
         }
         self.tell()
@@ -155,14 +148,14 @@ impl Upgrades {
         self.load().await?;
         let _changing = self.changing.lock().await;
         let to = Upgrade { program: to.program.clone().filter(|_| to.image.is_none()), ..to.clone() };
-        let mut nodes = self.nodes().clone();
+        let mut nodes = self.nodes.lock().clone();
         for name in names {
             self.config.known(name)?;
             let before = nodes.remove(name).map(|node| node.to).unwrap_or_default();
             nodes.insert(name.clone(), OfNode { to: to.clone(), before: Some(before), refusal: None });
         }
         self.store(&nodes).await?;
-        *self.nodes() = nodes;
+        *self.nodes.lock() = nodes;
         self.tell()?;
         self.write_images().await
     }
@@ -183,13 +176,13 @@ impl Upgrades {
             let awaits_image = images.wanted != images.given || !pod.is_none_or(runs_its_image);
             Some((name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image }))
         };
-        let upgrades = self.nodes().iter().filter_map(told).collect();
+        let upgrades = self.nodes.lock().iter().filter_map(told).collect();
         self.links.set_upgrades(upgrades)
     }
 
     async fn write_images(&self) -> Result<(), BackendError> {
         let pods = self.pods.borrow().clone();
-        let nodes = self.nodes().clone();
+        let nodes = self.nodes.lock().clone();
         let api = Api::<Pod>::namespaced(self.client.clone(), &self.config.namespace);
         for (name, node) in &nodes {
             // Only a count of restarts tells when the new container runs, so the first one must have started.
@@ -221,7 +214,7 @@ impl Upgrades {
         let pods = self.pods.borrow().clone();
         let observed = self.links.nodes()?;
         let mut is_changed = false;
-        for (name, node) in self.nodes().iter_mut() {
+        for (name, node) in self.nodes.lock().iter_mut() {
             if observed.get(name).is_some_and(|seen| seen.upgrade() == node.to.id) {
                 node.before = None;
             }
@@ -240,13 +233,13 @@ impl Upgrades {
     async fn tend(&self, is_stored: &mut bool) -> Result<(), BackendError> {
         self.load().await?;
         let _changing = self.changing.lock().await;
-        if self.nodes().is_empty() {
+        if self.nodes.lock().is_empty() {
             return Ok(());
         }
         *is_stored &= !self.take_back()?;
         self.tell()?;
         if !*is_stored {
-            let nodes = self.nodes().clone();
+            let nodes = self.nodes.lock().clone();
             self.store(&nodes).await?;
             *is_stored = true;
         }
@@ -272,7 +265,7 @@ impl Upgrades {
 
     /// Adds what the node's upgrade has changed.
     pub(super) fn describe(&self, status: &mut NodeStatus) {
-        let nodes = self.nodes();
+        let nodes = self.nodes.lock();
         let Some(node) = nodes.get(&status.name) else { return };
         let runs = &mut status.runs;
         runs.refusal.clone_from(&node.refusal);

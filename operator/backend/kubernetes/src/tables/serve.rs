@@ -86,11 +86,11 @@ struct Seat {
 
 impl TableHub {
     fn leading(&self) -> Result<(), Status> {
-        self.state().term.map(drop).ok_or_else(|| Status::unavailable("not the leader"))
+        self.state.lock().term.map(drop).ok_or_else(|| Status::unavailable("not the leader"))
     }
 
     fn join(&self, identity: &PodIdentity, newcomer: Newcomer) -> Result<Seat, Status> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let of_pod = state.testnets.iter_mut().filter(|((namespace, _), _)| *namespace == identity.namespace);
         let mut found = None;
         for (key, entry) in of_pod {
@@ -116,7 +116,7 @@ impl TableHub {
 
     /// Changes a testnet if its registration is still the same; otherwise returns `false`.
     fn update(&self, key: &Key, registration: u64, work: impl FnOnce(&mut super::TestnetState)) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(entry) = state.testnets.get_mut(key).filter(|entry| entry.registration == registration)
         else {
             return false;

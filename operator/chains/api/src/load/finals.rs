@@ -1,8 +1,9 @@
 //! The transactions that a load has seen final, kept while someone wants to look for them again.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use netsplit_spec::checks::MAX_DURABLE;
+use parking_lot::Mutex;
 
 use crate::client::Id;
 
@@ -26,18 +27,14 @@ pub struct Kept {
 pub struct Finals(Arc<Mutex<Option<Kept>>>);
 
 impl Finals {
-    fn lock(&self) -> MutexGuard<'_, Option<Kept>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Keeps those from now on, for one caller at a time.
     pub fn keep(&self) -> Keeping {
-        *self.lock() = Some(Kept::default());
+        *self.0.lock() = Some(Kept::default());
         Keeping(self.clone())
     }
 
     pub(super) fn add(&self, one: Final) {
-        match &mut *self.lock() {
+        match &mut *self.0.lock() {
             Some(kept) if kept.finals.len() < MAX_DURABLE => kept.finals.push(one),
             Some(kept) => kept.has_overflowed = true,
             None => {}
@@ -52,12 +49,12 @@ pub struct Keeping(Finals);
 impl Keeping {
     /// All that were final until now.
     pub fn so_far(&self) -> Kept {
-        self.0.lock().clone().unwrap_or_default()
+        self.0.0.lock().clone().unwrap_or_default()
     }
 }
 
 impl Drop for Keeping {
     fn drop(&mut self) {
-        *self.0.lock() = None;
+        *self.0.0.lock() = None;
     }
 }

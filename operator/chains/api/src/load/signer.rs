@@ -2,12 +2,13 @@
 //! processors from the nodes that it measures.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use nix::time::ClockId;
+use parking_lot::Mutex;
 
 use super::{SignedTransfer, Wallet};
 
@@ -30,10 +31,6 @@ impl Signer {
         Arc::new(Self { wallet, ahead: Mutex::default(), micros: Default::default() })
     }
 
-    fn ahead(&self) -> MutexGuard<'_, HashMap<Place, SignedTransfer>> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub async fn sign_ahead(self: &Arc<Self>, count: u64, next_nonce: impl Fn(usize) -> u64) {
         let each = count.min(MAX_AHEAD) / self.wallet.accounts() as u64;
         let jobs = stream::iter(0..self.wallet.accounts()).map(|account| {
@@ -51,14 +48,14 @@ impl Signer {
         while each > 0
             && let Some(Ok(signed)) = jobs.next().await
         {
-            self.ahead().extend(signed);
+            self.ahead.lock().extend(signed);
         }
     }
 
     /// May block.
     pub fn sign(&self, places: impl Iterator<Item = Place>) -> Vec<SignedTransfer> {
         let one = |place: Place| {
-            let signed = self.ahead().remove(&place);
+            let signed = self.ahead.lock().remove(&place);
             signed.unwrap_or_else(|| self.wallet.transfer(place.0, place.1))
         };
         timed(&self.micros[1], || places.map(one).collect())
@@ -66,7 +63,7 @@ impl Signer {
 
     /// Keeps a transfer that will be sent again, so that a full mempool does not make the load sign all the time.
     pub fn keep(&self, place: Place, transfer: &SignedTransfer) {
-        let mut ahead = self.ahead();
+        let mut ahead = self.ahead.lock();
         if ahead.len() < MAX_AHEAD as usize {
             ahead.insert(place, transfer.clone());
         }

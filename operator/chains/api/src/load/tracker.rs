@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use netsplit_plan::experiment::{CommittedAt, LatencyHistogram};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::hang::FAILS_WITHIN;
@@ -133,25 +134,20 @@ impl Tracker {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // After a panic the counts are still usable.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The clock of the load starts now.
     pub fn start(&self) -> Instant {
         *self.started.get_or_init(Instant::now)
     }
 
     pub fn count(&self, with: impl FnOnce(&mut Counters)) {
-        with(&mut self.lock().counters);
+        with(&mut self.state.lock().counters);
     }
 
     pub fn report(&self, offered: u64, ran: Duration) -> LoadReport {
         let [signing_ahead_seconds, signing_seconds] =
             self.signer.as_ref().map(|signer| signer.seconds()).unwrap_or_default();
         let now = Instant::now();
-        let state = self.lock();
+        let state = self.state.lock();
         let mut waiting = LatencyHistogram::default();
         // One whose nonce the chain has passed is final, though this load's stream has not shown it.
         let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
@@ -190,24 +186,24 @@ impl Tracker {
     }
 
     pub fn set_unread_since(&self, since: Option<Instant>) {
-        self.lock().unread_since = since;
+        self.state.lock().unread_since = since;
     }
 
     /// How many transfers are in flight.
     pub fn outstanding(&self) -> usize {
-        self.lock().flights.len()
+        self.state.lock().flights.len()
     }
 
     /// Whether it was sent, and is neither refused nor final.
     pub fn is_in_flight(&self, id: &Id) -> bool {
-        self.lock().flights.contains_key(id)
+        self.state.lock().flights.contains_key(id)
     }
 
     /// Records transfers before they are sent, so that no block can be earlier. One that is sent again keeps
     /// its first time, if a node had taken it.
     pub fn sending<'a>(&self, transfers: impl Iterator<Item = (&'a SignedTransfer, usize, u64)>) {
         let sent = Instant::now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for (transfer, account, nonce) in transfers {
             let first = Flight::new(Place::Nonce { account, nonce }, sent, transfer.kind);
             state.flights.entry(transfer.id).and_modify(|flight| flight.send_again(sent)).or_insert(first);
@@ -217,7 +213,7 @@ impl Tracker {
 
     /// A node is asked to make a transaction, whose latency counts from this time on.
     pub fn calling(&self, sent: Instant) -> Call {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let call = Call(state.counters.submitted);
         state.counters.submitted += 1;
         state.open_calls.insert(call, sent);
@@ -226,14 +222,14 @@ impl Tracker {
 
     /// The call has failed; `count` says how.
     pub fn call_failed(&self, call: Call, count: impl FnOnce(&mut Counters)) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.open_calls.remove(&call);
         count(&mut state.counters);
     }
 
     /// The node has answered the call with this transaction. Its block may be known already.
     pub fn sent(&self, call: Call, id: Id) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let Some(sent) = state.open_calls.remove(&call) else { return };
         state.counters.accepted += 1;
         if let Some(Landing { final_at, height }) = state.unclaimed.remove(&id) {
@@ -252,7 +248,7 @@ impl Tracker {
 
     /// The call with these has failed. One that becomes final all the same counts as any other.
     pub fn unanswered(&self, ids: impl Iterator<Item = Id>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for id in ids {
             state.counters.unanswered += 1;
             if let Some(flight) = state.flights.get_mut(&id)
@@ -266,12 +262,12 @@ impl Tracker {
 
     /// The node had this one from an earlier call.
     pub fn repeated(&self, id: Id) {
-        self.lock().flights.entry(id).and_modify(|flight| flight.sent = flight.first_sent);
+        self.state.lock().flights.entry(id).and_modify(|flight| flight.sent = flight.first_sent);
     }
 
     /// The node refused these.
     pub fn refused(&self, ids: &[Id]) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for id in ids {
             state.flights.remove(id);
         }
@@ -280,7 +276,7 @@ impl Tracker {
     /// `final_at`: when the first node reported this block.
     pub fn block(&self, block: &BlockSeen, final_at: Instant) {
         let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for (place, id) in (0..).zip(&block.transaction_ids) {
             let Some(flight) = state.flights.remove(id) else {
                 if self.signer.is_none() && state.unclaimed.len() < MAX_UNCLAIMED {
@@ -314,7 +310,7 @@ impl Tracker {
     /// the number of accounts and the transfers that each may have in flight.
     pub fn forget_late(&self) {
         let now = Instant::now();
-        let State { flights, unclaimed, counters, .. } = &mut *self.lock();
+        let State { flights, unclaimed, counters, .. } = &mut *self.state.lock();
         unclaimed.retain(|_, landing| now - landing.final_at < UNCLAIMED_FOR);
         flights.retain(|_, flight| {
             let is_late = now - flight.sent >= LATE;
@@ -383,7 +379,7 @@ mod tests {
         let tracker = Tracker::new(&source, Finals::default());
         let transfer = SignedTransfer { id: Id([1; 32]), bytes: Vec::new().into(), kind: None };
         let send = || tracker.sending([(&transfer, 0, 0)].into_iter());
-        let age = || tracker.lock().flights[&transfer.id].sent.elapsed().as_secs();
+        let age = || tracker.state.lock().flights[&transfer.id].sent.elapsed().as_secs();
         send();
         tracker.unanswered([transfer.id].into_iter());
         tokio::time::advance(Duration::from_secs(5)).await;

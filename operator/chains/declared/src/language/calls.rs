@@ -3,13 +3,14 @@
 //! MiniJinja cannot wait. So a call whose answer is not there yet ends the evaluation; the caller gets the
 //! answer, and evaluates again. That needs no thread, and can be given up at any time.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hyper::Method;
 use minijinja::{
     Environment, Error, ErrorKind, State, Value,
     value::{Kwargs, Object, Rest, ValueKind, ValueOrKwargs},
 };
+use parking_lot::Mutex;
 use serde_json::{Map, Value as Json};
 
 /// No variable of a user can have this name.
@@ -55,10 +56,6 @@ struct Replay {
 impl Object for Answers {}
 
 impl Answers {
-    fn lock(&self) -> MutexGuard<'_, Replay> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// To be put among the variables of an evaluation.
     pub fn variable(self: &Arc<Self>) -> (&'static str, Value) {
         (ANSWERS, Value::from_dyn_object(Arc::clone(self)))
@@ -66,12 +63,12 @@ impl Answers {
 
     /// The call at which the last evaluation has ended, if it has.
     pub fn wanted(&self) -> Option<Request> {
-        self.lock().wanted.take()
+        self.0.lock().wanted.take()
     }
 
     /// Adds the answer to that call, for the next evaluation.
     pub fn add(&self, answer: Value) {
-        let mut replay = self.lock();
+        let mut replay = self.0.lock();
         replay.known.push(answer);
         replay.taken = 0;
     }
@@ -85,7 +82,7 @@ fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>)
     let answers = state.lookup(ANSWERS).and_then(|answers| answers.downcast_object::<Answers>());
     let answers =
         answers.ok_or_else(|| refused("no node runs yet when this is needed, so it cannot call one"))?;
-    let mut replay = answers.lock();
+    let mut replay = answers.0.lock();
     if let Some(known) = replay.known.get(replay.taken).cloned() {
         replay.taken += 1;
         return Ok(known);

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -15,6 +15,7 @@ use netsplit_chain_api::{
 };
 use netsplit_plan::experiment::Replaced;
 use netsplit_spec::declaration::FinalityRule;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -23,7 +24,6 @@ use super::{
     follower::{self, Follower, Memory},
     history, values,
 };
-use crate::locked;
 
 /// How long an answer may be an error or useless before that counts: a node may tell a height before it can show
 /// the block, or change its branch between two calls.
@@ -94,7 +94,7 @@ pub(super) struct Patience<'a> {
 impl Patience<'_> {
     pub async fn bear(&mut self, error: ClientError) -> Result<(), ClientError> {
         if matches!(error, ClientError::Unreachable { .. }) {
-            *locked(&self.client.introduction) = None;
+            *self.client.introduction.lock() = None;
             return Err(error);
         }
         let waited = self.first_failure.get_or_insert_with(Instant::now).elapsed();
@@ -117,12 +117,12 @@ impl Inner {
         let heights = self.node.heights().await;
         // A node that was killed in the middle of an answer has withheld nothing.
         let heights = heights.inspect_err(|_| {
-            let mut memory = locked(&self.memory);
+            let mut memory = self.memory.lock();
             memory.withholds_since = None;
             memory.last_executed = None;
         })?;
         if !self.has_begun.load(Ordering::Relaxed) {
-            if locked(&self.node.chain.prepared_height).is_none_or(|prepared| heights.newest < prepared) {
+            if self.node.chain.prepared_height.lock().is_none_or(|prepared| heights.newest < prepared) {
                 return Ok(Heights { newest: 0, last_final: 0 });
             }
             self.has_begun.fetch_or(heights.last_final > 0, Ordering::Relaxed);
@@ -131,21 +131,21 @@ impl Inner {
     }
 
     async fn introduce(&self) -> Result<Introduction, ClientError> {
-        if let Some(known) = locked(&self.introduction).clone() {
+        if let Some(known) = self.introduction.lock().clone() {
             return Ok(known);
         }
         let node = &self.node;
         let mut said = Introduction::default();
         if let Some(identity) = &node.chain.expressions.identity {
             said.identity = node.read(identity, With::default(), values::text).await?.0;
-            let mut names = locked(&node.chain.names);
+            let mut names = node.chain.names.lock();
             names.retain(|_, name| name != node.name());
             names.insert(said.identity.clone(), node.name().to_owned());
         }
         if let Some(version) = &node.chain.expressions.version {
             said.version = node.read(version, With::default(), values::text).await?.0;
         }
-        *locked(&self.introduction) = Some(said.clone());
+        *self.introduction.lock() = Some(said.clone());
         Ok(said)
     }
 
@@ -159,7 +159,7 @@ impl Inner {
         };
         let mut heights = self.heights().await?;
         // A block counts as final once its state is there. Otherwise the stream would seem to lag behind the node.
-        let last_executed = locked(&self.memory).last_executed;
+        let last_executed = self.memory.lock().last_executed;
         heights.last_final = heights.last_final.min(last_executed.unwrap_or(u64::MAX));
         if let Some(branches) = &mut branches {
             branches.update(node, heights).await?;
@@ -179,7 +179,7 @@ impl Inner {
             let (mut peers, _) = node.read(peers, With::default(), values::peers).await?;
             peers.sort();
             peers.dedup();
-            let names = locked(&node.chain.names);
+            let names = node.chain.names.lock();
             let named = |peer: String| PeerState {
                 name: names.get(&peer).cloned().unwrap_or(peer),
                 connected: true,

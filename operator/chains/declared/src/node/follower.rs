@@ -16,7 +16,6 @@ use super::{
     client::{Inner, lacks_state, patience_for},
     history::Fields,
 };
-use crate::locked;
 
 /// Between two questions for a node's height; a block is seen this much later at most.
 const POLL: Duration = Duration::from_millis(50);
@@ -133,7 +132,7 @@ impl Follower {
     /// A node that hides its final blocks would seem to stand still, and to agree.
     fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
         let patience = patience_for(&error);
-        if locked(&self.client.memory).withholds_since.is_none_or(|since| since.elapsed() <= patience) {
+        if self.client.memory.lock().withholds_since.is_none_or(|since| since.elapsed() <= patience) {
             return Ok(error);
         }
         if matches!(error, ClientError::Unusable { .. }) {
@@ -160,7 +159,7 @@ impl Follower {
         {
             // A node that is merely slow is not watched meanwhile, which has its own consequences.
             let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
-            let mut memory = locked(&client.memory);
+            let mut memory = client.memory.lock();
             memory.note_poll(heights.last_final, asked_at);
             for block in &mut self.read {
                 block.poll_lag_ms = memory.poll_lag_ms(block.height, dated_at);
@@ -216,7 +215,7 @@ impl Follower {
     }
 
     fn id_at(&self, height: u64) -> Option<Id> {
-        locked(&self.client.memory).blocks.get(&height)?.id
+        self.client.memory.lock().blocks.get(&height)?.id
     }
 
     async fn take(&mut self, block: Block) -> Result<(), ClientError> {
@@ -255,7 +254,7 @@ impl Follower {
     fn pass_on(&mut self, block: Block) {
         // A stream without states is a second look at known blocks, and must not replace what the audit compares with.
         if self.query.state_roots || self.id_at(block.seen.height) != Some(block.seen.id) {
-            let blocks = &mut locked(&self.client.memory).blocks;
+            let blocks = &mut self.client.memory.lock().blocks;
             blocks.insert(block.seen.height, Fields::of(&block));
             if blocks.len() > REMEMBERED {
                 blocks.pop_first();

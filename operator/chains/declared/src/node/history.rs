@@ -8,7 +8,7 @@ use netsplit_chain_api::{ClientError, Id};
 use netsplit_plan::experiment::{BlockField, Replaced};
 
 use super::{Node, With, blocks::Block, client::Inner, shorten, values};
-use crate::{language::Expression, locked};
+use crate::language::Expression;
 
 /// Blocks that are requested at the same time.
 const AT_ONCE: usize = 4;
@@ -88,7 +88,7 @@ pub(super) async fn replaced_block(
 ) -> Result<Option<Replaced>, ClientError> {
     let up_to = up_to.min(client.node.heights().await?.last_final);
     let known: Vec<(u64, Fields)> =
-        locked(&client.memory).blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
+        client.memory.lock().blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
     let compare = |(height, was): (u64, Fields)| async move {
         let now = client.node.fields_again(height, &was, with_states).await?;
         Ok::<_, ClientError>(was.difference(height, &now))

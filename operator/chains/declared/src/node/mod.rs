@@ -10,7 +10,7 @@ mod values;
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, SystemTime},
@@ -22,6 +22,7 @@ use bytes::Bytes;
 use hyper::Method;
 use minijinja::Value;
 use netsplit_chain_api::{ClientError, Complaint, Id, Network, Sender};
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -31,7 +32,6 @@ pub(crate) use self::{client::Client, inspect::Nodes};
 use crate::{
     Shared,
     language::{Answers, Expression, Request},
-    locked,
     variables::Variables,
 };
 
@@ -322,10 +322,10 @@ impl Sender for Node {
         let (id, _) = self
             .read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, values::id)
             .await?;
-        if locked(&self.last_sent).replace(id) == Some(id) {
+        if self.last_sent.lock().replace(id) == Some(id) {
             let error =
                 self.inconsistent("send", "two transactions have the same id, so it names none".to_owned());
-            *locked(&self.chain.unusable) = Some(Complaint::of(&error));
+            *self.chain.unusable.lock() = Some(Complaint::of(&error));
             return Err(error);
         }
         Ok(id)

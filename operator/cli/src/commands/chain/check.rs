@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,6 +18,7 @@ use netsplit_host::paths::TestnetDir;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::{Declaration, Document, Testnet, bundled};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::{sync::watch, time::timeout};
 
@@ -80,7 +81,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
     let noted = Arc::clone(&steps);
-    let trace = Arc::new(move |step| note(&mut noted.lock().unwrap_or_else(PoisonError::into_inner), step));
+    let trace = Arc::new(move |step| note(&mut noted.lock(), step));
     let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
     let patience = start::patience(target, &testnet, args.timeout);
 
@@ -93,7 +94,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     tried??;
 
     let Trial { mut found, declaration, .. } = trial;
-    let steps = std::mem::take(&mut *steps.lock().unwrap_or_else(PoisonError::into_inner));
+    let steps = std::mem::take(&mut *steps.lock());
     found.values = steps.into_iter().map(ValueRead::from).collect();
     if args.json {
         println!("{:#}", serde_json::to_value(&found)?);
