@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use netsplit_chain::Chain;
-use netsplit_core::{Block, Commit, Hash, Height, SignedTransaction};
+use netsplit_core::{Block, Commit, Hash, Height, SignedTransaction, error_chain};
 use netsplit_store::Store;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -96,7 +96,7 @@ fn load<S: Store>(chain: &Chain<S>, height: Height, mut own: Own) -> Result<Fina
 /// Logs a store error and returns a generic status. The details belong in the node's log, not in the response
 /// to the user.
 pub(crate) fn store_error(error: &dyn std::error::Error) -> Status {
-    error!(error = netsplit_node_runtime::chain_of(error), "the store failed under a request");
+    error!(error = error_chain(error), "the store failed under a request");
     Status::internal("the node's store failed; see its log")
 }
 

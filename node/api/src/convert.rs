@@ -2,7 +2,7 @@
 
 use netsplit_core::ledger::Account;
 use netsplit_core::mempool::Refusal;
-use netsplit_core::{Address, Hash, KeyError};
+use netsplit_core::{Address, Hash, KeyError, error_chain};
 use netsplit_net::PeerStatus;
 use netsplit_proto::node as wire;
 use tonic::Status;
@@ -23,7 +23,7 @@ pub(crate) fn batch_of(request: wire::SubmitTransactionsRequest) -> Result<Vec<b
 }
 
 pub(crate) fn address_of(text: &str) -> Result<Address, Status> {
-    text.parse().map_err(|error: KeyError| Status::invalid_argument(netsplit_node_runtime::chain_of(&error)))
+    text.parse().map_err(|error: KeyError| Status::invalid_argument(error_chain(&error)))
 }
 
 pub(crate) fn bytes_of(hash: &Hash) -> bytes::Bytes {
@@ -73,10 +73,9 @@ pub(crate) fn submit_result(result: Result<Hash, Refused>) -> wire::SubmitResult
     use wire::submit_result::Outcome;
     let outcome = match result {
         Ok(id) => Outcome::Accepted(bytes_of(&id)),
-        Err(refused) => Outcome::Refused(wire::Refused {
-            code: code(&refused).into(),
-            message: netsplit_node_runtime::chain_of(&refused),
-        }),
+        Err(refused) => {
+            Outcome::Refused(wire::Refused { code: code(&refused).into(), message: error_chain(&refused) })
+        }
     };
     wire::SubmitResult { outcome: Some(outcome) }
 }

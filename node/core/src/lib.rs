@@ -29,3 +29,15 @@ pub use verify::verify_batch;
 
 /// The newest protocol version that this node speaks. It travels in headers and handshakes.
 pub const PROTOCOL_VERSION: u32 = ledger::Revision::NEWEST.number();
+
+/// Formats an error and its causes, outermost first and separated by `: `.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        text.push_str(": ");
+        text.push_str(&cause.to_string());
+        source = cause.source();
+    }
+    text
+}

@@ -1,7 +1,6 @@
 //! The dialling side of sessions. It runs one long-lived task for each configured peer whose key is larger
 //! than this node's, and makes one-off connections to other nodes.
 
-use std::fmt::Write as _;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
@@ -10,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
+use netsplit_core::error_chain;
 use netsplit_proto::peer as wire;
 use netsplit_proto::peer::peer_client::PeerClient;
 use rand::RngExt;
@@ -325,7 +325,10 @@ impl Dialler {
             let io = io.take().map(TokioIo::new);
             async move { io.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
         });
-        endpoint.connect_with_connector(connector).await.map_err(|error| DialError::Http2(chain(&error)))
+        endpoint
+            .connect_with_connector(connector)
+            .await
+            .map_err(|error| DialError::Http2(error_chain(&error)))
     }
 }
 
@@ -404,18 +407,6 @@ async fn connect_to(own: IpAddr, address: SocketAddr) -> io::Result<TcpStream> {
         socket.bind(SocketAddr::new(own, 0))?;
     }
     socket.connect(address).await
-}
-
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        if write!(text, ": {error}").is_err() {
-            break;
-        }
-        source = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

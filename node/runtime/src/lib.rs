@@ -12,15 +12,3 @@ pub mod metrics;
 pub mod priority;
 pub mod setup;
 pub mod tasks;
-
-/// Formats an error and its causes as one line.
-pub fn chain_of(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        source = error.source();
-    }
-    text
-}

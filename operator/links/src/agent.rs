@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use netsplit_host::error_chain;
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
@@ -161,15 +162,17 @@ impl Agent {
         let done = match request {
             Request::AddNodes { addresses } => self.add_nodes(&addresses, frame.fds),
             Request::SetCuts { cuts } => self.set_cuts(&cuts),
-            Request::SetLinks { update } => self.emulator.update(update).map_err(|error| chain(&error)),
-            Request::RenewLinks { lease } => self.emulator.renew(lease).map_err(|error| chain(&error)),
+            Request::SetLinks { update } => self.emulator.update(update).map_err(|error| error_chain(&error)),
+            Request::RenewLinks { lease } => self.emulator.renew(lease).map_err(|error| error_chain(&error)),
             Request::Evidence => {
                 self.inspect();
                 return Ok(Response::Evidence(self.tracker.evidence(&self.prober, Instant::now())));
             }
             Request::Links => {
                 let evidence = self.emulator.evidence();
-                return Ok(evidence.map_or_else(|error| Response::Failed(chain(&error)), Response::Links));
+                return Ok(
+                    evidence.map_or_else(|error| Response::Failed(error_chain(&error)), Response::Links)
+                );
             }
         };
         Ok(done.map_or_else(Response::Failed, |()| Response::Done))
@@ -184,7 +187,7 @@ impl Agent {
         }
         for (address, namespace) in addresses.iter().zip(namespaces) {
             let own = namespace.try_clone().map_err(|error| format!("cannot share a namespace: {error}"))?;
-            self.prober.add_node(*address, namespace).map_err(|error| chain(&error))?;
+            self.prober.add_node(*address, namespace).map_err(|error| error_chain(&error))?;
             self.emulator
                 .add_node(*address, own)
                 .map_err(|error| format!("cannot open a timed probe's socket at {address}: {error}"))?;
@@ -195,27 +198,16 @@ impl Agent {
     fn set_cuts(&mut self, cuts: &[Cut]) -> Result<(), String> {
         // Reads the counters of cuts that are about to end.
         self.inspect();
-        let changed = self.table.set(cuts).map_err(|error| chain(&error))?;
+        let changed = self.table.set(cuts).map_err(|error| error_chain(&error))?;
         self.tracker.changed(&mut self.prober, cuts, &changed, Instant::now());
         // After the kernel's cuts: held packets may still leave, but no new ones arrive.
-        self.emulator.cut(cuts, Instant::now()).map_err(|error| chain(&error))
+        self.emulator.cut(cuts, Instant::now()).map_err(|error| error_chain(&error))
     }
 
     fn inspect(&mut self) {
         match self.table.observe() {
             Ok(observed) => self.tracker.observed(&mut self.prober, &observed, Instant::now()),
-            Err(error) => self.tracker.unobserved(&chain(&error)),
+            Err(error) => self.tracker.unobserved(&error_chain(&error)),
         }
     }
-}
-
-/// An error and its causes in one sentence.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }

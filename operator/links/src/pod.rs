@@ -23,6 +23,7 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use netsplit_host::error_chain;
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, ppoll},
@@ -37,7 +38,7 @@ pub use self::{
     shaped::{LinkReceived, LinkSent, ShapedLink, ShapedReport, Shaping},
 };
 use crate::{
-    agent::{AgentError, INSPECTION, chain},
+    agent::{AgentError, INSPECTION},
     cuts::{Changed, CutTable, Renewal},
     family::Family,
     frame,
@@ -330,13 +331,13 @@ impl PodAgent {
             to: vec![self.address],
             lease,
         });
-        self.shaped.apply(table.session, &table.shaping).map_err(|error| chain(&error))?;
+        self.shaped.apply(table.session, &table.shaping).map_err(|error| error_chain(&error))?;
         let now = Instant::now();
-        let changed = self.table.set_guarded(&cuts, guard.as_ref()).map_err(|error| chain(&error))?;
+        let changed = self.table.set_guarded(&cuts, guard.as_ref()).map_err(|error| error_chain(&error))?;
         self.note(table, &changed, now);
         self.ends.update(table);
         // After the kernel's cuts: held packets may still leave, but no new ones arrive.
-        self.shaped.cut(&cuts, now).map_err(|error| chain(&error))?;
+        self.shaped.cut(&cuts, now).map_err(|error| error_chain(&error))?;
         self.applied = Some(table.version);
         Ok(())
     }
@@ -346,7 +347,7 @@ impl PodAgent {
     fn withdraw(&mut self, sentence: String) -> String {
         match self.table.withdraw() {
             Ok(()) => sentence,
-            Err(error) => format!("{sentence}; {}", chain(&error)),
+            Err(error) => format!("{sentence}; {}", error_chain(&error)),
         }
     }
 
@@ -421,7 +422,7 @@ impl PodAgent {
                 }
             }
             Err(error) => {
-                let sentence = chain(&error);
+                let sentence = error_chain(&error);
                 self.held.values_mut().for_each(|held| held.interrupt(sentence.clone()));
             }
         }

@@ -10,13 +10,13 @@ use netsplit_chain::{Chain, CheckError, CheckedBlock, CheckedSnapshot, Draft, Re
 use netsplit_core::ledger::{Moment, Pace};
 use netsplit_core::{
     Address, Block, Commit, Evidence, Hash, Height, Seal, SignedTransaction, ValidatorSet, WholeBlock,
+    error_chain,
 };
 use netsplit_store::{Store, StoreError};
 use tracing::warn;
 
 use netsplit_node_relay::pool::Pool;
 use netsplit_node_relay::time_to_fetch;
-use netsplit_node_runtime::chain_of;
 use netsplit_node_runtime::clock::Clock;
 use netsplit_node_runtime::feed::{Feed, FinalBlock, Own};
 use netsplit_node_runtime::metrics::Metrics;
@@ -61,7 +61,7 @@ impl<S: Store> ChainApplication<S> {
             |id: &Hash, transaction: &SignedTransaction| self.pool.is_verified(id, &transaction.signature);
         match self.chain.check_on(&self.chain.as_parent(), block, now_ms, &verified) {
             Ok(checked) => Ok(Ok(checked)),
-            Err(CheckError::Invalid(invalid)) => Ok(Err(chain_of(&invalid))),
+            Err(CheckError::Invalid(invalid)) => Ok(Err(error_chain(&invalid))),
             Err(CheckError::Store(error)) => Err(Fatal::application("check", height, error)),
         }
     }

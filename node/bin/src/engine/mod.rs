@@ -87,7 +87,7 @@ pub(crate) fn spawn<C: Consensus>(
         let mut driver = Driver { inbox: Inbox::new(controls, consensus, bulk), proofs, net, metrics, lag };
         let result = make().and_then(|consensus| driver.run(consensus));
         if let Err(fatal) = &result {
-            error!(error = %netsplit_node_runtime::chain_of(fatal), "consensus stopped");
+            error!(error = %netsplit_core::error_chain(fatal), "consensus stopped");
         }
         // If the receiver is gone, the process is exiting anyway.
         end.send(result).ok();

@@ -9,7 +9,7 @@ use netsplit_bft::{Application as _, Fatal, Misbehaviour, RoundState, TimerId};
 use netsplit_chain::{CheckedBlock, InvalidBlock};
 use netsplit_config::Attack;
 use netsplit_core::ledger::WorkRules;
-use netsplit_core::{Commit, Hash, PublicKey, SignedTransaction};
+use netsplit_core::{Commit, Hash, PublicKey, SignedTransaction, error_chain};
 use netsplit_net::{Class, NetEvent, NetHandle};
 use netsplit_pow::{Config, Engine, Message, Strategy};
 use netsplit_proto::node as wire;
@@ -21,7 +21,6 @@ use super::{Consensus, Stimulus};
 use crate::engine::application::ChainApplication;
 use crate::engine::inbox::Inbox;
 use netsplit_node_relay::admission::Accepted;
-use netsplit_node_runtime::chain_of;
 use netsplit_node_runtime::setup::Setup;
 
 const SLICE: Duration = Duration::from_millis(10);
@@ -206,7 +205,7 @@ impl<S: Store> netsplit_pow::Host for Host<S> {
     }
 
     fn blame(&mut self, peer: &PublicKey, error: &InvalidBlock) {
-        warn!(%peer, error = chain_of(error), "invalid block");
+        warn!(%peer, error = error_chain(error), "invalid block");
         self.app.metrics.misbehaved(Misbehaviour::WrongBody);
         self.net.ban(peer);
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_bft::{Application, Fatal, Input, Message, Output, PeerId, TimerId, Verifier};
-use netsplit_core::{Block, Height};
+use netsplit_core::{Block, Height, error_chain};
 
 use crate::app::{Shared, SimApp};
 use crate::byzantine::Byzantine;
@@ -381,7 +381,7 @@ impl World {
                 self.out.crashes_in_boot += 1;
                 self.crashed(node);
             }
-            Err(error) => self.checker.fail(format!("node {node} did not boot: {}", chain_of(&error))),
+            Err(error) => self.checker.fail(format!("node {node} did not boot: {}", error_chain(&error))),
         }
     }
 
@@ -403,7 +403,7 @@ impl World {
         match result {
             Ok(outputs) => self.perform(node, outputs),
             Err(_) if burnt => self.crash(node),
-            Err(error) => self.checker.fail(format!("node {node} stopped: {}", chain_of(&error))),
+            Err(error) => self.checker.fail(format!("node {node} stopped: {}", error_chain(&error))),
         }
     }
 
@@ -474,14 +474,4 @@ impl World {
             Some((Block::from_bytes(&bytes).ok()?.id(), commit, app.chain.validators(height)))
         });
     }
-}
-
-fn chain_of(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use netsplit_bft::Application as _;
 use netsplit_chain::InvalidSnapshot;
-use netsplit_core::{CommitError, Height};
+use netsplit_core::{CommitError, Height, error_chain};
 
-use super::{World, chain_of};
+use super::World;
 use crate::app::SimApp;
 use crate::node::{Durable, Slot};
 use crate::scenario::Topology;
@@ -67,7 +67,9 @@ impl World {
             // Elections have replaced too many of the validators that the node knows.
             Err(InvalidSnapshot::Commit(CommitError::Strangers(_))) => return,
             Err(error) => {
-                return self.checker.fail(format!("snapshot: node {node} refused it: {}", chain_of(&error)));
+                return self
+                    .checker
+                    .fail(format!("snapshot: node {node} refused it: {}", error_chain(&error)));
             }
         };
         let commit = snapshot.last_block().1.clone();

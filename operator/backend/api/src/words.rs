@@ -8,14 +8,3 @@ pub fn first_few(names: &[impl AsRef<str>], most: usize) -> String {
         more => format!("{} and {more} more", named.join(", ")),
     }
 }
-
-/// Joins an error and its causes into one sentence.
-pub fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
-}

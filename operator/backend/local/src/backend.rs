@@ -17,10 +17,11 @@ use async_trait::async_trait;
 use netsplit_backend::{
     Applier, Backend, BackendError, Desired, ExecExit, ExecStdio, LinkRequest, LinksEvidence, LogAsks,
     LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit,
-    ScriptRequest, ScriptSink, Upgrade, error_chain,
+    ScriptRequest, ScriptSink, Upgrade,
     rpc::Channel,
     translate::{Names, links_evidence},
 };
+use netsplit_host::error_chain;
 use netsplit_links::{
     Family,
     frame::{self, Assembly},

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use netsplit_backend::{BackendError, Refusal, error_chain};
+use netsplit_backend::{BackendError, Refusal};
+use netsplit_host::error_chain;
 use netsplit_links::{Family, cuts::Renewal};
 use nix::sys::{statvfs::statvfs, utsname::uname};
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,8 @@ use std::{
     time::Duration,
 };
 
-use netsplit_backend::{error_chain, rpc::Channel};
+use netsplit_backend::rpc::Channel;
+use netsplit_host::error_chain;
 use netsplit_links::{
     Family, PeerPorts,
     frame::{self, Assembly, Frame},

@@ -2,7 +2,8 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use netsplit_backend::{Refusal, error_chain};
+use netsplit_backend::Refusal;
+use netsplit_host::error_chain;
 use netsplit_links::{
     Cut, Family, LinkSet, PeerPorts,
     cuts::{CutError, CutTable, Renewal},

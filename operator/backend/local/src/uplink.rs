@@ -10,7 +10,7 @@ use netlink_packet_route::{
     link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage},
     route::{RouteAddress, RouteAttribute, RouteFlags, RouteMessage},
 };
-use netsplit_backend::error_chain;
+use netsplit_host::error_chain;
 use netsplit_links::Family;
 use rtnetlink::{Handle, RouteMessageBuilder};
 

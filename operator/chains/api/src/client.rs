@@ -221,14 +221,7 @@ impl ClientError {
 
     /// The error with its causes, as one line.
     pub fn with_causes(&self) -> String {
-        let mut text = self.to_string();
-        let mut source = std::error::Error::source(self);
-        while let Some(cause) = source {
-            text.push_str(": ");
-            text.push_str(&cause.to_string());
-            source = cause.source();
-        }
-        text
+        netsplit_host::error_chain(self)
     }
 
     /// No connection, a lost one, or no answer in time.

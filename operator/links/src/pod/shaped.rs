@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use netsplit_host::error_chain;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
     outward::{Outward, Probed},
 };
 use crate::{
-    agent::chain,
     emulator::CutsInForce,
     model::Cut,
     shape::{
@@ -138,7 +138,7 @@ impl Shaped {
 
     /// Tries to shape, and leaves nothing. Returns what the kernel or the container lacks, as a sentence.
     pub(super) fn unable(options: ShapeOptions) -> Option<String> {
-        Shaper::start(options).err().map(|error| chain(&error))
+        Shaper::start(options).err().map(|error| error_chain(&error))
     }
 
     pub(super) fn apply(&mut self, session: u32, wanted: &Shaping) -> Result<(), ShapeError> {
@@ -250,7 +250,7 @@ impl Shaped {
         self.receive();
         let (report, mut faults) = match self.check_lease() {
             Ok(report) => (report.unwrap_or_default(), Vec::new()),
-            Err(error) => (ShapeReport::default(), vec![chain(&error)]),
+            Err(error) => (ShapeReport::default(), vec![error_chain(&error)]),
         };
         if self.shaper.is_some() && faults.is_empty() {
             faults = report.faults();

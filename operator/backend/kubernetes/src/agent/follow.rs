@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::error_chain;
+use netsplit_host::error_chain;
 use netsplit_links::pod::{self, Report, Request, Response};
 use netsplit_proto::agent::{AgentReport, Hello, LinkTable, Refusal, tables_client::TablesClient};
 use tokio::{

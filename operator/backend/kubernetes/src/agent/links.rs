@@ -2,7 +2,8 @@
 
 use std::io;
 
-use netsplit_backend::{error_chain, rpc::Caller};
+use netsplit_backend::rpc::Caller;
+use netsplit_host::error_chain;
 use netsplit_links::{
     frame,
     pod::{self, PodAgent, Request, Response},

@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures::{AsyncBufReadExt as _, AsyncReadExt as _};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use kube::{Api, api::LogParams};
-use netsplit_backend::{LOG_BEGINNING_BYTES, LogAsks, LogSink, error_chain};
+use netsplit_backend::{LOG_BEGINNING_BYTES, LogAsks, LogSink};
+use netsplit_host::error_chain;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},

@@ -12,7 +12,8 @@ use kube::{
     api::{DeleteParams, ListParams, LogParams, PostParams},
     runtime::{WatchStreamExt as _, watcher},
 };
-use netsplit_backend::{BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink, error_chain};
+use netsplit_backend::{BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink};
+use netsplit_host::error_chain;
 use serde_json::json;
 use tokio::{
     task::JoinHandle,
