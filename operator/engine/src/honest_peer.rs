@@ -55,7 +55,7 @@ fn can_reach(faults: &[Fault], node: &String, peer: &String) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::{CutFault, Effect, LinkSet, ProcessFault};
+    use netsplit_plan::{CutFault, Effect, LinkSet, SuspensionFault};
     use netsplit_spec::NodeFault;
 
     use super::*;
@@ -80,7 +80,7 @@ mod tests {
     fn a_peer_that_is_cut_off_or_hangs_counts_again_after_the_heal() {
         let [node, cut_off, hung, free] = ["node", "cut-off", "hung", "free"].map(str::to_owned);
         let link_sets = vec![LinkSet { from: vec![cut_off.clone()], to: vec![node.clone()] }];
-        let pause = ProcessFault::new(NodeFault::Pause, vec![hung.clone()]);
+        let pause = SuspensionFault::new(NodeFault::Pause, vec![hung.clone()]);
         let effects = [Effect::Cut(CutFault { link_sets }), Effect::Process(pause)];
         let mut faults = effects.map(|effect| Fault::new("user", "1", effect, None));
         let reached = |faults: &[Fault]| [&cut_off, &hung, &free].map(|peer| can_reach(faults, &node, peer));

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{Backend, Hold, NodeArtifacts, NodeFile, NodeState, NodeStatus, Sidecar};
+use netsplit_backend::{Backend, NodeArtifacts, NodeFile, NodeState, NodeStatus, ProcessFault, Sidecar};
 use netsplit_chain_api::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
 use netsplit_links::Family;
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
@@ -377,7 +377,7 @@ impl Session {
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.exits = crate::exits::of(status);
                 seen.are_exits_unknown = status.runs.are_exits_unknown;
-                seen.is_held_down = status.held.is_some_and(Hold::is_down);
+                seen.is_held_down = status.held.is_some_and(ProcessFault::is_down);
             }
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();

@@ -45,6 +45,3 @@ pub use refusal::Refusal;
 pub use settings::NodeSetting;
 pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits};
 pub use words::first_few;
-
-/// Another name for [`ProcessFault`], for code that also uses the `ProcessFault` of `netsplit-plan`.
-pub type Hold = ProcessFault;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{CutState, Hold, NodeHold, NodeState, NodeStatus, Proof};
+use netsplit_backend::{CutState, NodeHold, NodeState, NodeStatus, ProcessFault, Proof};
 use netsplit_observe::NodeView;
-use netsplit_plan::{NodeFault, ProcessFault};
+use netsplit_plan::{NodeFault, SuspensionFault};
 
 use super::{Entries, Fault, evidence::evidence, processes, upgrades};
 use crate::unix_ms;
@@ -27,7 +27,7 @@ pub(super) struct Stopping(BTreeMap<String, Option<u64>>);
 
 impl Stopping {
     fn see(&mut self, status: &NodeStatus, now_ms: u64) {
-        if status.held.is_some_and(Hold::is_down) {
+        if status.held.is_some_and(ProcessFault::is_down) {
             self.0.insert(status.name.clone(), None);
         } else if let Some(released_ms) = self.0.get_mut(&status.name)
             && (status.paused || now_ms > *released_ms.get_or_insert(now_ms) + STOPPING_MS)
@@ -48,12 +48,12 @@ pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
         .collect()
 }
 
-fn hold(what: NodeFault) -> Hold {
+fn hold(what: NodeFault) -> ProcessFault {
     match what {
-        NodeFault::Pause => Hold::Paused,
-        NodeFault::FullDisk | NodeFault::Join => Hold::Failed,
-        NodeFault::Restart | NodeFault::Upgrade | NodeFault::Leave => Hold::Ended,
-        NodeFault::Kill => Hold::Killed,
+        NodeFault::Pause => ProcessFault::Paused,
+        NodeFault::FullDisk | NodeFault::Join => ProcessFault::Failed,
+        NodeFault::Restart | NodeFault::Upgrade | NodeFault::Leave => ProcessFault::Ended,
+        NodeFault::Kill => ProcessFault::Killed,
     }
 }
 
@@ -99,14 +99,16 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
 
 /// No fault is proven before its nodes were seen down, so no crash in a shutdown is missed.
 fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
-    let Some(held) = fault.effect.process().filter(|held| hold(held.what) == Hold::Ended) else { return };
+    let Some(held) = fault.effect.process().filter(|held| hold(held.what) == ProcessFault::Ended) else {
+        return;
+    };
     for status in nodes.iter().filter(|status| status.state.is_crash() && held.nodes.contains(&status.name)) {
         fault.crashes.entry(status.name.clone()).or_insert_with(|| status.state.to_string());
     }
 }
 
 /// Upgrades and faults of single processes have proofs of their own.
-fn of_whole_nodes(fault: &Fault) -> Option<ProcessFault<String>> {
+fn of_whole_nodes(fault: &Fault) -> Option<SuspensionFault<String>> {
     fault.effect.process().filter(|held| held.process.is_none() && held.to.is_none()).cloned()
 }
 
@@ -124,7 +126,7 @@ impl Seen<'_> {
     }
 
     /// A node of the fault that the backend does not hold.
-    fn released<'h>(&self, held: &'h ProcessFault<String>) -> Option<&'h str> {
+    fn released<'h>(&self, held: &'h SuspensionFault<String>) -> Option<&'h str> {
         let is_free = |node: &&String| self.status(node).is_none_or(|status| status.held.is_none());
         held.nodes.iter().find(is_free).map(String::as_str)
     }
@@ -132,7 +134,7 @@ impl Seen<'_> {
     /// Whether every node is as configured by a fault that was applied at `since_ms`, and what was observed.
     fn judge(
         &self,
-        held: &ProcessFault<String>,
+        held: &SuspensionFault<String>,
         since_ms: u64,
         is_settled: impl Fn(&str) -> bool,
     ) -> (Proof, String) {
@@ -162,7 +164,7 @@ impl Seen<'_> {
         };
         let is_running = status.state == NodeState::Running;
         if what == NodeFault::Pause {
-            if status.held.is_some_and(Hold::is_down) {
+            if status.held.is_some_and(ProcessFault::is_down) {
                 // Another fault has ended the process, or has resumed it so that it can end.
                 return Proof::Proven;
             }
@@ -186,7 +188,7 @@ impl Seen<'_> {
     }
 
     /// Whether the nodes of a healed fault run again, except those that another fault holds.
-    fn judge_free(&self, held: &ProcessFault<String>) -> Proof {
+    fn judge_free(&self, held: &SuspensionFault<String>) -> Proof {
         let is_wrong = |node: &&String| {
             self.status(node).is_none_or(|status| {
                 status.held.is_none() && (status.state != NodeState::Running || status.paused)
@@ -207,7 +209,7 @@ mod tests {
 
     /// The proof of a fault on node `a-0`, `after_ms` after the fault was applied.
     fn seen(status: &NodeStatus, view: &NodeView, what: NodeFault, after_ms: u64, was_proven: bool) -> Proof {
-        let held = ProcessFault::new(what, vec!["a-0".to_owned()]);
+        let held = SuspensionFault::new(what, vec!["a-0".to_owned()]);
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
         Seen { nodes, views, now_ms: SINCE + after_ms, silent_ms: SILENT_MS }
             .judge(&held, SINCE, |_| was_proven)
@@ -222,13 +224,13 @@ mod tests {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             restarts: 0,
             paused: false,
-            held: Some(Hold::Killed),
+            held: Some(ProcessFault::Killed),
             runs: netsplit_backend::Runs::default(),
         }
     }
 
     fn paused() -> NodeStatus {
-        NodeStatus { state: NodeState::Running, paused: true, held: Some(Hold::Paused), ..killed() }
+        NodeStatus { state: NodeState::Running, paused: true, held: Some(ProcessFault::Paused), ..killed() }
     }
 
     fn silent() -> NodeView {
@@ -273,9 +275,9 @@ mod tests {
             "it was resumed by another program"
         );
         assert!(matches!(judge(&killed(), &silent(), true), Proof::Proven), "there is nothing to pause");
-        let joins = NodeStatus { held: Some(Hold::Failed), ..runs };
+        let joins = NodeStatus { held: Some(ProcessFault::Failed), ..runs };
         assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
-        let exited = NodeStatus { held: Some(Hold::Paused), ..killed() };
+        let exited = NodeStatus { held: Some(ProcessFault::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
     }
 
@@ -297,7 +299,7 @@ mod tests {
     #[test]
     fn a_node_that_the_backend_no_longer_holds_was_released() {
         let free = NodeStatus { held: None, ..killed() };
-        let held = ProcessFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
+        let held = SuspensionFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
         let of = |nodes: &[NodeStatus]| {
             let seen = Seen { nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS };
             (seen.released(&held).map(str::to_owned), seen.judge_free(&held).is_proven())

@@ -1,15 +1,18 @@
 //! Faults that kill or pause one process of nodes with sidecars: the requests to the backend, and their proof.
 //! The node may go on answering, so only the process's state counts, as its parent and the kernel report it.
 
-use netsplit_backend::{CutState, Hold, NodeStatus, ProcessHold, ProcessStatus, Proof};
+use netsplit_backend::{CutState, NodeStatus, ProcessFault, ProcessHold, ProcessStatus, Proof};
 use netsplit_plan::NodeFault;
 
 use super::{Fault, evidence::evidence};
 
 /// The process that a fault hits, and its hold.
-fn target(fault: &Fault) -> Option<(&String, Hold)> {
+fn target(fault: &Fault) -> Option<(&String, ProcessFault)> {
     let held = fault.effect.process()?;
-    Some((held.process.as_ref()?, if held.what == NodeFault::Pause { Hold::Paused } else { Hold::Killed }))
+    Some((
+        held.process.as_ref()?,
+        if held.what == NodeFault::Pause { ProcessFault::Paused } else { ProcessFault::Killed },
+    ))
 }
 
 /// The whole desired state.
@@ -43,7 +46,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessHol
         fault.evidence = Some(evidence(fault, state, proof));
         return;
     }
-    let seen = if hold == Hold::Paused { "stopped, as the kernel reports" } else { "no process" };
+    let seen = if hold == ProcessFault::Paused { "stopped, as the kernel reports" } else { "no process" };
     fault.measured = format!("`{process}` of {}: {seen}", fault.nodes().join(", "));
     for status in nodes.iter().filter(|status| fault.effect.kind().nodes().contains(&status.name)) {
         let others = status.runs.processes.iter().filter(|other| !other.runs && other.held.is_none());
@@ -54,7 +57,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessHol
     fault.take(evidence(fault, CutState::Active, proof));
 }
 
-fn judge_held(status: &NodeStatus, name: &str, hold: Hold) -> Proof {
+fn judge_held(status: &NodeStatus, name: &str, hold: ProcessFault) -> Proof {
     let node = &status.name;
     let Some(process) = status.runs.processes.iter().find(|process| process.name == name) else {
         return Proof::Unproven(format!("{node} reports no process `{name}`"));
@@ -63,8 +66,8 @@ fn judge_held(status: &NodeStatus, name: &str, hold: Hold) -> Proof {
         _ if process.has_lapsed => {
             Proof::Violated(format!("its lease ended before it was renewed: `{name}` of {node} was released"))
         }
-        Some(Hold::Killed) if !process.runs => Proof::Proven,
-        Some(Hold::Paused) if hold == Hold::Paused && process.paused => Proof::Proven,
+        Some(ProcessFault::Killed) if !process.runs => Proof::Proven,
+        Some(ProcessFault::Paused) if hold == ProcessFault::Paused && process.paused => Proof::Proven,
         _ => Proof::Unproven(format!("`{name}` of {node} is not held yet")),
     }
 }
@@ -74,7 +77,7 @@ fn judge_free(status: &NodeStatus, wanted: &[ProcessHold]) -> Proof {
     let processes = &status.runs.processes;
     let others = || wanted.iter().filter(|held| held.node == status.name);
     // No process starts while another fault keeps one killed.
-    let must_wait = others().any(|held| held.hold == Hold::Killed);
+    let must_wait = others().any(|held| held.hold == ProcessFault::Killed);
     let is_back = |process: &ProcessStatus| {
         let is_free = process.held.is_none() && !process.paused && (process.runs || must_wait);
         is_free || others().any(|held| held.process == process.name)

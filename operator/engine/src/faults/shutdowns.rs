@@ -51,7 +51,7 @@ fn is_known_to_be_down(node: &NodeStatus) -> bool {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use netsplit_backend::{Hold, Runs};
+    use netsplit_backend::{ProcessFault, Runs};
     use netsplit_plan::Effect;
     use netsplit_spec::FaultKind;
 
@@ -66,7 +66,7 @@ mod tests {
             address: Ipv4Addr::LOCALHOST.into(),
             restarts: 0,
             paused: false,
-            held: Some(Hold::Ended),
+            held: Some(ProcessFault::Ended),
             runs: Runs::default(),
         };
         let down = |name| status(name, NodeState::Exited { code: Some(0), signal: None });

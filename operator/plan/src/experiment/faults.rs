@@ -10,7 +10,7 @@ use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::verdict::TimelineKind;
-use crate::faults::{Effect, Kind, PlannedFault, ProcessFault, Words};
+use crate::faults::{Effect, Kind, PlannedFault, SuspensionFault, Words};
 
 /// The state of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ impl FaultState {
         self.plan.effect.kind()
     }
 
-    pub(super) fn process(&self) -> Option<&ProcessFault> {
+    pub(super) fn process(&self) -> Option<&SuspensionFault> {
         self.plan.effect.process()
     }
 
@@ -188,7 +188,7 @@ impl FaultState {
 
     /// As [`Self::holds`], for a fault that ends the process.
     pub(crate) fn ends(&self, node: NodeIndex) -> bool {
-        self.holds(node) && self.process().is_some_and(ProcessFault::ends_processes)
+        self.holds(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
     fn id(&self) -> &str {

@@ -90,7 +90,7 @@ mod tests {
     use netsplit_spec::NodeFault;
 
     use super::*;
-    use crate::faults::{CutFault, LinkSet, ProcessFault};
+    use crate::faults::{CutFault, LinkSet, SuspensionFault};
 
     /// Nodes 0 to 3 make blocks, and node 4 does not.
     fn going_on(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
@@ -101,7 +101,7 @@ mod tests {
     }
 
     fn kill(nodes: &[NodeIndex]) -> Effect {
-        Effect::Process(ProcessFault::new(NodeFault::Kill, nodes.to_vec()))
+        Effect::Process(SuspensionFault::new(NodeFault::Kill, nodes.to_vec()))
     }
 
     fn cut(from: &[NodeIndex], to: &[NodeIndex]) -> Effect {

@@ -1,4 +1,4 @@
-//! Disks of nodes that are slow. A full one ends its node's process: that is a [`ProcessFault`](super::ProcessFault).
+//! Disks of nodes that are slow. A full one ends its node's process: that is a [`SuspensionFault`](super::SuspensionFault).
 
 use std::fmt::{self, Display};
 use std::time::Duration;

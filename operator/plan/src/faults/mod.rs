@@ -21,7 +21,7 @@ pub use self::{
     cut::{CutFault, LinkSet},
     disk::DiskFault,
     link::{LinkFault, ramped},
-    process::ProcessFault,
+    process::SuspensionFault,
 };
 
 /// What a fault does. `N` names a node: by its index in a plan, by its name in a running testnet.
@@ -30,7 +30,7 @@ pub use self::{
 pub enum Effect<N = NodeIndex> {
     Cut(CutFault<N>),
     Link(LinkFault<N>),
-    Process(ProcessFault<N>),
+    Process(SuspensionFault<N>),
     Clock(ClockFault<N>),
     Disk(DiskFault<N>),
 }
@@ -81,11 +81,11 @@ pub trait Kind<N> {
 impl<N: Clone + Ord> Effect<N> {
     /// What a fault of the spec does. Only a `link` has a `ramp`.
     pub fn of(kind: &FaultKind<N>, ramp: Option<Ramp>) -> Self {
-        let process = |what, nodes: &[N]| Self::Process(ProcessFault::new(what, nodes.to_vec()));
+        let process = |what, nodes: &[N]| Self::Process(SuspensionFault::new(what, nodes.to_vec()));
         let one = |what, nodes: &[N], name: &String| {
-            Self::Process(ProcessFault {
+            Self::Process(SuspensionFault {
                 process: Some(name.clone()),
-                ..ProcessFault::new(what, nodes.to_vec())
+                ..SuspensionFault::new(what, nodes.to_vec())
             })
         };
         match kind {
@@ -102,9 +102,9 @@ impl<N: Clone + Ord> Effect<N> {
             }),
             FaultKind::KillOne { kill, process } => one(NodeFault::Kill, kill, process),
             FaultKind::PauseOne { pause, process } => one(NodeFault::Pause, pause, process),
-            FaultKind::Upgrade { upgrade, to, .. } => Self::Process(ProcessFault {
+            FaultKind::Upgrade { upgrade, to, .. } => Self::Process(SuspensionFault {
                 to: Some(to.clone()),
-                ..ProcessFault::new(NodeFault::Upgrade, upgrade.clone())
+                ..SuspensionFault::new(NodeFault::Upgrade, upgrade.clone())
             }),
             FaultKind::Kill { kill } => process(NodeFault::Kill, kill),
             FaultKind::Pause { pause } => process(NodeFault::Pause, pause),
@@ -138,7 +138,7 @@ impl<N> Effect<N> {
         match self {
             Self::Cut(_) => "cut",
             Self::Link(_) => "link",
-            Self::Disk(_) | Self::Process(ProcessFault { what: NodeFault::FullDisk, .. }) => "disk",
+            Self::Disk(_) | Self::Process(SuspensionFault { what: NodeFault::FullDisk, .. }) => "disk",
             Self::Process(process) => process.what.as_str(),
             Self::Clock(_) => "clock",
         }
@@ -159,7 +159,7 @@ impl<N> Effect<N> {
                 links: link.links,
                 ramp: link.ramp,
             }),
-            Self::Process(process) => Effect::Process(ProcessFault {
+            Self::Process(process) => Effect::Process(SuspensionFault {
                 what: process.what,
                 nodes: rename(&process.nodes),
                 process: process.process.clone(),
@@ -187,7 +187,7 @@ impl<N> Effect<N> {
         if let Self::Link(link) = self { Some(link) } else { None }
     }
 
-    pub fn process(&self) -> Option<&ProcessFault<N>> {
+    pub fn process(&self) -> Option<&SuspensionFault<N>> {
         if let Self::Process(process) = self { Some(process) } else { None }
     }
 

@@ -11,7 +11,7 @@ use crate::experiment::limits::{ORDERLY_MS, PULL_MS};
 /// The processes of these nodes are killed, paused or ended in order. In a plan the nodes are sorted and
 /// without duplicates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProcessFault<N = NodeIndex> {
+pub struct SuspensionFault<N = NodeIndex> {
     pub what: NodeFault,
     pub nodes: Vec<N>,
     /// Only this process of each node, which has sidecars. The node as a whole keeps running then.
@@ -22,7 +22,7 @@ pub struct ProcessFault<N = NodeIndex> {
     pub to: Option<Box<Upgrade>>,
 }
 
-impl<N> ProcessFault<N> {
+impl<N> SuspensionFault<N> {
     /// Of all processes of these nodes.
     pub fn new(what: NodeFault, nodes: Vec<N>) -> Self {
         Self { what, nodes, process: None, to: None }
@@ -40,7 +40,7 @@ impl<N> ProcessFault<N> {
     }
 }
 
-impl<N> Kind<N> for ProcessFault<N> {
+impl<N> Kind<N> for SuspensionFault<N> {
     fn nodes(&self) -> &[N] {
         &self.nodes
     }
@@ -70,7 +70,7 @@ impl<N> Kind<N> for ProcessFault<N> {
     }
 }
 
-impl<N: Display> Display for ProcessFault<N> {
+impl<N: Display> Display for SuspensionFault<N> {
     /// `kill validator-0, validator-1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = joined(&self.nodes, ", ");

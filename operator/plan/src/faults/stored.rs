@@ -6,7 +6,7 @@
 use netsplit_spec::{Links, NodeIndex, Ramp, Trigger};
 use serde::{Deserialize, Serialize};
 
-use super::{ClockFault, CutFault, Effect, LinkFault, LinkSet, PlannedFault, ProcessFault};
+use super::{ClockFault, CutFault, Effect, LinkFault, LinkSet, PlannedFault, SuspensionFault};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct StoredFault {
@@ -24,7 +24,7 @@ pub(super) struct StoredFault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ramp: Option<Ramp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    held: Option<ProcessFault>,
+    held: Option<SuspensionFault>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clocks: Option<ClockFault>,
     /// Of every kind that format 1 did not have.

@@ -2,7 +2,7 @@
 
 use crate::world::{Run, STEP, World, after, experiment};
 use netsplit_plan::experiment::{Action, Observed, Outcome, Phase, TimelineKind};
-use netsplit_plan::{Effect, NodeFault, ProcessFault};
+use netsplit_plan::{Effect, NodeFault, SuspensionFault};
 
 const KILL: &str = "faults: [{name: crash, at: 5s, for: 5s, kill: [validator-1]}]";
 const EXPECT: &str = "expect: [{progress: {within: 3s}}, {recover: {within: 5s}}, {agreement: {}}]";
@@ -44,7 +44,7 @@ fn the_action_has_the_nodes_and_what_is_done_to_them() {
         Action::ApplyFault(fault) => Some(&fault.effect),
         _ => None,
     });
-    let effect = Effect::Process(ProcessFault::new(NodeFault::Pause, vec![4, 5]));
+    let effect = Effect::Process(SuspensionFault::new(NodeFault::Pause, vec![4, 5]));
     assert_eq!(applied, Some(&effect));
 }
 

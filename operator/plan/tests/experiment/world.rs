@@ -4,7 +4,7 @@ use netsplit_plan::experiment::{
     Action, Audited, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LatencyHistogram,
     LoadObserved, NodeObserved, Observed, Phase, Problem, Reason, State, Verdict, resume, start, step,
 };
-use netsplit_plan::{Effect, LinkSet, NodeIndex, ProcessFault};
+use netsplit_plan::{Effect, LinkSet, NodeIndex, SuspensionFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
 
 pub const EPOCH: u64 = 1_700_000_000_000;
@@ -112,7 +112,7 @@ impl Active {
         self.applied.is_some_and(|at| at <= now) && self.healed.is_none_or(|at| at > now)
     }
 
-    fn process(&self) -> Option<&ProcessFault> {
+    fn process(&self) -> Option<&SuspensionFault> {
         self.effect.as_ref()?.process()
     }
 
@@ -121,7 +121,7 @@ impl Active {
     }
 
     fn ends(&self, node: NodeIndex) -> bool {
-        self.holds(node) && self.process().is_some_and(ProcessFault::ends_processes)
+        self.holds(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
     /// Blocks go on while nodes are down, as long as they are few, and while clocks are off or disks slow.

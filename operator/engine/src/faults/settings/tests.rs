@@ -1,4 +1,4 @@
-use netsplit_backend::{Hold, NodeReport};
+use netsplit_backend::{NodeReport, ProcessFault};
 use netsplit_observe::ToldTime;
 use netsplit_plan::DiskFault;
 use netsplit_spec::FaultKind;
@@ -86,7 +86,7 @@ fn a_clock_is_proven_by_its_report_and_by_the_times_of_status_and_blocks() {
 #[test]
 fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
     let view = view((AT - 1, 0), (AT - 1, 0));
-    let held = NodeStatus { held: Some(Hold::Killed), ..status() };
+    let held = NodeStatus { held: Some(ProcessFault::Killed), ..status() };
     assert!(judge(&SettingsSeen::new(), &held, &view).is_ok());
     let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
     assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
@@ -95,7 +95,7 @@ fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
 #[test]
 fn the_evidence_of_a_held_node_is_its_last_measurement() {
     let view = view((AT + 100, 1_990), (AT + 400, 1_900));
-    let held = NodeStatus { held: Some(Hold::Paused), ..status() };
+    let held = NodeStatus { held: Some(ProcessFault::Paused), ..status() };
     let mut measured = BTreeMap::new();
     let [before, running, after] = [&held, &status(), &held]
         .map(|status| judge_after(&mut measured, &reading(2_000), status, &view).unwrap());
@@ -140,7 +140,7 @@ fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     let unread = Given { read_at: long_ago, ..given() };
     assert_eq!(lost(given(), &SettingsSeen::new(), &status()), "");
     assert!(lost(unread, &SettingsSeen::new(), &status()).contains("its lease may have ended"));
-    let held = NodeStatus { held: Some(Hold::Paused), ..status() };
+    let held = NodeStatus { held: Some(ProcessFault::Paused), ..status() };
     assert_eq!(lost(unread, &SettingsSeen::new(), &held), "");
     assert_eq!(lost(unread, &reading(2_000), &status()), "");
 }

@@ -15,8 +15,8 @@ use std::{
 use async_trait::async_trait;
 use netsplit_backend::{
     Backend, BackendError, CpuWait, CutEvidence, CutState, Desired, Ends, ExecExit, ExecStdio, ExitCause,
-    Hold, LinksEvidence, LogAsks, LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus,
-    NodeStream, Observed, ProbeTotals, Proof, Runs, ScriptExit, ScriptRequest, ScriptSink, SettingsSeen,
+    LinksEvidence, LogAsks, LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeState, NodeStatus, NodeStream,
+    Observed, ProbeTotals, ProcessFault, Proof, Runs, ScriptExit, ScriptRequest, ScriptSink, SettingsSeen,
 };
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ pub struct Faults {
     cuts: BTreeMap<String, Cut>,
     /// The ids of cuts that this operator has healed.
     healed: Vec<String>,
-    holds: BTreeMap<usize, Hold>,
+    holds: BTreeMap<usize, ProcessFault>,
     ends: Ends,
 }
 
@@ -42,10 +42,10 @@ struct Cut {
 
 impl Faults {
     pub fn in_force(&self) -> Vec<What> {
-        let held = |(node, hold): (&usize, &Hold)| match hold {
-            Hold::Paused => What::Pause(vec![*node]),
-            Hold::Ended => What::Restart(vec![*node]),
-            Hold::Failed | Hold::Killed => What::Kill(vec![*node]),
+        let held = |(node, hold): (&usize, &ProcessFault)| match hold {
+            ProcessFault::Paused => What::Pause(vec![*node]),
+            ProcessFault::Ended => What::Restart(vec![*node]),
+            ProcessFault::Failed | ProcessFault::Killed => What::Kill(vec![*node]),
         };
         self.cuts
             .values()
