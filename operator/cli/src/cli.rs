@@ -154,12 +154,12 @@ pub enum Command {
     Link(LinkArgs),
     /// Pause the processes of nodes, to simulate a hang
     #[command(after_help = "Examples:\n  netsplit pause validator-0 --for 20s\n  netsplit heal validator-0")]
-    Pause(HoldArgs),
+    Pause(SuspendArgs),
     /// Kill nodes, and restart them with their data when the fault is healed
     #[command(
         after_help = "Examples:\n  netsplit kill validator-0,full-1 --for 20s\n  netsplit heal validator-0,full-1"
     )]
-    Kill(HoldArgs),
+    Kill(SuspendArgs),
     /// Show the configured and the measured quality of each link
     #[command(after_help = "Example:\n  netsplit links --json")]
     Links(StatusArgs),

@@ -88,12 +88,12 @@ impl Faults {
 
     async fn restart(&self, node: &str) -> Result<()> {
         let table = &self.session.faults;
-        let is_held = table.watch().borrow().iter().any(|fault| {
+        let is_suspended = table.watch().borrow().iter().any(|fault| {
             !fault.is_open()
                 && fault.effect.process().is_some()
-                && fault.nodes().iter().any(|held| held == node)
+                && fault.nodes().iter().any(|target| target == node)
         });
-        anyhow::ensure!(!is_held, "a fault holds {node}: heal it first");
+        anyhow::ensure!(!is_suspended, "a fault holds {node}: heal it first");
         // Held until the kill is proven, and no longer.
         let kill = plain::of_shape(&self.session.spec, &Shape::Kill(vec![node.to_owned()]), PROOF_DEADLINE);
         let name = self.begin(kill, "restart", Duration::ZERO).await?;

@@ -121,7 +121,7 @@ impl Collector for UnusableAnswers {
         let counts = |view: &&NodeView| {
             view.unusable
                 .as_ref()
-                .is_some_and(|complaint| !was_held(look.session, &view.name, complaint.at_ms))
+                .is_some_and(|complaint| !was_suspended(look.session, &view.name, complaint.at_ms))
         };
         let views: Vec<NodeView> = look.views.iter().filter(counts).cloned().collect();
         let mut complaints = look.session.complaints(&views).into_iter();
@@ -132,14 +132,14 @@ impl Collector for UnusableAnswers {
 }
 
 /// A node may answer, and yet have nothing to show, while one of its processes is held. Its blocks are read later.
-fn was_held(session: &Session, node: &str, at_ms: u64) -> bool {
-    let holds = |fault: &Fault| {
-        let of_one_process = fault.effect.process().filter(|held| held.process.is_some());
-        of_one_process.is_some_and(|held| held.nodes.iter().any(|name| name == node))
+fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
+    let suspends = |fault: &Fault| {
+        let of_one_process = fault.effect.process().filter(|suspension| suspension.process.is_some());
+        of_one_process.is_some_and(|suspension| suspension.nodes.iter().any(|name| name == node))
             && fault.since_ms <= at_ms
             && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
     };
-    session.faults.watch().borrow().iter().any(holds)
+    session.faults.watch().borrow().iter().any(suspends)
 }
 
 struct OtherFaults;

@@ -47,8 +47,8 @@ pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
 fn can_reach(faults: &[Fault], node: &String, peer: &String) -> bool {
     let is_in_the_way = |fault: &Fault| {
         let mut cuts = fault.effect.cut().into_iter().flat_map(|cut| &cut.link_sets);
-        let is_held = fault.effect.process().is_some_and(|process| process.nodes.contains(peer));
-        is_held || cuts.any(|cut| cut.covers(node, peer) || cut.covers(peer, node))
+        let is_suspended = fault.effect.process().is_some_and(|process| process.nodes.contains(peer));
+        is_suspended || cuts.any(|cut| cut.covers(node, peer) || cut.covers(peer, node))
     };
     !faults.iter().filter(|fault| fault.healed_at_ms.is_none()).any(is_in_the_way)
 }

@@ -80,7 +80,9 @@ impl History {
     /// `view` gives the node with this name.
     pub fn see(&mut self, nodes: &[NodeStatus], view: impl Fn(&str) -> Option<NodeView>, now_ms: u64) {
         // While a pod is held it may have its new image already.
-        for status in nodes.iter().filter(|status| status.held.is_none() && !status.runs.digest.is_empty()) {
+        for status in
+            nodes.iter().filter(|status| status.suspension.is_none() && !status.runs.digest.is_empty())
+        {
             let periods = self.0.entry(status.name.clone()).or_default();
             let period = |version| Period { runs: status.runs.clone(), since_ms: now_ms, version };
             match periods.back_mut().filter(|last| last.runs.is_same(&status.runs)) {
@@ -150,7 +152,7 @@ mod tests {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             restarts: 0,
             paused: false,
-            held: None,
+            suspension: None,
             runs: Runs { digest: "same".to_owned(), ..Runs::default() },
         }];
         let mut history = History::default();

@@ -65,11 +65,12 @@ impl<'a> Aim<'a> {
         // Blocks are streamed, and a status may be half a second old.
         let next = honest.iter().map(|view| view.final_height + 1).max()?;
         let node = |(address, power): &(String, u64)| Some((*self.by_address.get(address)?, *power));
-        let is_held = |node: NodeIndex| {
-            let mut held = state.active_faults().filter_map(|fault| fault.effect.process());
-            held.any(|process| process.nodes.contains(&node))
+        let is_suspended = |node: NodeIndex| {
+            let mut suspensions = state.active_faults().filter_map(|fault| fault.effect.process());
+            suspensions.any(|process| process.nodes.contains(&node))
         };
-        let runs = |node: NodeIndex| observed.nodes.get(node).is_some_and(|seen| seen.up) && !is_held(node);
+        let runs =
+            |node: NodeIndex| observed.nodes.get(node).is_some_and(|seen| seen.up) && !is_suspended(node);
         // A validator that does not run proposes nothing, and a fault could do nothing to it.
         let proposers = newest.proposers.iter().skip(next.saturating_sub(newest.height) as usize);
         let leader = proposers

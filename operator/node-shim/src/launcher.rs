@@ -136,7 +136,7 @@ impl Launcher<'_> {
         let mut next_tick = Some(Instant::now());
         while self.phase == Phase::Running {
             if next_tick.is_some_and(|at| at <= Instant::now()) {
-                self.hold_and_start()?;
+                self.suspend_and_start()?;
                 let is_reported = self.report_states();
                 // No fault is about a single process of a node without sidecars.
                 next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
@@ -148,14 +148,19 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    fn hold_and_start(&mut self) -> Result<(), String> {
-        let holds = self.folder.map(processes::read_holds).transpose();
-        let holds = holds.map_err(|error| format!("cannot read the holds of processes: {error}"))?;
+    fn suspend_and_start(&mut self) -> Result<(), String> {
+        let suspensions = self.folder.map(processes::read_suspensions).transpose();
+        let suspensions =
+            suspensions.map_err(|error| format!("cannot read the holds of processes: {error}"))?;
         for member in &mut self.members {
-            member.obey(holds.as_deref().unwrap_or_default());
+            member.obey(suspensions.as_deref().unwrap_or_default());
         }
         // A process that has exited because it needs a killed one would exit again.
-        if self.members.iter().all(|member| member.held != Some(ProcessFault::Killed) || member.starts == 0) {
+        if self
+            .members
+            .iter()
+            .all(|member| member.suspension != Some(ProcessFault::Killed) || member.starts == 0)
+        {
             for member in &mut self.members {
                 if !member.start()? {
                     break;
@@ -379,7 +384,8 @@ impl Launcher<'_> {
 
     fn cause(&self, member: usize, status: ExitStatus) -> Cause {
         let is_sigkill = status.signal() == Some(SIGKILL);
-        let lacks_a_process = self.members.iter().any(|member| member.held == Some(ProcessFault::Killed));
+        let lacks_a_process =
+            self.members.iter().any(|member| member.suspension == Some(ProcessFault::Killed));
         match self.phase {
             _ if is_sigkill && self.members[member].is_killed => Cause::Killed,
             Phase::Killing if is_sigkill => Cause::Killed,

@@ -61,8 +61,8 @@ pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Request {
-    Hold {
-        hold: ProcessFault,
+    Suspend {
+        fault: ProcessFault,
         /// From now on.
         lease: Duration,
     },
@@ -87,7 +87,7 @@ pub struct Status {
     pub pid: Option<u32>,
     /// Whether the kernel reports the process as stopped, by a hold or otherwise.
     pub paused: bool,
-    pub held: Option<ProcessFault>,
+    pub suspension: Option<ProcessFault>,
     /// The rest of the lease.
     pub left: Duration,
     /// How often the program was restarted after a fault had ended it.
@@ -111,7 +111,7 @@ impl std::error::Error for WordError {}
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Hold { hold, lease } => write!(f, "hold {} {}", hold.word(), lease.as_millis()),
+            Self::Suspend { fault, lease } => write!(f, "hold {} {}", fault.word(), lease.as_millis()),
             Self::Free => f.write_str("free"),
             Self::Status => f.write_str("status"),
         }
@@ -126,16 +126,16 @@ impl FromStr for Request {
         match words.as_slice() {
             ["free"] => Ok(Self::Free),
             ["status"] => Ok(Self::Status),
-            ["hold", hold, lease] => {
-                let hold = ProcessFault::from_word(hold).ok_or_else(|| {
-                    WordError(format!("unknown hold {hold:?}: use kill, pause, restart or fail"))
+            ["hold", fault, lease] => {
+                let fault = ProcessFault::from_word(fault).ok_or_else(|| {
+                    WordError(format!("unknown hold {fault:?}: use kill, pause, restart or fail"))
                 })?;
                 let millis = lease.parse().ok().map(Duration::from_millis);
                 let lease = millis.filter(|lease| !lease.is_zero() && *lease <= MAX_LEASE);
                 let most = MAX_LEASE.as_millis();
                 let lease =
                     lease.ok_or_else(|| WordError(format!("a lease must be 1 to {most} milliseconds")))?;
-                Ok(Self::Hold { hold, lease })
+                Ok(Self::Suspend { fault, lease })
             }
             _ => Err(WordError("use `hold kill|pause|restart|fail LEASE_MS`, `free` or `status`".to_owned())),
         }
@@ -167,14 +167,14 @@ impl State {
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { state, pid, paused, held, left, restarts, upgrade } = self;
+        let Self { state, pid, paused, suspension, left, restarts, upgrade } = self;
         let pid = pid.map_or_else(|| "none".to_owned(), |pid| pid.to_string());
         let paused = if *paused { "yes" } else { "no" };
-        let held = held.map_or("none", ProcessFault::word);
+        let fault = suspension.map_or("none", ProcessFault::word);
         let left = left.as_millis();
         write!(
             f,
-            "state={state} pid={pid} paused={paused} held={held} left={left} restarts={restarts} upgrade={upgrade}"
+            "state={state} pid={pid} paused={paused} held={fault} left={left} restarts={restarts} upgrade={upgrade}"
         )
     }
 }
@@ -196,7 +196,7 @@ impl FromStr for Status {
                     "no" => false,
                     _ => return None,
                 },
-                held: match read("held")? {
+                suspension: match read("held")? {
                     "none" => None,
                     word => Some(ProcessFault::from_word(word)?),
                 },
@@ -217,16 +217,17 @@ mod tests {
     #[test]
     fn requests_and_statuses_are_parsed_as_written() {
         let lease = Duration::from_secs(30);
-        let holds = ProcessFault::ALL.map(|hold| Request::Hold { hold, lease });
-        for request in holds.into_iter().chain([Request::Free, Request::Status]) {
+        let requests = ProcessFault::ALL.map(|fault| Request::Suspend { fault, lease });
+        for request in requests.into_iter().chain([Request::Free, Request::Status]) {
             assert_eq!(request.to_string().parse(), Ok(request));
         }
         let states = [State::Starting, State::Running, State::Exited(3), State::Killed(9)];
-        let held = [None, Some(ProcessFault::Paused), Some(ProcessFault::Ended), Some(ProcessFault::Killed)];
-        for (place, (state, held)) in states.into_iter().zip(held).enumerate() {
+        let faults =
+            [None, Some(ProcessFault::Paused), Some(ProcessFault::Ended), Some(ProcessFault::Killed)];
+        for (place, (state, suspension)) in states.into_iter().zip(faults).enumerate() {
             let paused = place == 1;
             let pid = (place > 0).then_some(7);
-            let status = Status { state, pid, paused, held, left: lease, restarts: 2, upgrade: 7 };
+            let status = Status { state, pid, paused, suspension, left: lease, restarts: 2, upgrade: 7 };
             assert_eq!(status.to_string().parse(), Ok(status));
         }
     }

@@ -24,7 +24,7 @@ use crate::{
     ProcessFault, kernel,
     launch::not_started,
     output::Tail,
-    processes::{Held, Process},
+    processes::{Process, Suspension},
     redirection::RedirectionCheck,
     relays::{Channel, Readers},
     shutdown_evidence::ShutdownEvidence,
@@ -56,7 +56,7 @@ pub(crate) struct Member {
     /// When it was started, until it listens on its port.
     starting_since: Option<Instant>,
     pub starts: u32,
-    pub held: Option<ProcessFault>,
+    pub suspension: Option<ProcessFault>,
     has_lapsed: bool,
     /// A fault of this single process has killed the one that was started last.
     pub is_killed: bool,
@@ -89,7 +89,7 @@ impl Member {
             status: None,
             starting_since: None,
             starts: 0,
-            held: None,
+            suspension: None,
             has_lapsed: false,
             is_killed: false,
         })
@@ -140,13 +140,14 @@ impl Member {
     }
 
     /// Applies the hold that a fault of this single process asks for.
-    pub fn obey(&mut self, holds: &[Held]) {
-        let asked = holds.iter().find(|held| held.process == self.name);
-        self.has_lapsed = asked.is_some_and(|held| self.has_lapsed || held.until <= SystemTime::now());
-        let hold = asked.filter(|_| !self.has_lapsed).map(|held| held.hold);
-        let before = std::mem::replace(&mut self.held, hold);
+    pub fn obey(&mut self, suspensions: &[Suspension]) {
+        let asked = suspensions.iter().find(|suspension| suspension.process == self.name);
+        self.has_lapsed =
+            asked.is_some_and(|suspension| self.has_lapsed || suspension.until <= SystemTime::now());
+        let fault = asked.filter(|_| !self.has_lapsed).map(|suspension| suspension.fault);
+        let before = std::mem::replace(&mut self.suspension, fault);
         let Some(pid) = self.pid else { return };
-        let signal = match hold {
+        let signal = match fault {
             // Also after a pause of the whole node, whose end resumes all.
             Some(ProcessFault::Paused) if !kernel::is_stopped(pid) => Signal::SIGSTOP,
             Some(ProcessFault::Killed) if !self.is_killed => Signal::SIGKILL,
@@ -159,7 +160,7 @@ impl Member {
 
     /// Starts it if need be; returns whether the next one may start.
     pub fn start(&mut self) -> Result<bool, String> {
-        if self.held == Some(ProcessFault::Killed) {
+        if self.suspension == Some(ProcessFault::Killed) {
             return Ok(false);
         }
         if self.pid.is_none() {
@@ -178,7 +179,7 @@ impl Member {
         let Some((port, since)) = self.port.zip(self.starting_since) else { return Ok(!self.is_killed) };
         if kernel::listens(port) {
             self.starting_since = None;
-        } else if self.held.is_some() {
+        } else if self.suspension.is_some() {
             self.starting_since = Some(Instant::now());
         } else if since.elapsed() > READY_WITHIN {
             return Err(format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name));
@@ -191,7 +192,7 @@ impl Member {
             name: self.name.clone(),
             runs: self.pid.is_some(),
             is_stopped: self.pid.is_some_and(kernel::is_stopped),
-            held: self.held,
+            suspension: self.suspension,
             has_lapsed: self.has_lapsed,
             restarts: self.starts.saturating_sub(1),
             pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),

@@ -25,8 +25,8 @@ use super::{
 const FIRST_REQUEST: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-struct Held {
-    hold: ProcessFault,
+struct Suspension {
+    fault: ProcessFault,
     lease: Lease,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Node {
     upgrade: u64,
     /// How long the last one may take to shut the node down.
     shutdown_limit: Duration,
-    held: Option<Held>,
+    suspension: Option<Suspension>,
     /// It must start once no hold keeps it down: for the first time, or after a hold has ended it.
     needs_start: bool,
     /// Its next start is without its data.
@@ -68,7 +68,7 @@ impl Node {
             restarts: 0,
             upgrade: 0,
             shutdown_limit: Duration::ZERO,
-            held: None,
+            suspension: None,
             needs_start: true,
             forgets: false,
             first_request_by: Some(now + FIRST_REQUEST),
@@ -83,33 +83,33 @@ impl Node {
         let wanted = match request {
             Request::Status => return Ok(self.status(now)),
             Request::Free => None,
-            Request::Hold { hold, lease } => Some(Held { hold, lease: Lease::new(lease, now) }),
+            Request::Suspend { fault, lease } => Some(Suspension { fault, lease: Lease::new(lease, now) }),
         };
         self.first_request_by = None;
         // A shim that is ending takes no more holds.
         if self.terminated_by.is_none() {
-            let is_new = self.hold() != wanted.as_ref().map(|held| held.hold);
-            self.held = wanted;
+            let is_new = self.fault() != wanted.as_ref().map(|suspension| suspension.fault);
+            self.suspension = wanted;
             // A renewal sends no signal: the status must show a node that another process has stopped or
             // resumed.
             if is_new {
-                self.apply_hold(now);
+                self.apply_fault(now);
             }
             self.start_if_needed()?;
         }
         Ok(self.status(now))
     }
 
-    fn hold(&self) -> Option<ProcessFault> {
-        self.held.as_ref().map(|held| held.hold)
+    fn fault(&self) -> Option<ProcessFault> {
+        self.suspension.as_ref().map(|suspension| suspension.fault)
     }
 
     /// Signals a running process to reach the state of its hold.
-    fn apply_hold(&mut self, now: Instant) {
+    fn apply_fault(&mut self, now: Instant) {
         if self.child.is_none() {
             return;
         }
-        let action = self.hold().map(|fault| fault.action(self.program.is_launched()));
+        let action = self.fault().map(|fault| fault.action(self.program.is_launched()));
         self.forgets |= action == Some(FaultAction::ShutDownAndWipe);
         match action {
             Some(FaultAction::Kill) => {
@@ -140,7 +140,7 @@ impl Node {
 
     fn start_if_needed(&mut self) -> Result<(), Failure> {
         let may = self.child.is_none() && self.first_request_by.is_none() && self.terminated_by.is_none();
-        if !may || !self.needs_start || self.hold().is_some_and(ProcessFault::is_down) {
+        if !may || !self.needs_start || self.fault().is_some_and(ProcessFault::is_down) {
             return Ok(());
         }
         if std::mem::take(&mut self.forgets) {
@@ -161,7 +161,7 @@ impl Node {
         self.needs_start = false;
         self.restarts += u32::from(self.pid.is_some());
         (self.child, self.pid, self.state) = (Some(pid), Some(pid), State::Running);
-        if self.hold() == Some(ProcessFault::Paused) {
+        if self.fault() == Some(ProcessFault::Paused) {
             self.signal(Signal::SIGSTOP);
         }
         Ok(())
@@ -182,7 +182,7 @@ impl Node {
 
     /// The shim was asked to end: ends the node, held or not.
     pub(super) fn terminate(&mut self, signal: Signal) {
-        (self.held, self.terminated_by) = (None, Some(signal));
+        (self.suspension, self.terminated_by) = (None, Some(signal));
         if !self.is_ending {
             self.send("stop", control::stop);
         }
@@ -190,7 +190,7 @@ impl Node {
 
     /// When [`Self::tend`] has to be called, if nothing happens before.
     pub(super) fn wakes(&self) -> Option<Instant> {
-        let expires = self.held.as_ref().map(|held| held.lease.expires_at());
+        let expires = self.suspension.as_ref().map(|suspension| suspension.lease.expires_at());
         [expires, self.first_request_by, self.kill_at].into_iter().flatten().min()
     }
 
@@ -200,9 +200,12 @@ impl Node {
             say("no request from the pod's agent: starting the node without it");
             self.first_request_by = None;
         }
-        if let Some(ended) = self.held.take_if(|held| held.lease.is_expired(now)) {
-            say(format_args!("the lease of a fault ({:?}) was not renewed: the node runs again", ended.hold));
-            self.apply_hold(now);
+        if let Some(ended) = self.suspension.take_if(|suspension| suspension.lease.is_expired(now)) {
+            say(format_args!(
+                "the lease of a fault ({:?}) was not renewed: the node runs again",
+                ended.fault
+            ));
+            self.apply_fault(now);
         }
         if self.kill_at.take_if(|at| *at <= now).is_some() {
             self.signal(Signal::SIGKILL);
@@ -248,14 +251,14 @@ impl Node {
     }
 
     fn status(&self, now: Instant) -> Status {
-        let left = self.held.as_ref().map(|held| held.lease.remaining(now));
+        let left = self.suspension.as_ref().map(|suspension| suspension.lease.remaining(now));
         Status {
             state: self.state,
             pid: self.pid.map(|pid| pid.as_raw().cast_unsigned()),
             paused: self
                 .child
                 .is_some_and(|launcher| is_stopped(control::node_pid(launcher, &self.program.folder))),
-            held: self.hold(),
+            suspension: self.fault(),
             left: left.unwrap_or_default(),
             restarts: self.restarts,
             upgrade: self.upgrade,

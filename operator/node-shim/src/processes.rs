@@ -15,17 +15,17 @@ use crate::ProcessFault;
 
 /// Names the folder for a launcher.
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
-const HOLDS: &str = "holds";
+const SUSPENSIONS: &str = "holds";
 const STATES: &str = "processes";
 /// The largest file in the folder is that of the [exits](crate::exits).
 const MAX_BYTES: u64 = 64 << 10;
 
 /// A fault's hold of one process. The launcher ends it when its lease has expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct Suspension {
     pub process: String,
     /// `Paused` or `Killed`.
-    pub hold: ProcessFault,
+    pub fault: ProcessFault,
     pub until: SystemTime,
 }
 
@@ -36,7 +36,7 @@ pub struct Process {
     pub runs: bool,
     /// As the kernel reports it.
     pub is_stopped: bool,
-    pub held: Option<ProcessFault>,
+    pub suspension: Option<ProcessFault>,
     /// Its lease has expired while the hold was still asked for.
     pub has_lapsed: bool,
     pub restarts: u32,
@@ -44,29 +44,30 @@ pub struct Process {
     pub pid: Option<u32>,
 }
 
-pub fn write_holds(folder: &Path, holds: &[Held]) -> io::Result<()> {
-    let line = |held: &Held| {
-        let until_ms = held.until.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
-        format!("{} {} {until_ms}\n", held.process, held.hold.word())
+pub fn write_suspensions(folder: &Path, suspensions: &[Suspension]) -> io::Result<()> {
+    let line = |suspension: &Suspension| {
+        let until_ms =
+            suspension.until.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
+        format!("{} {} {until_ms}\n", suspension.process, suspension.fault.word())
     };
-    replace(folder, HOLDS, &holds.iter().map(line).collect::<String>())
+    replace(folder, SUSPENSIONS, &suspensions.iter().map(line).collect::<String>())
 }
 
-pub(crate) fn read_holds(folder: &Path) -> io::Result<Vec<Held>> {
-    let held = |line: &str| {
-        let [process, hold, until_ms] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+pub(crate) fn read_suspensions(folder: &Path) -> io::Result<Vec<Suspension>> {
+    let parse = |line: &str| {
+        let [process, fault, until_ms] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
         let until = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(until_ms.parse().ok()?))?;
-        Some(Held { process: process.to_owned(), hold: ProcessFault::from_word(hold)?, until })
+        Some(Suspension { process: process.to_owned(), fault: ProcessFault::from_word(fault)?, until })
     };
-    Ok(read(folder, HOLDS)?.lines().filter_map(held).collect())
+    Ok(read(folder, SUSPENSIONS)?.lines().filter_map(parse).collect())
 }
 
 /// The first line is the launcher's process id, since the file outlasts it.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
-    let line = |Process { name, runs, is_stopped, held, has_lapsed, restarts, pid }: &Process| {
-        let held = held.map_or("none", ProcessFault::word);
+    let line = |Process { name, runs, is_stopped, suspension, has_lapsed, restarts, pid }: &Process| {
+        let suspension = suspension.map_or("none", ProcessFault::word);
         let pid = pid.unwrap_or_default();
-        format!("{name} {runs} {is_stopped} {held} {has_lapsed} {restarts} {pid}\n")
+        format!("{name} {runs} {is_stopped} {suspension} {has_lapsed} {restarts} {pid}\n")
     };
     let lines: String = processes.iter().map(line).collect();
     fs::create_dir_all(folder)?;
@@ -91,12 +92,12 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
     }
     let process = |line: &str| {
         let fields: Vec<&str> = line.split(' ').collect();
-        let [name, runs, is_stopped, held, has_lapsed, restarts, ..] = fields[..] else { return None };
+        let [name, runs, is_stopped, suspension, has_lapsed, restarts, ..] = fields[..] else { return None };
         Some(Process {
             name: name.to_owned(),
             runs: runs.parse().ok()?,
             is_stopped: is_stopped.parse().ok()?,
-            held: ProcessFault::from_word(held),
+            suspension: ProcessFault::from_word(suspension),
             has_lapsed: has_lapsed.parse().ok()?,
             restarts: restarts.parse().ok()?,
             // A launcher of an earlier release reports none.

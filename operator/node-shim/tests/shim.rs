@@ -78,8 +78,8 @@ impl Kept {
         line(&mut stream).parse().unwrap()
     }
 
-    fn hold(&self, hold: ProcessFault, lease: Duration) -> Status {
-        self.send(Request::Hold { hold, lease })
+    fn suspend(&self, fault: ProcessFault, lease: Duration) -> Status {
+        self.send(Request::Suspend { fault, lease })
     }
 
     fn until(&self, what: &str, is_so: impl Fn(&Status) -> bool) -> Status {
@@ -133,15 +133,15 @@ fn exists(pid: Option<u32>) -> bool {
 fn a_killed_node_stays_down_until_its_lease_ends() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    let before = kept.hold(ProcessFault::Killed, Duration::from_millis(1_500));
+    let before = kept.suspend(ProcessFault::Killed, Duration::from_millis(1_500));
     let killed = kept.until("it is killed", |status| status.state == State::Killed(9));
-    assert_eq!((killed.held, killed.restarts), (Some(ProcessFault::Killed), 0));
+    assert_eq!((killed.suspension, killed.restarts), (Some(ProcessFault::Killed), 0));
     assert!(!exists(before.pid));
     let renewed = Instant::now();
-    assert_eq!(kept.hold(ProcessFault::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
+    assert_eq!(kept.suspend(ProcessFault::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
     let freed = kept.until("it runs again", |status| status.state == State::Running);
     assert!(renewed.elapsed() >= Duration::from_millis(1_500), "{:?}", renewed.elapsed());
-    assert_eq!((freed.held, freed.restarts), (None, 1));
+    assert_eq!((freed.suspension, freed.restarts), (None, 1));
     assert_ne!(freed.pid, before.pid);
     kept.until_logged("start\nstart\n");
     kept.signal(Signal::SIGTERM);
@@ -152,36 +152,36 @@ fn a_killed_node_stays_down_until_its_lease_ends() {
 #[test]
 fn a_paused_node_is_stopped_and_goes_on_when_its_lease_ends() {
     let kept = Kept::started(&orderly());
-    let before = kept.hold(ProcessFault::Paused, Duration::from_millis(500));
+    let before = kept.suspend(ProcessFault::Paused, Duration::from_millis(500));
     let paused = kept.until("it is stopped", |status| status.paused);
     assert_eq!(
-        (paused.state, paused.held, paused.pid),
+        (paused.state, paused.suspension, paused.pid),
         (State::Running, Some(ProcessFault::Paused), before.pid)
     );
     let freed = kept.until("it goes on", |status| !status.paused);
-    assert_eq!((freed.held, freed.restarts, freed.pid), (None, 0, before.pid));
+    assert_eq!((freed.suspension, freed.restarts, freed.pid), (None, 0, before.pid));
 }
 
 /// The status must show when another process has resumed a paused node, so a renewal must not pause it again.
 #[test]
 fn a_renewal_does_not_pause_a_node_that_was_resumed_from_outside() {
     let kept = Kept::started(&orderly());
-    kept.hold(ProcessFault::Paused, LONG);
+    kept.suspend(ProcessFault::Paused, LONG);
     let pid = kept.until("it is stopped", |status| status.paused).pid.unwrap();
     killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).unwrap();
     kept.until("it goes on", |status| !status.paused);
-    assert!(!kept.hold(ProcessFault::Paused, LONG).paused);
+    assert!(!kept.suspend(ProcessFault::Paused, LONG).paused);
     thread::sleep(Duration::from_millis(50));
     assert!(!kept.send(Request::Status).paused);
 }
 
 #[test]
-fn a_restart_ends_the_node_in_order_and_holds_it_down() {
+fn a_restart_ends_the_node_in_order_and_keeps_it_down() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    kept.hold(ProcessFault::Ended, LONG);
+    kept.suspend(ProcessFault::Ended, LONG);
     let ended = kept.until("it ends", |status| status.state == State::Exited(0));
-    assert_eq!(ended.held, Some(ProcessFault::Ended));
+    assert_eq!(ended.suspension, Some(ProcessFault::Ended));
     kept.until_logged("start\nterm\n");
     assert_eq!(kept.send(Request::Free).state, State::Running);
     kept.until_logged("start\nterm\nstart\n");
@@ -189,17 +189,17 @@ fn a_restart_ends_the_node_in_order_and_holds_it_down() {
 
 /// The agent sets the fault that ends the node; here the test ends it.
 #[test]
-fn a_node_that_fails_by_itself_is_held_down_and_one_that_has_not_yet_failed_is_restarted() {
+fn a_node_that_fails_by_itself_is_kept_down_and_one_that_has_not_yet_failed_is_restarted() {
     let kept = Kept::started(&orderly());
     kept.until_logged("start\n");
-    let pid = kept.hold(ProcessFault::Failed, LONG).pid.unwrap();
+    let pid = kept.suspend(ProcessFault::Failed, LONG).pid.unwrap();
     assert_eq!(kept.send(Request::Status).state, State::Running, "it is sent no signal");
     kill(Pid::from_raw(pid.cast_signed()), Signal::SIGTERM).unwrap();
     let ended = kept.until("it ends", |status| status.state == State::Exited(0));
-    assert_eq!(ended.held, Some(ProcessFault::Failed));
+    assert_eq!(ended.suspension, Some(ProcessFault::Failed));
     assert_eq!(kept.send(Request::Free).state, State::Running);
     kept.until_logged("start\nterm\nstart\n");
-    kept.hold(ProcessFault::Failed, LONG);
+    kept.suspend(ProcessFault::Failed, LONG);
     kept.send(Request::Free);
     kept.until_logged("start\nterm\nstart\nterm\nstart\n");
 }
@@ -209,25 +209,25 @@ fn a_node_that_ignores_sigterm_is_killed_before_it_is_restarted() {
     let kept = Kept::started(&waiting(""));
     kept.until_logged("start\n");
     let began = Instant::now();
-    kept.hold(ProcessFault::Ended, LONG);
+    kept.suspend(ProcessFault::Ended, LONG);
     let freed = kept.send(Request::Free);
-    assert_eq!((freed.state, freed.held), (State::Running, None), "it has not ended yet");
+    assert_eq!((freed.state, freed.suspension), (State::Running, None), "it has not ended yet");
     kept.until_logged("start\nstart\n");
     assert!(began.elapsed() >= Duration::from_secs(5), "{:?}", began.elapsed());
     assert_eq!(kept.send(Request::Status).restarts, 1);
 }
 
 #[test]
-fn a_node_starts_after_the_first_request_and_not_while_it_is_held_down() {
+fn a_node_starts_after_the_first_request_and_not_while_it_is_kept_down() {
     let kept = Kept::new(&orderly());
     assert_eq!(kept.send(Request::Status).state, State::Starting);
-    let held = kept.hold(ProcessFault::Killed, LONG);
-    assert_eq!((held.state, held.pid), (State::Starting, None));
+    let suspended = kept.suspend(ProcessFault::Killed, LONG);
+    assert_eq!((suspended.state, suspended.pid), (State::Starting, None));
     // Longer than it waits for a first request.
     thread::sleep(Duration::from_millis(3_200));
     assert_eq!((kept.send(Request::Status).state, kept.log()), (State::Starting, String::new()));
     // Another fault pauses it: it has a process, which is stopped.
-    kept.hold(ProcessFault::Paused, LONG);
+    kept.suspend(ProcessFault::Paused, LONG);
     let paused = kept.until("it is stopped", |status| status.paused);
     assert_eq!((paused.state, paused.restarts), (State::Running, 0));
     assert!(!kept.send(Request::Free).paused);
@@ -249,7 +249,7 @@ fn the_shim_passes_sigterm_on_and_exits_with_the_nodes_code() {
     let kept = Kept::started(&waiting("echo term >> log; exit 7"));
     kept.until_logged("start\n");
     // A stopped process handles no SIGTERM before it is resumed.
-    kept.hold(ProcessFault::Paused, LONG);
+    kept.suspend(ProcessFault::Paused, LONG);
     kept.until("it is stopped", |status| status.paused);
     kept.signal(Signal::SIGTERM);
     assert_eq!(kept.ended().0.code(), Some(7));
@@ -259,7 +259,7 @@ fn the_shim_passes_sigterm_on_and_exits_with_the_nodes_code() {
     assert_eq!((killed.code(), killed.signal()), (Some(137), None));
 
     let kept = Kept::started(&orderly());
-    kept.hold(ProcessFault::Killed, LONG);
+    kept.suspend(ProcessFault::Killed, LONG);
     kept.until("it is killed", |status| status.state == State::Killed(9));
     kept.signal(Signal::SIGTERM);
     assert_eq!(kept.ended().0.code(), Some(137));
@@ -292,7 +292,7 @@ fn malformed_requests_and_idle_clients_do_not_disturb_others() {
     assert!(line(&mut garbage).starts_with("error use `hold"));
     assert!(line(&mut garbage).starts_with("error use `hold"));
     // The third line has not ended yet, and other requests are answered meanwhile.
-    kept.hold(ProcessFault::Paused, LONG);
+    kept.suspend(ProcessFault::Paused, LONG);
     kept.until("it is stopped", |status| status.paused);
     garbage.get_mut().write_all(b"\n").unwrap();
     assert!(line(&mut garbage).starts_with("state=running"));

@@ -89,8 +89,8 @@ pub struct NodeStatus {
     /// Whether the kernel reports its process as stopped, by a fault or by another program.
     pub paused: bool,
     /// The state in which [`Backend::apply`] holds it.
-    #[serde(default, with = "crate::serde_fault::option")]
-    pub held: Option<ProcessFault>,
+    #[serde(rename = "held", default, with = "crate::serde_fault::option")]
+    pub suspension: Option<ProcessFault>,
     #[serde(default)]
     pub runs: Runs,
 }
@@ -98,16 +98,16 @@ pub struct NodeStatus {
 /// A request to hold one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct NodeHold {
+pub struct NodeSuspension {
     pub node: String,
-    #[serde(with = "crate::serde_fault::ProcessFaultDef")]
-    pub hold: ProcessFault,
+    #[serde(rename = "hold", with = "crate::serde_fault::ProcessFaultDef")]
+    pub fault: ProcessFault,
 }
 
-impl NodeHold {
+impl NodeSuspension {
     /// The strongest hold of each node, when several faults hold it.
-    pub fn strongest(holds: Vec<Self>) -> BTreeMap<String, ProcessFault> {
-        ProcessFault::strongest(holds.into_iter().map(|Self { node, hold }| (node, hold)))
+    pub fn strongest(suspensions: Vec<Self>) -> BTreeMap<String, ProcessFault> {
+        ProcessFault::strongest(suspensions.into_iter().map(|Self { node, fault }| (node, fault)))
     }
 }
 

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use crate::backend::{
-    BackendError, CutEvidence, CutRequest, LinksRequest, NodeHold, NodeStatus, Settings, SettingsSeen,
+    BackendError, CutEvidence, CutRequest, LinksRequest, NodeStatus, NodeSuspension, Settings, SettingsSeen,
 };
-use crate::software::ProcessHold;
+use crate::software::ProcessSuspension;
 
 /// All active faults together. What is left out is healed.
 #[derive(Debug, Clone, Default)]
@@ -19,9 +19,9 @@ pub struct Desired {
     pub cuts: Vec<CutRequest>,
     pub links: LinksRequest,
     /// Nodes whose processes are paused or down; all others run.
-    pub holds: Vec<NodeHold>,
+    pub suspensions: Vec<NodeSuspension>,
     /// Single processes of nodes with sidecars, under the same lease. Backends apply them before the other parts.
-    pub processes: Vec<ProcessHold>,
+    pub processes: Vec<ProcessSuspension>,
     /// Settings in nodes; all other nodes have none.
     pub settings: Settings,
     /// The lease of holds and settings. Cuts and links carry their own.
@@ -31,8 +31,12 @@ pub struct Desired {
 impl Desired {
     /// Whether there is no fault and no shaped link.
     pub fn is_empty(&self) -> bool {
-        let Self { cuts, links, holds, processes, settings, .. } = self;
-        cuts.is_empty() && links.is_empty() && holds.is_empty() && processes.is_empty() && settings.is_empty()
+        let Self { cuts, links, suspensions, processes, settings, .. } = self;
+        cuts.is_empty()
+            && links.is_empty()
+            && suspensions.is_empty()
+            && processes.is_empty()
+            && settings.is_empty()
     }
 }
 
@@ -79,7 +83,7 @@ pub trait Parts: Sync {
 
     /// Holds the given nodes; all others run again with their data. Fails, and changes nothing, if a node
     /// that was not held has no process. An orderly end may take longer than this call.
-    async fn set_nodes(&self, holds: Vec<NodeHold>, lease: Duration) -> Result<(), BackendError>;
+    async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError>;
 
     /// Applies the given settings; all other nodes have none. A node that restarts gets its settings again.
     /// Does not wait for nodes that are held.
@@ -97,7 +101,7 @@ pub struct Applier {
 struct Last {
     cuts: bool,
     links: bool,
-    holds: Vec<NodeHold>,
+    suspensions: Vec<NodeSuspension>,
     settings: bool,
 }
 
@@ -119,12 +123,12 @@ impl Applier {
     }
 
     pub async fn apply(&self, parts: &dyn Parts, desired: Desired) -> Result<(), BackendError> {
-        let Desired { cuts, links, holds, settings, lease, .. } = desired;
+        let Desired { cuts, links, suspensions, settings, lease, .. } = desired;
         let mut last = self.last.lock().await;
         let next = Last {
             cuts: !cuts.is_empty(),
             links: !links.is_empty(),
-            holds: holds.clone(),
+            suspensions: suspensions.clone(),
             settings: !settings.is_empty(),
         };
         // After a failure in between, the applied state is not known.
@@ -136,21 +140,22 @@ impl Applier {
         if concerns(before.links, next.links) {
             parts.set_links(links).await?;
         }
-        let mut held = before.holds;
-        let mut is_held = false;
+        let mut applied = before.suspensions;
+        let mut is_applied = false;
         if concerns(before.settings, next.settings) {
             // A setting may end its node, so the node is held before the setting is made, and released after
             // it is unset.
-            let added: Vec<NodeHold> = holds.iter().filter(|hold| !held.contains(hold)).cloned().collect();
+            let added: Vec<NodeSuspension> =
+                suspensions.iter().filter(|suspension| !applied.contains(suspension)).cloned().collect();
             if !added.is_empty() {
-                held.extend(added);
-                parts.set_nodes(held.clone(), lease).await?;
-                is_held = held == holds;
+                applied.extend(added);
+                parts.set_nodes(applied.clone(), lease).await?;
+                is_applied = applied == suspensions;
             }
             parts.set_settings(settings, lease).await?;
         }
-        if !is_held && concerns(!held.is_empty(), !holds.is_empty()) {
-            parts.set_nodes(holds, lease).await?;
+        if !is_applied && concerns(!applied.is_empty(), !suspensions.is_empty()) {
+            parts.set_nodes(suspensions, lease).await?;
         }
         *last = Some(next);
         Ok(())
@@ -195,8 +200,8 @@ mod tests {
             self.record("links", &links.faulted.into_iter().map(|link| link.from).collect::<Vec<_>>())
         }
 
-        async fn set_nodes(&self, holds: Vec<NodeHold>, _: Duration) -> Result<(), BackendError> {
-            self.record("nodes", &holds.into_iter().map(|hold| hold.node).collect::<Vec<_>>())
+        async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, _: Duration) -> Result<(), BackendError> {
+            self.record("nodes", &suspensions.into_iter().map(|one| one.node).collect::<Vec<_>>())
         }
 
         async fn set_settings(&self, settings: Settings, _: Duration) -> Result<(), BackendError> {
@@ -205,17 +210,18 @@ mod tests {
     }
 
     fn full(nodes: &[&str]) -> Desired {
-        let hold = |node: &&str| NodeHold { node: (*node).to_owned(), hold: ProcessFault::Failed };
+        let suspension =
+            |node: &&str| NodeSuspension { node: (*node).to_owned(), fault: ProcessFault::Failed };
         let setting = |node: &&str| ((*node).to_owned(), Setting { disk_full: true, ..Setting::default() });
         Desired {
-            holds: nodes.iter().map(hold).collect(),
+            suspensions: nodes.iter().map(suspension).collect(),
             settings: nodes.iter().map(setting).collect(),
             ..Desired::default()
         }
     }
 
     #[tokio::test]
-    async fn a_node_is_held_before_a_setting_ends_it_and_released_after_that_is_unset() {
+    async fn a_node_is_suspended_before_a_setting_ends_it_and_released_after_that_is_unset() {
         let (applier, parts) = (Applier::new(), Recorder::default());
         applier.apply(&parts, full(&["a"])).await.unwrap();
         assert_eq!(parts.calls(), ["nodes a", "settings a"]);

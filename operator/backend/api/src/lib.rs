@@ -29,8 +29,8 @@ mod words;
 pub use backend::{
     Backend, BackendError, Connection, Counters, CutEvidence, CutRequest, CutState, ExecExit, ExecStdio,
     FASTEST_MEASURED, LAUNCH_FILE, LinkEvidence, LinkRequest, LinkSet, LinkState, LinksEvidence,
-    LinksRequest, NodeArtifacts, NodeFile, NodeHold, NodePlace, NodeReport, NodeSignal, NodeState,
-    NodeStatus, NodeStream, ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
+    LinksRequest, NodeArtifacts, NodeFile, NodePlace, NodeReport, NodeSignal, NodeState, NodeStatus,
+    NodeStream, NodeSuspension, ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
 pub use checks::{LOG_BEGINNING_BYTES, LogAsks, LogSink, Reached, ScriptExit, ScriptRequest, ScriptSink};
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
@@ -43,5 +43,5 @@ pub use netsplit_node_shim::{
 };
 pub use refusal::Refusal;
 pub use settings::NodeSetting;
-pub use software::{ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits};
+pub use software::{ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits};
 pub use words::first_few;

@@ -48,7 +48,7 @@ mod tests {
     use serde::de::value::{Error, StrDeserializer};
 
     use super::{ProcessFault, ProcessFaultDef};
-    use crate::{NodeHold, ProcessStatus};
+    use crate::{NodeSuspension, ProcessStatus};
 
     const NAMED: [(&str, ProcessFault); 4] = [
         ("paused", ProcessFault::Paused),
@@ -66,14 +66,14 @@ mod tests {
 
     #[test]
     fn faults_survive_encoding() {
-        for (_, hold) in NAMED {
-            let request = NodeHold { node: "a".to_owned(), hold };
-            assert_eq!(decode::<NodeHold>(&encode(&request).unwrap()).unwrap(), request);
+        for (_, fault) in NAMED {
+            let request = NodeSuspension { node: "a".to_owned(), fault };
+            assert_eq!(decode::<NodeSuspension>(&encode(&request).unwrap()).unwrap(), request);
         }
-        for held in [None, Some(ProcessFault::Paused), Some(ProcessFault::Killed)] {
+        for suspension in [None, Some(ProcessFault::Paused), Some(ProcessFault::Killed)] {
             let name = "app".to_owned();
             let status =
-                ProcessStatus { name, runs: true, paused: false, held, has_lapsed: false, restarts: 2 };
+                ProcessStatus { name, runs: true, paused: false, suspension, has_lapsed: false, restarts: 2 };
             assert_eq!(decode::<ProcessStatus>(&encode(&status).unwrap()).unwrap(), status);
         }
     }

@@ -106,8 +106,8 @@ pub struct ProcessStatus {
     pub runs: bool,
     /// Whether the kernel reports it as stopped.
     pub paused: bool,
-    #[serde(default, with = "crate::serde_fault::option")]
-    pub held: Option<ProcessFault>,
+    #[serde(rename = "held", default, with = "crate::serde_fault::option")]
+    pub suspension: Option<ProcessFault>,
     /// Its hold has ended with its lease.
     pub has_lapsed: bool,
     pub restarts: u32,
@@ -120,7 +120,7 @@ impl ProcessStatus {
             name: process.name,
             runs: process.runs,
             paused: process.is_stopped,
-            held: process.held,
+            suspension: process.suspension,
             has_lapsed: process.has_lapsed,
             restarts: process.restarts,
         };
@@ -131,16 +131,16 @@ impl ProcessStatus {
 
 /// A request to hold one process of a node with sidecars: [`ProcessFault::Paused`] or [`ProcessFault::Killed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProcessHold {
+pub struct ProcessSuspension {
     pub node: String,
     pub process: String,
-    pub hold: ProcessFault,
+    pub fault: ProcessFault,
 }
 
-impl ProcessHold {
+impl ProcessSuspension {
     /// By process, the strongest hold on this node.
-    pub fn of_node(holds: &[Self], node: &str) -> BTreeMap<String, ProcessFault> {
-        let own = holds.iter().filter(|held| held.node == node);
-        ProcessFault::strongest(own.map(|held| (held.process.clone(), held.hold)))
+    pub fn of_node(suspensions: &[Self], node: &str) -> BTreeMap<String, ProcessFault> {
+        let own = suspensions.iter().filter(|suspension| suspension.node == node);
+        ProcessFault::strongest(own.map(|suspension| (suspension.process.clone(), suspension.fault)))
     }
 }

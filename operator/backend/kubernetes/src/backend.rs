@@ -218,10 +218,10 @@ impl KubernetesBackend {
     }
 
     /// Fails for a node that a fault holds, so that no user ends a fault by accident.
-    async fn not_held(&self, node: &str) -> Result<(), BackendError> {
+    async fn ensure_not_suspended(&self, node: &str) -> Result<(), BackendError> {
         self.config().known(node)?;
-        let is_held = |node: &NodeStatus| node.held.is_some();
-        if self.nodes().await?.iter().any(|status| status.name == node && is_held(status)) {
+        let is_suspended = |node: &NodeStatus| node.suspension.is_some();
+        if self.nodes().await?.iter().any(|status| status.name == node && is_suspended(status)) {
             return Err(BackendError::Invalid(format!("a fault holds {node}: heal it first")));
         }
         Ok(())
@@ -230,7 +230,7 @@ impl KubernetesBackend {
     /// Deletes a node's pod gracefully: after a forced deletion it could run beside its successor, and two
     /// nodes with one key would vote. Its StatefulSet creates another pod with the same name and data.
     async fn replace(&self, node: &str) -> Result<(), BackendError> {
-        self.not_held(node).await?;
+        self.ensure_not_suspended(node).await?;
         delete(&self.pod_api(), &self.config().pod_name(node), &DeleteParams::default()).await
     }
 }
@@ -361,7 +361,7 @@ impl Backend for KubernetesBackend {
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {
         match signal {
             NodeSignal::Kill => {
-                self.not_held(node).await?;
+                self.ensure_not_suspended(node).await?;
                 self.links()?.kill(node).await
             }
             NodeSignal::Terminate => self.replace(node).await,

@@ -20,7 +20,7 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_backend::{
-    BackendError, CutEvidence, CutRequest, LinksEvidence, LinksRequest, NodeHold, Parts, ProcessFault,
+    BackendError, CutEvidence, CutRequest, LinksEvidence, LinksRequest, NodeSuspension, Parts, ProcessFault,
     Settings, SettingsSeen,
 };
 use netsplit_proto::agent::tables_server::TablesServer;
@@ -152,26 +152,26 @@ impl TestnetLinks {
     /// See [`Desired::processes`](netsplit_backend::Desired::processes).
     pub fn set_processes(
         &self,
-        holds: Vec<netsplit_backend::ProcessHold>,
+        suspensions: Vec<netsplit_backend::ProcessSuspension>,
         lease: Duration,
     ) -> Result<(), BackendError> {
-        self.with(|testnet| testnet.set_processes(holds, lease, Instant::now()))
+        self.with(|testnet| testnet.set_processes(suspensions, lease, Instant::now()))
     }
 
     /// Kills a node's process, as a crash would, and has its shim restart it. Faults stay in force.
     pub async fn kill(&self, node: &str) -> Result<(), BackendError> {
         let _changing = self.changing.lock().await;
-        let Some((holds, lease)) = self.with(|testnet| testnet.desired_nodes())? else {
+        let Some((suspensions, lease)) = self.with(|testnet| testnet.desired_nodes())? else {
             return Err(BackendError::Failed(
                 "this operator has not yet adopted the faults in force".to_owned(),
             ));
         };
-        let killed = NodeHold { node: node.to_owned(), hold: ProcessFault::Killed };
-        let all = holds.iter().cloned().chain([killed]).collect();
-        let lasts = if holds.is_empty() { CRASH_LEASE } else { lease };
+        let killed = NodeSuspension { node: node.to_owned(), fault: ProcessFault::Killed };
+        let all = suspensions.iter().cloned().chain([killed]).collect();
+        let lasts = if suspensions.is_empty() { CRASH_LEASE } else { lease };
         let (_, awaited) = self.with(|testnet| testnet.set_nodes((all, lasts), Instant::now()))??;
         let ended = self.confirmed(&awaited).await;
-        self.with(|testnet| testnet.set_nodes((holds, lease), Instant::now()))??;
+        self.with(|testnet| testnet.set_nodes((suspensions, lease), Instant::now()))??;
         ended.map_err(|missing| unconfirmed("end its node", &missing))
     }
 
@@ -284,8 +284,8 @@ impl Parts for TestnetLinks {
         self.change(links, TestnetState::set_links, "shape its links").await
     }
 
-    async fn set_nodes(&self, holds: Vec<NodeHold>, lease: Duration) -> Result<(), BackendError> {
-        self.change((holds, lease), TestnetState::set_nodes, "hold its node").await
+    async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError> {
+        self.change((suspensions, lease), TestnetState::set_nodes, "hold its node").await
     }
 
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {

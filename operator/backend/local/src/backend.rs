@@ -403,7 +403,7 @@ impl Backend for LocalBackend {
     }
 
     async fn apply(&self, desired: Desired) -> Result<(), BackendError> {
-        self.software.hold(desired.processes.clone(), desired.lease)?;
+        self.software.set_suspensions(desired.processes.clone(), desired.lease)?;
         self.applier.apply(self, desired).await
     }
 

@@ -20,7 +20,7 @@
 //!
 //! # Where to change what
 //!
-//! * `holds.rs` kills and pauses nodes, and keeps them down.
+//! * `suspensions.rs` kills and pauses nodes, and keeps them down.
 //! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
 //! * `follow.rs` follows the nodes' logs.
 //! * `script.rs` and `subreaper.rs` run a user's script.
@@ -36,7 +36,6 @@ mod exec;
 mod families;
 mod files;
 mod follow;
-mod holds;
 mod limits;
 mod logs;
 mod memory;
@@ -55,6 +54,7 @@ mod settings;
 mod software;
 mod spawn;
 mod subreaper;
+mod suspensions;
 mod topology;
 mod trials;
 mod uplink;

@@ -39,7 +39,7 @@ mod tests {
             address,
             restarts: 0,
             paused: false,
-            held: None,
+            suspension: None,
         }
     }
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use netsplit_backend::{
-    Backend as _, BackendError, CutEvidence, CutRequest, LinksRequest, NodeHold, Parts, Settings,
+    Backend as _, BackendError, CutEvidence, CutRequest, LinksRequest, NodeSuspension, Parts, Settings,
     translate::cut_evidence,
 };
 use netsplit_links::shape::LinkUpdate;
@@ -38,14 +38,15 @@ impl Parts for LocalBackend {
         Ok(())
     }
 
-    async fn set_nodes(&self, holds: Vec<NodeHold>, lease: Duration) -> Result<(), BackendError> {
-        self.done(Request::SetNodes { holds, lease, grace: self.config.grace }).await
+    async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError> {
+        self.done(Request::SetNodes { suspensions, lease, grace: self.config.grace }).await
     }
 
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {
         let nodes = if settings.is_empty() { Vec::new() } else { self.nodes().await? };
         // A held node does not answer.
-        let answers = |node: &str| nodes.iter().any(|status| status.name == node && status.held.is_none());
+        let answers =
+            |node: &str| nodes.iter().any(|status| status.name == node && status.suspension.is_none());
         self.settings.set(settings, lease, answers).await
     }
 }

@@ -60,7 +60,7 @@ struct Current {
     /// Of its last one.
     runs: Runs,
     /// The state in which a fault holds it.
-    held: Option<ProcessFault>,
+    suspension: Option<ProcessFault>,
     /// A hold has ended its process, which starts again after the heal.
     is_owed: bool,
     /// That start is without its data.
@@ -83,7 +83,7 @@ impl Node {
             address: self.spec.address,
             restarts: current.restarts,
             paused: current.running().and(pid).is_some_and(is_stopped),
-            held: current.held,
+            suspension: current.suspension,
             runs: current.runs.clone(),
         }
     }
@@ -102,19 +102,19 @@ impl Node {
         &self.spec.name
     }
 
-    pub(super) fn is_held(&self) -> bool {
-        self.current.lock().held.is_some()
+    pub(super) fn is_suspended(&self) -> bool {
+        self.current.lock().suspension.is_some()
     }
 
     /// The process id of a node that is paused or about to be.
     pub(super) fn paused_pid(&self) -> Option<u32> {
         let current = self.current.lock();
-        current.running().filter(|_| current.held == Some(ProcessFault::Paused))
+        current.running().filter(|_| current.suspension == Some(ProcessFault::Paused))
     }
 
     /// Sets the hold that [`settle`] applies; returns whether it is new.
-    pub(super) fn hold(&self, hold: Option<ProcessFault>) -> bool {
-        std::mem::replace(&mut self.current.lock().held, hold) != hold
+    pub(super) fn set_suspension(&self, suspension: Option<ProcessFault>) -> bool {
+        std::mem::replace(&mut self.current.lock().suspension, suspension) != suspension
     }
 
     /// Starts the program. A failure is also stored as the node's state.
@@ -350,7 +350,7 @@ impl Nodes {
                 restarts: 0,
                 startup: spec.startup.clone(),
                 runs: Runs::default(),
-                held: None,
+                suspension: None,
                 is_owed: false,
                 forgets: false,
                 ending: None,
@@ -415,7 +415,7 @@ pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Fai
 
 /// Refuses a node that a fault holds: only the heal releases it.
 fn ensure_free(node: &Node) -> Result<(), Failure> {
-    if node.is_held() {
+    if node.is_suspended() {
         return Err(Failure::Invalid(format!("a fault holds {}: heal it first", node.spec.name)));
     }
     Ok(())
@@ -439,13 +439,13 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 /// applies the newest hold.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
-    let is_to_be_killed = node.current.lock().held == Some(ProcessFault::Killed);
+    let is_to_be_killed = node.current.lock().suspension == Some(ProcessFault::Killed);
     if is_to_be_killed && node.is_shutting_down() {
         node.request_kill().map_err(Failure::Failed)?;
     }
     let _changing = node.changing.lock().await;
-    let hold = node.current.lock().held;
-    if let Some(fault) = hold.filter(|fault| fault.is_down()) {
+    let suspension = node.current.lock().suspension;
+    if let Some(fault) = suspension.filter(|fault| fault.is_down()) {
         let action = fault.action(node.spec.is_launched);
         if node.is_running() {
             let mut current = node.current.lock();
@@ -470,6 +470,6 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         }
         node.spawn().map_err(Failure::Failed)?;
     }
-    let signal = if hold == Some(ProcessFault::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
+    let signal = if suspension == Some(ProcessFault::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
     node.kill(signal).map(drop).map_err(Failure::Failed)
 }

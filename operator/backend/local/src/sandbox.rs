@@ -30,12 +30,11 @@ use tracing::warn;
 use super::{
     LocalError,
     agents::Agents,
-    control_socket, doctor,
-    holds::Holds,
-    logs, namespaces,
+    control_socket, doctor, logs, namespaces,
     network::Network,
     orphan_killer::OrphanKiller,
     process::{self, Nodes},
+    suspensions::Suspensions,
     topology, trials,
     wire::{Failure, FromSandbox, Hello, NodeSpec, Opening, Request, Response, ToSandbox},
 };
@@ -79,7 +78,7 @@ pub fn run_sandbox() -> Result<(), LocalError> {
 struct Sandbox {
     nodes: Mutex<Nodes>,
     hub: OnceCell<topology::Hub>,
-    holds: Holds,
+    suspensions: Suspensions,
     /// From the first node on.
     orphan_killer: Mutex<Option<OrphanKiller>>,
     agents: Agents,
@@ -94,15 +93,15 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
     let sandbox = Arc::new(Sandbox {
         nodes: Mutex::default(),
         hub: OnceCell::new(),
-        holds: Holds::default(),
+        suspensions: Suspensions::default(),
         orphan_killer: Mutex::default(),
         agents: Agents::start(family, ports),
         channel,
         running: SyncMutex::default(),
         stopped: tokio::sync::Notify::new(),
     });
-    let holds = Arc::clone(&sandbox);
-    tokio::spawn(async move { holds.holds.keep().await });
+    let shared = Arc::clone(&sandbox);
+    tokio::spawn(async move { shared.suspensions.keep().await });
     let mut assembly = Assembly::default();
     loop {
         let frame = tokio::select! {
@@ -175,15 +174,15 @@ impl Sandbox {
                 self.agents.set_links(update).await.map(|()| Response::Done).map_err(Failure::Failed)?
             }
             Request::Links => self.agents.links().await.map(Response::Links).map_err(Failure::Failed)?,
-            Request::SetNodes { holds, lease, grace } => {
-                let changed = self.holds.take(&*self.nodes.lock().await, holds, lease, grace)?;
-                self.holds.settle(changed, grace).await.map(|()| Response::Done)?
+            Request::SetNodes { suspensions, lease, grace } => {
+                let changed = self.suspensions.take(&*self.nodes.lock().await, suspensions, lease, grace)?;
+                self.suspensions.settle(changed, grace).await.map(|()| Response::Done)?
             }
             Request::Renew => {
                 // Before the link agent, which may be slow. If one fails, the other is renewed all the same.
-                let holds = self.holds.renew();
+                let renewed = self.suspensions.renew();
                 self.agents.renew().await.map_err(Failure::Failed)?;
-                holds.map(|()| Response::Done)?
+                renewed.map(|()| Response::Done)?
             }
             Request::Evidence => {
                 self.agents.evidence().await.map(Response::Evidence).map_err(Failure::Failed)?

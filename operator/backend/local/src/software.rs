@@ -13,7 +13,7 @@ use std::{
 };
 
 use netsplit_backend::{
-    BackendError, NodeState, NodeStatus, ProcessHold, ProcessStatus, Runs, Upgrade, decode_exits,
+    BackendError, NodeState, NodeStatus, ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits,
 };
 use netsplit_node_shim::{exits, launch::RECORDS, processes};
 use parking_lot::Mutex;
@@ -35,7 +35,7 @@ struct Record {
 #[derive(Debug, Default)]
 pub(super) struct Software {
     nodes: Mutex<BTreeMap<String, Placed>>,
-    holds: Mutex<Holds>,
+    suspensions: Mutex<Suspensions>,
     /// Locked while a file is read, so that each is read once.
     digests: tokio::sync::Mutex<Digests>,
 }
@@ -67,8 +67,8 @@ impl Placed {
 }
 
 #[derive(Debug, Default)]
-struct Holds {
-    all: Vec<ProcessHold>,
+struct Suspensions {
+    all: Vec<ProcessSuspension>,
     lease: Duration,
 }
 
@@ -105,7 +105,7 @@ impl Software {
     ) -> Result<Upgrade, BackendError> {
         let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
         // An earlier supervisor may have left some.
-        write_holds(node, &placed, &self.holds.lock())?;
+        write_suspensions(node, &placed, &self.suspensions.lock())?;
         self.nodes.lock().insert(node.to_owned(), placed);
         let file = directory.join(RECORDS).join(UPGRADE_FILE);
         let read = || -> io::Result<Upgrade> {
@@ -135,26 +135,34 @@ impl Software {
     }
 
     /// Holds exactly these processes, for a lease from now on.
-    pub(super) fn hold(&self, all: Vec<ProcessHold>, lease: Duration) -> Result<(), BackendError> {
-        let mut holds = self.holds.lock();
-        let before = std::mem::replace(&mut *holds, Holds { all, lease });
-        self.write(&holds, before.all.iter().chain(&holds.all))
+    pub(super) fn set_suspensions(
+        &self,
+        all: Vec<ProcessSuspension>,
+        lease: Duration,
+    ) -> Result<(), BackendError> {
+        let mut suspensions = self.suspensions.lock();
+        let before = std::mem::replace(&mut *suspensions, Suspensions { all, lease });
+        self.write(&suspensions, before.all.iter().chain(&suspensions.all))
     }
 
     pub(super) fn renew(&self) -> Result<(), BackendError> {
-        let holds = self.holds.lock();
-        self.write(&holds, holds.all.iter())
+        let suspensions = self.suspensions.lock();
+        self.write(&suspensions, suspensions.all.iter())
     }
 
     fn write<'a>(
         &self,
-        holds: &Holds,
-        concerned: impl Iterator<Item = &'a ProcessHold>,
+        suspensions: &Suspensions,
+        concerned: impl Iterator<Item = &'a ProcessSuspension>,
     ) -> Result<(), BackendError> {
         let nodes = self.nodes.lock();
-        let concerned: BTreeSet<&String> = concerned.map(|held| &held.node).collect();
+        let concerned: BTreeSet<&String> = concerned.map(|suspension| &suspension.node).collect();
         concerned.into_iter().try_for_each(|node| {
-            write_holds(node, nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?, holds)
+            write_suspensions(
+                node,
+                nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?,
+                suspensions,
+            )
         })
     }
 
@@ -188,14 +196,14 @@ impl Software {
     }
 }
 
-fn write_holds(node: &str, placed: &Placed, holds: &Holds) -> Result<(), BackendError> {
+fn write_suspensions(node: &str, placed: &Placed, suspensions: &Suspensions) -> Result<(), BackendError> {
     if !placed.has_sidecars() {
         return Ok(());
     }
-    let until = SystemTime::now() + holds.lease;
-    let own = ProcessHold::of_node(&holds.all, node).into_iter();
-    let own: Vec<_> = own.map(|(process, hold)| processes::Held { process, hold, until }).collect();
-    processes::write_holds(&placed.directory.join(RECORDS), &own)
+    let until = SystemTime::now() + suspensions.lease;
+    let own = ProcessSuspension::of_node(&suspensions.all, node).into_iter();
+    let own: Vec<_> = own.map(|(process, fault)| processes::Suspension { process, fault, until }).collect();
+    processes::write_suspensions(&placed.directory.join(RECORDS), &own)
         .map_err(io_error(format!("hold a process of {node}")))
 }
 

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, path::PathBuf, time::Duration};
 
-use netsplit_backend::{ExecExit, NodeHold, NodeSignal, NodeStatus, Refusal, Upgrade};
+use netsplit_backend::{ExecExit, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade};
 use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +92,8 @@ pub(super) enum Request {
         update: LinkUpdate,
     },
     SetNodes {
-        holds: Vec<NodeHold>,
+        #[serde(rename = "holds")]
+        suspensions: Vec<NodeSuspension>,
         lease: Duration,
         grace: Duration,
     },

@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{Backend, BackendError, NodeHold, NodeSignal, NodeState, Parts as _, ProcessFault};
+use netsplit_backend::{
+    Backend, BackendError, NodeSignal, NodeState, NodeSuspension, Parts as _, ProcessFault,
+};
 use nix::sys::signal::Signal;
 
 use crate::lab::{Lab, is_alive, send, until};
@@ -47,48 +49,59 @@ pub(crate) async fn processes_are_watched_restarted_and_stopped() {
     .await;
 }
 
-fn holds<const N: usize>(of: [(&str, ProcessFault); N]) -> Vec<NodeHold> {
-    of.map(|(node, hold)| NodeHold { node: node.to_owned(), hold }).to_vec()
+fn suspensions<const N: usize>(of: [(&str, ProcessFault); N]) -> Vec<NodeSuspension> {
+    of.map(|(node, fault)| NodeSuspension { node: node.to_owned(), fault }).to_vec()
 }
 
-pub(crate) async fn held_nodes_are_ended_paused_and_released() {
+pub(crate) async fn suspended_nodes_are_ended_paused_and_released() {
     let lease = Duration::from_mins(1);
     let lab = Lab::new(3).await;
     let nodes = async || lab.backend.nodes().await.unwrap();
     let before = nodes().await;
     let set = async |of| lab.backend.set_nodes(of, lease).await;
-    set(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Paused), ("n2", ProcessFault::Ended)]))
-        .await
-        .unwrap();
+    set(suspensions([
+        ("n0", ProcessFault::Killed),
+        ("n1", ProcessFault::Paused),
+        ("n2", ProcessFault::Ended),
+    ]))
+    .await
+    .unwrap();
     until("one is stopped", async || nodes().await[1].paused).await;
     until("one has ended in order", async || !matches!(nodes().await[2].state, NodeState::Running)).await;
-    let held = nodes().await;
-    assert_eq!(held[0].state, NodeState::Exited { code: None, signal: Some(9) });
-    assert_eq!((&held[1].state, held[1].pid), (&NodeState::Running, before[1].pid));
-    assert_eq!(held[2].state, NodeState::Exited { code: None, signal: Some(15) });
+    let suspended = nodes().await;
+    assert_eq!(suspended[0].state, NodeState::Exited { code: None, signal: Some(9) });
+    assert_eq!((&suspended[1].state, suspended[1].pid), (&NodeState::Running, before[1].pid));
+    assert_eq!(suspended[2].state, NodeState::Exited { code: None, signal: Some(15) });
     assert_eq!(
-        held.iter().map(|node| node.held).collect::<Vec<_>>(),
+        suspended.iter().map(|node| node.suspension).collect::<Vec<_>>(),
         [Some(ProcessFault::Killed), Some(ProcessFault::Paused), Some(ProcessFault::Ended)]
     );
 
     assert!(lab.backend.restart("n0").await.is_err(), "a restart by hand ended a fault");
     assert!(lab.backend.signal("n1", NodeSignal::Resume).await.is_err());
-    let refused = set(holds([("n9", ProcessFault::Killed)])).await;
+    let refused = set(suspensions([("n9", ProcessFault::Killed)])).await;
     assert!(matches!(refused, Err(BackendError::UnknownNode(_))), "{refused:?}");
 
     // Of two faults on one node the stronger counts; when one ends, the other stays in force.
-    set(holds([("n1", ProcessFault::Paused), ("n1", ProcessFault::Killed), ("n0", ProcessFault::Paused)]))
-        .await
-        .unwrap();
+    set(suspensions([
+        ("n1", ProcessFault::Paused),
+        ("n1", ProcessFault::Killed),
+        ("n0", ProcessFault::Paused),
+    ]))
+    .await
+    .unwrap();
     until("the third runs again", async || nodes().await[2].state == NodeState::Running).await;
-    let held = nodes().await;
-    assert_eq!(held[1].state, NodeState::Exited { code: None, signal: Some(9) });
-    assert_eq!((&held[0].state, held[0].restarts), (&NodeState::Running, 1));
+    let suspended = nodes().await;
+    assert_eq!(suspended[1].state, NodeState::Exited { code: None, signal: Some(9) });
+    assert_eq!((&suspended[0].state, suspended[0].restarts), (&NodeState::Running, 1));
     until("it is stopped as soon as it runs", async || nodes().await[0].paused).await;
 
     set(Vec::new()).await.unwrap();
     let free = nodes().await;
-    assert!(free.iter().all(|node| node.state == NodeState::Running && node.held.is_none()), "{free:?}");
+    assert!(
+        free.iter().all(|node| node.state == NodeState::Running && node.suspension.is_none()),
+        "{free:?}"
+    );
     until("none is stopped", async || nodes().await.iter().all(|node| !node.paused)).await;
     // A node runs before it listens.
     until("the restarted node is in its network", async || lab.tcp(2, 1, 26600).await).await;
@@ -96,12 +109,12 @@ pub(crate) async fn held_nodes_are_ended_paused_and_released() {
     // A fault cannot kill a node that has crashed.
     lab.backend.signal("n0", NodeSignal::Kill).await.unwrap();
     until("the crash is noticed", async || nodes().await[0].state != NodeState::Running).await;
-    assert!(set(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Killed)])).await.is_err());
+    assert!(set(suspensions([("n0", ProcessFault::Killed), ("n1", ProcessFault::Killed)])).await.is_err());
     assert_eq!(nodes().await[1].state, NodeState::Running, "part of a refused change was applied");
 }
 
 /// The process that renews the lease may have ended or hang.
-pub(crate) async fn held_nodes_run_again_when_their_lease_expires() {
+pub(crate) async fn suspended_nodes_run_again_when_their_lease_expires() {
     let lease = Duration::from_secs(4);
     let lab = Lab::new(2).await;
     let nodes = async || lab.backend.nodes().await.unwrap();
@@ -109,15 +122,15 @@ pub(crate) async fn held_nodes_run_again_when_their_lease_expires() {
     nodes().await;
     let started = Instant::now();
     lab.backend
-        .set_nodes(holds([("n0", ProcessFault::Killed), ("n1", ProcessFault::Paused)]), lease)
+        .set_nodes(suspensions([("n0", ProcessFault::Killed), ("n1", ProcessFault::Paused)]), lease)
         .await
         .unwrap();
     while started.elapsed() < 2 * lease {
         lab.backend.renew().await.unwrap();
-        let held = nodes().await;
+        let suspended = nodes().await;
         assert!(
-            held[0].state != NodeState::Running && held[1].held.is_some(),
-            "released although renewed: {held:?}"
+            suspended[0].state != NodeState::Running && suspended[1].suspension.is_some(),
+            "released although renewed: {suspended:?}"
         );
         tokio::time::sleep(lease / 10).await;
     }
@@ -126,12 +139,12 @@ pub(crate) async fn held_nodes_run_again_when_their_lease_expires() {
         nodes()
             .await
             .iter()
-            .all(|node| node.state == NodeState::Running && !node.paused && node.held.is_none())
+            .all(|node| node.state == NodeState::Running && !node.paused && node.suspension.is_none())
     })
     .await;
     assert!(renewed.elapsed() >= lease / 2, "released before the lease expired");
     lab.backend.renew().await.unwrap();
-    assert!(nodes().await.iter().all(|node| node.held.is_none()), "an expired lease was renewed");
+    assert!(nodes().await.iter().all(|node| node.suspension.is_none()), "an expired lease was renewed");
 }
 
 /// Whether the kernel has stopped a process.
@@ -151,12 +164,12 @@ pub(crate) async fn paused_nodes_are_resumed_even_if_the_sandbox_hangs() {
     let lab = Lab::new(2).await;
     let pid = lab.backend.nodes().await.unwrap()[1].pid.unwrap();
     for round in 0..2 {
-        lab.backend.set_nodes(holds([("n1", ProcessFault::Paused)]), lease).await.unwrap();
+        lab.backend.set_nodes(suspensions([("n1", ProcessFault::Paused)]), lease).await.unwrap();
         until("it is stopped", async || is_stopped(pid)).await;
         send(lab.backend.sandbox_pid(), Signal::SIGSTOP);
         until("the watchdog resumes it", async || !is_stopped(pid)).await;
         send(lab.backend.sandbox_pid(), Signal::SIGCONT);
-        until("the sandbox knows", async || lab.backend.nodes().await.unwrap()[1].held.is_none()).await;
+        until("the sandbox knows", async || lab.backend.nodes().await.unwrap()[1].suspension.is_none()).await;
         if round == 0 {
             // A killed watchdog is replaced.
             for watchdog in children_of(lab.backend.sandbox_pid(), "__watchdog") {

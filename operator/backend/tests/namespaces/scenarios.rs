@@ -36,9 +36,9 @@ use crate::{
         pods_are_cut_proven_and_healed, rules_flushed_in_a_pod_are_noticed,
     },
     processes::{
-        a_log_is_rotated_when_it_is_too_large, held_nodes_are_ended_paused_and_released,
-        held_nodes_run_again_when_their_lease_expires, paused_nodes_are_resumed_even_if_the_sandbox_hangs,
-        processes_are_watched_restarted_and_stopped,
+        a_log_is_rotated_when_it_is_too_large, paused_nodes_are_resumed_even_if_the_sandbox_hangs,
+        processes_are_watched_restarted_and_stopped, suspended_nodes_are_ended_paused_and_released,
+        suspended_nodes_run_again_when_their_lease_expires,
     },
 };
 
@@ -64,8 +64,8 @@ scenarios![
     killing_the_sandbox_leaves_nothing,
     killing_the_supervisor_leaves_nothing,
     processes_are_watched_restarted_and_stopped,
-    held_nodes_are_ended_paused_and_released,
-    held_nodes_run_again_when_their_lease_expires,
+    suspended_nodes_are_ended_paused_and_released,
+    suspended_nodes_run_again_when_their_lease_expires,
     paused_nodes_are_resumed_even_if_the_sandbox_hangs,
     a_log_is_rotated_when_it_is_too_large,
     commands_run_in_a_nodes_network,

@@ -57,7 +57,7 @@ pub struct LinkArgs {
 }
 
 #[derive(Debug, Args)]
-pub struct HoldArgs {
+pub struct SuspendArgs {
     /// The nodes, as a comma-separated list of node names, group names, `role:ROLE`, `region:REGION` or
     /// `GROUP/random:N`
     pub nodes: String,

@@ -6,7 +6,7 @@ use netsplit_spec::Links;
 use netsplit_supervisor::quality;
 
 use crate::{
-    cli::{CutArgs, HealArgs, HoldArgs, LinkArgs, QualityArgs, SplitArgs, TestnetArg},
+    cli::{CutArgs, HealArgs, LinkArgs, QualityArgs, SplitArgs, SuspendArgs, TestnetArg},
     problem::Usage,
     targets::{self, Target},
     units,
@@ -38,12 +38,12 @@ pub async fn link(target: &dyn Target, args: &LinkArgs) -> Result<()> {
     add(target, &args.testnet, selector, Some(quality::to_proto(links(args.quality))), args.duration).await
 }
 
-pub async fn pause(target: &dyn Target, args: &HoldArgs) -> Result<()> {
+pub async fn pause(target: &dyn Target, args: &SuspendArgs) -> Result<()> {
     let selector = Selector { pause: Some(side(&args.nodes)), ..Selector::default() };
     add(target, &args.testnet, selector, None, args.duration).await
 }
 
-pub async fn kill(target: &dyn Target, args: &HoldArgs) -> Result<()> {
+pub async fn kill(target: &dyn Target, args: &SuspendArgs) -> Result<()> {
     let selector = Selector { kill: Some(side(&args.nodes)), ..Selector::default() };
     add(target, &args.testnet, selector, None, args.duration).await
 }

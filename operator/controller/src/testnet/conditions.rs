@@ -47,8 +47,8 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
 /// Claims no progress: a testnet is also ready while a fault stops its chain.
 fn all_there(nodes: &Nodes<'_>) -> String {
     let mut exceptions = Vec::new();
-    if !nodes.held.is_empty() {
-        exceptions.push(format!("those that a fault holds: {}", first_few(&nodes.held, NAMED)));
+    if !nodes.suspended.is_empty() {
+        exceptions.push(format!("those that a fault holds: {}", first_few(&nodes.suspended, NAMED)));
     }
     if !nodes.returning.is_empty() {
         exceptions
@@ -247,8 +247,13 @@ mod tests {
     #[test]
     fn a_ready_testnet_says_what_faults_do_to_it() {
         let still_for = Some(Duration::from_secs(5));
-        let nodes =
-            Nodes { total: 4, held: vec!["a-0"], returning: vec!["a-1"], awaited: Vec::new(), still_for };
+        let nodes = Nodes {
+            total: 4,
+            suspended: vec!["a-0"],
+            returning: vec!["a-1"],
+            awaited: Vec::new(),
+            still_for,
+        };
         let ready = ready(&edited(), &nodes, None);
         assert_eq!(ready.status, ConditionStatus::True);
         assert_eq!(

@@ -16,7 +16,7 @@ pub struct Seen {
     pub name: String,
     /// It runs, and its blocks are observed.
     pub answers: bool,
-    pub is_held: bool,
+    pub is_suspended: bool,
     pub final_height: u64,
 }
 
@@ -25,7 +25,7 @@ pub struct Seen {
 pub struct Nodes<'a> {
     pub total: usize,
     /// A fault holds them, which is no problem of the testnet.
-    pub held: Vec<&'a str>,
+    pub suspended: Vec<&'a str>,
     /// A fault has just released them, and they do not answer yet: no problem either.
     pub returning: Vec<&'a str>,
     /// They do not run, answer and hold a final block, and no fault explains that.
@@ -42,26 +42,27 @@ pub struct History {
     /// Since when `highest` is the same.
     since: Option<Instant>,
     /// When a fault last held each node that has not answered since.
-    held_at: BTreeMap<String, Instant>,
+    suspended_at: BTreeMap<String, Instant>,
 }
 
 impl History {
     pub fn new(block_time: Duration) -> Self {
         let still_after = (block_time * STILL_BLOCKS).max(LEAST_STILL);
-        Self { still_after, highest: 0, since: None, held_at: BTreeMap::new() }
+        Self { still_after, highest: 0, since: None, suspended_at: BTreeMap::new() }
     }
 
     pub fn see<'a>(&mut self, seen: &'a [Seen], now: Instant) -> Nodes<'a> {
         let mut nodes = Nodes { total: seen.len(), still_for: self.still_for(seen, now), ..Nodes::default() };
         for node in seen {
             let has_block = node.final_height > 0;
-            let was_held = self.held_at.get(&node.name).is_some_and(|at| now - *at < COMES_BACK_WITHIN);
-            if node.is_held && (has_block || was_held) {
-                self.held_at.insert(node.name.clone(), now);
-                nodes.held.push(&node.name);
+            let was_suspended =
+                self.suspended_at.get(&node.name).is_some_and(|at| now - *at < COMES_BACK_WITHIN);
+            if node.is_suspended && (has_block || was_suspended) {
+                self.suspended_at.insert(node.name.clone(), now);
+                nodes.suspended.push(&node.name);
             } else if node.answers && has_block {
-                self.held_at.remove(&node.name);
-            } else if was_held {
+                self.suspended_at.remove(&node.name);
+            } else if was_suspended {
                 nodes.returning.push(&node.name);
             } else {
                 nodes.awaited.push(&node.name);
@@ -84,12 +85,12 @@ impl History {
 mod tests {
     use super::*;
 
-    fn node(answers: bool, is_held: bool, final_height: u64) -> [Seen; 1] {
-        [Seen { name: "a-0".to_owned(), answers, is_held, final_height }]
+    fn node(answers: bool, is_suspended: bool, final_height: u64) -> [Seen; 1] {
+        [Seen { name: "a-0".to_owned(), answers, is_suspended, final_height }]
     }
 
     #[test]
-    fn a_node_is_awaited_unless_a_fault_holds_it_or_has_just_released_it() {
+    fn a_node_is_awaited_unless_a_fault_suspends_it_or_has_just_released_it() {
         let mut history = History::new(Duration::from_secs(1));
         let start = Instant::now();
         for (second, seen, expected) in [
@@ -105,7 +106,8 @@ mod tests {
             (37, node(false, false, 2), "awaited"),
         ] {
             let nodes = history.see(&seen, start + Duration::from_secs(second));
-            let lists = [("held", nodes.held), ("returning", nodes.returning), ("awaited", nodes.awaited)];
+            let lists =
+                [("held", nodes.suspended), ("returning", nodes.returning), ("awaited", nodes.awaited)];
             let found = lists.iter().find(|(_, names)| !names.is_empty()).map_or("there", |(list, _)| list);
             assert_eq!(found, expected, "at {second} s");
         }

@@ -242,7 +242,7 @@ async fn look(
             name: view.name.clone(),
             answers: view.following
                 && node.is_some_and(|node| node.state == NodeState::Running && !node.paused),
-            is_held: node.is_some_and(|node| node.held.is_some()),
+            is_suspended: node.is_some_and(|node| node.suspension.is_some()),
             final_height: view.final_height.max(view.told_final_height),
         }
     };

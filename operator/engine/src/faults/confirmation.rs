@@ -124,7 +124,7 @@ mod tests {
     fn a_loss_counts_at_once_and_nothing_is_awaited_that_cannot_come() {
         let reset = report(100, 0, true);
         assert_eq!(Reports::default().see(Some(&status()), Some(&reset)), Progress::Lost(&reset));
-        let paused = NodeStatus { held: Some(ProcessFault::Paused), ..status() };
+        let paused = NodeStatus { suspension: Some(ProcessFault::Paused), ..status() };
         assert_eq!(Reports::default().see(Some(&paused), None), Progress::Confirmed);
         for last in [report(100, 0, false), report(0, 2_000, false)] {
             assert_eq!(Reports::default().see(Some(&status()), Some(&last)), Progress::Confirmed);

@@ -34,7 +34,7 @@ pub struct Fault {
     /// For a clock or a slow disk: the newest measurement of each node.
     pub(super) measured_by_node: BTreeMap<String, String>,
     /// Its proof lacks only a node that another fault holds.
-    pub(super) awaits_held_node: bool,
+    pub(super) awaits_suspended_node: bool,
     /// Earlier errors of the emulation, which do not count against it. `None` before the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
     /// For an upgrade: by node, what it ran before.
@@ -78,7 +78,7 @@ impl Fault {
             change: None,
             measured: String::new(),
             measured_by_node: BTreeMap::new(),
-            awaits_held_node: false,
+            awaits_suspended_node: false,
             earlier_faults: None,
             ran: BTreeMap::new(),
             versions: BTreeMap::new(),
@@ -231,7 +231,7 @@ impl Fault {
             // An upgrade lasts until its nodes run again.
             healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || is_over),
             confirmed_open: is_over,
-            is_proof_pending: self.awaits_versions || (self.awaits_held_node && !is_healed),
+            is_proof_pending: self.awaits_versions || (self.awaits_suspended_node && !is_healed),
         }
     }
 

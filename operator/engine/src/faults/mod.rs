@@ -157,7 +157,7 @@ impl FaultTable {
     /// Applies a fault by hand. Returns its id once it is in force.
     pub async fn add(&self, shape: Shape, lasts: Option<Duration>) -> Result<String> {
         let effect = Effect::of(&shape.kind(), None);
-        self.confirm_settings(held_by(&effect)).await;
+        self.confirm_settings(suspended_by(&effect)).await;
         let mut entries = self.entries.lock().await;
         if let Some(same) = entries.active.iter().find(|fault| fault.shape.as_ref() == Some(&shape)) {
             bail!("this fault is active already ({}): heal it first", same.id);
@@ -175,8 +175,9 @@ impl FaultTable {
 
     /// Applies faults of an experiment, in one change. Safe to repeat.
     pub async fn ensure(&self, owner: &str, mut wanted: Vec<Wanted>) -> Result<()> {
-        let held: Vec<String> = wanted.iter().flat_map(|wanted| held_by(&wanted.effect)).cloned().collect();
-        self.confirm_settings(&held).await;
+        let suspended: Vec<String> =
+            wanted.iter().flat_map(|wanted| suspended_by(&wanted.effect)).cloned().collect();
+        self.confirm_settings(&suspended).await;
         let mut entries = self.entries.lock().await;
         let known = || entries.active.iter().chain(&entries.healed).filter(|fault| fault.owner == owner);
         wanted.retain(|wanted| !known().any(|fault| fault.name == wanted.name));
@@ -362,8 +363,8 @@ impl FaultTable {
         let desired = Desired {
             cuts: cuts(&entries.active).map(cut).collect(),
             links: self.book().request(&active, &healing, self.lease),
-            holds: nodes::holds(&entries.active),
-            processes: processes::holds(&entries.active),
+            suspensions: nodes::suspensions(&entries.active),
+            processes: processes::suspensions(&entries.active),
             settings: settings.clone(),
             lease: self.lease,
         };
@@ -381,8 +382,8 @@ impl FaultTable {
 }
 
 /// The nodes that an effect pauses or ends, as a whole or in part.
-fn held_by(effect: &Effect<String>) -> &[String] {
-    effect.process().map_or(&[], |held| &held.nodes)
+fn suspended_by(effect: &Effect<String>) -> &[String] {
+    effect.process().map_or(&[], |suspension| &suspension.nodes)
 }
 
 fn cuts(faults: &[Fault]) -> impl Iterator<Item = (&Fault, &CutFault<String>)> {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{CutState, NodeHold, NodeState, NodeStatus, ProcessFault, Proof};
+use netsplit_backend::{CutState, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, SuspensionFault};
 
@@ -27,7 +27,7 @@ pub(super) struct Stopping(BTreeMap<String, Option<u64>>);
 
 impl Stopping {
     fn see(&mut self, status: &NodeStatus, now_ms: u64) {
-        if status.held.is_some_and(ProcessFault::is_down) {
+        if status.suspension.is_some_and(ProcessFault::is_down) {
             self.0.insert(status.name.clone(), None);
         } else if let Some(released_ms) = self.0.get_mut(&status.name)
             && (status.paused || now_ms > *released_ms.get_or_insert(now_ms) + STOPPING_MS)
@@ -42,13 +42,20 @@ impl Stopping {
 }
 
 /// The whole desired state.
-pub(super) fn holds(active: &[Fault]) -> Vec<NodeHold> {
-    let held = active.iter().filter_map(|fault| fault.effect.process()).filter(|held| held.process.is_none());
-    held.flat_map(|held| held.nodes.iter().map(|node| NodeHold { node: node.clone(), hold: hold(held.what) }))
+pub(super) fn suspensions(active: &[Fault]) -> Vec<NodeSuspension> {
+    let effects =
+        active.iter().filter_map(|fault| fault.effect.process()).filter(|effect| effect.process.is_none());
+    effects
+        .flat_map(|effect| {
+            effect
+                .nodes
+                .iter()
+                .map(|node| NodeSuspension { node: node.clone(), fault: process_fault(effect.what) })
+        })
         .collect()
 }
 
-fn hold(what: NodeFault) -> ProcessFault {
+fn process_fault(what: NodeFault) -> ProcessFault {
     match what {
         NodeFault::Pause => ProcessFault::Paused,
         NodeFault::FullDisk | NodeFault::Join => ProcessFault::Failed,
@@ -61,7 +68,7 @@ fn hold(what: NodeFault) -> ProcessFault {
 pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
     let now_ms = unix_ms();
     let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
-    let wanted = processes::holds(&entries.active);
+    let wanted = processes::suspensions(&entries.active);
     for fault in entries.active.iter_mut().chain(&mut entries.healed).filter(|fault| !fault.is_open()) {
         upgrades::take(fault, nodes, views);
         processes::take(fault, nodes, &wanted);
@@ -69,8 +76,8 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
     let mut expired = Vec::new();
     for fault in &mut entries.active {
         note_crashes(fault, nodes);
-        let Some(held) = of_whole_nodes(fault) else { continue };
-        if let Some(node) = seen.released(&held) {
+        let Some(suspension) = of_whole_nodes(fault) else { continue };
+        if let Some(node) = seen.released(&suspension) {
             fault.violate(format!("its lease ended before it was renewed: {node} was released"));
             expired.push(fault.id.clone());
             continue;
@@ -78,19 +85,20 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
         let since_ms = fault.applied_at_ms.unwrap_or(now_ms);
         let lasts_ms = fault.until.map_or(u64::MAX, |(_, until_ms)| until_ms.saturating_sub(since_ms));
         let seen = Seen { silent_ms: (lasts_ms / 2).clamp(LEAST_SILENT_MS, SILENT_MS), ..seen };
-        for status in
-            nodes.iter().filter(|status| held.what == NodeFault::Pause && held.nodes.contains(&status.name))
+        for status in nodes
+            .iter()
+            .filter(|status| suspension.what == NodeFault::Pause && suspension.nodes.contains(&status.name))
         {
             fault.stopping.see(status, now_ms);
         }
         let is_settled = |node: &str| fault.was_proven && !fault.stopping.contains(node);
-        let (proof, measured) = seen.judge(&held, since_ms, is_settled);
+        let (proof, measured) = seen.judge(&suspension, since_ms, is_settled);
         fault.measured = measured;
         fault.take(evidence(fault, CutState::Active, proof));
     }
     for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
-        let Some(held) = of_whole_nodes(fault) else { continue };
-        let proof = seen.judge_free(&held);
+        let Some(suspension) = of_whole_nodes(fault) else { continue };
+        let proof = seen.judge_free(&suspension);
         let state = if proof.is_proven() { CutState::Open } else { CutState::Healing };
         fault.evidence = Some(evidence(fault, state, proof));
     }
@@ -99,17 +107,20 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
 
 /// No fault is proven before its nodes were seen down, so no crash in a shutdown is missed.
 fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
-    let Some(held) = fault.effect.process().filter(|held| hold(held.what) == ProcessFault::Ended) else {
+    let Some(effect) =
+        fault.effect.process().filter(|effect| process_fault(effect.what) == ProcessFault::Ended)
+    else {
         return;
     };
-    for status in nodes.iter().filter(|status| status.state.is_crash() && held.nodes.contains(&status.name)) {
+    for status in nodes.iter().filter(|status| status.state.is_crash() && effect.nodes.contains(&status.name))
+    {
         fault.crashes.entry(status.name.clone()).or_insert_with(|| status.state.to_string());
     }
 }
 
 /// Upgrades and faults of single processes have proofs of their own.
 fn of_whole_nodes(fault: &Fault) -> Option<SuspensionFault<String>> {
-    fault.effect.process().filter(|held| held.process.is_none() && held.to.is_none()).cloned()
+    fault.effect.process().filter(|effect| effect.process.is_none() && effect.to.is_none()).cloned()
 }
 
 struct Seen<'a> {
@@ -126,29 +137,29 @@ impl Seen<'_> {
     }
 
     /// A node of the fault that the backend does not hold.
-    fn released<'h>(&self, held: &'h SuspensionFault<String>) -> Option<&'h str> {
-        let is_free = |node: &&String| self.status(node).is_none_or(|status| status.held.is_none());
-        held.nodes.iter().find(is_free).map(String::as_str)
+    fn released<'h>(&self, suspension: &'h SuspensionFault<String>) -> Option<&'h str> {
+        let is_free = |node: &&String| self.status(node).is_none_or(|status| status.suspension.is_none());
+        suspension.nodes.iter().find(is_free).map(String::as_str)
     }
 
     /// Whether every node is as configured by a fault that was applied at `since_ms`, and what was observed.
     fn judge(
         &self,
-        held: &SuspensionFault<String>,
+        suspension: &SuspensionFault<String>,
         since_ms: u64,
         is_settled: impl Fn(&str) -> bool,
     ) -> (Proof, String) {
         let mut unproven = None;
-        for node in &held.nodes {
-            match self.judge_one(node, held.what, since_ms) {
+        for node in &suspension.nodes {
+            match self.judge_one(node, suspension.what, since_ms) {
                 Proof::Proven => {}
                 // Until it has settled, the process may still be ending or stopping.
                 Proof::Violated(what) if is_settled(node) => return (Proof::Violated(what), String::new()),
                 Proof::Unproven(what) | Proof::Violated(what) => drop(unproven.get_or_insert(what)),
             }
         }
-        let nodes = held.nodes.join(", ");
-        let measured = if held.ends_processes() {
+        let nodes = suspension.nodes.join(", ");
+        let measured = if suspension.ends_processes() {
             format!("{nodes}: no process, no stream of blocks, and no answer")
         } else {
             format!("{nodes}: stopped, as the kernel reports, and no answer")
@@ -164,7 +175,7 @@ impl Seen<'_> {
         };
         let is_running = status.state == NodeState::Running;
         if what == NodeFault::Pause {
-            if status.held.is_some_and(ProcessFault::is_down) {
+            if status.suspension.is_some_and(ProcessFault::is_down) {
                 // Another fault has ended the process, or has resumed it so that it can end.
                 return Proof::Proven;
             }
@@ -188,13 +199,13 @@ impl Seen<'_> {
     }
 
     /// Whether the nodes of a healed fault run again, except those that another fault holds.
-    fn judge_free(&self, held: &SuspensionFault<String>) -> Proof {
+    fn judge_free(&self, suspension: &SuspensionFault<String>) -> Proof {
         let is_wrong = |node: &&String| {
             self.status(node).is_none_or(|status| {
-                status.held.is_none() && (status.state != NodeState::Running || status.paused)
+                status.suspension.is_none() && (status.state != NodeState::Running || status.paused)
             })
         };
-        match held.nodes.iter().find(is_wrong) {
+        match suspension.nodes.iter().find(is_wrong) {
             None => Proof::Proven,
             Some(node) => Proof::Unproven(format!("{node} has not resumed yet")),
         }
@@ -209,10 +220,10 @@ mod tests {
 
     /// The proof of a fault on node `a-0`, `after_ms` after the fault was applied.
     fn seen(status: &NodeStatus, view: &NodeView, what: NodeFault, after_ms: u64, was_proven: bool) -> Proof {
-        let held = SuspensionFault::new(what, vec!["a-0".to_owned()]);
+        let suspension = SuspensionFault::new(what, vec!["a-0".to_owned()]);
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
         Seen { nodes, views, now_ms: SINCE + after_ms, silent_ms: SILENT_MS }
-            .judge(&held, SINCE, |_| was_proven)
+            .judge(&suspension, SINCE, |_| was_proven)
             .0
     }
 
@@ -224,13 +235,18 @@ mod tests {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             restarts: 0,
             paused: false,
-            held: Some(ProcessFault::Killed),
+            suspension: Some(ProcessFault::Killed),
             runs: netsplit_backend::Runs::default(),
         }
     }
 
     fn paused() -> NodeStatus {
-        NodeStatus { state: NodeState::Running, paused: true, held: Some(ProcessFault::Paused), ..killed() }
+        NodeStatus {
+            state: NodeState::Running,
+            paused: true,
+            suspension: Some(ProcessFault::Paused),
+            ..killed()
+        }
     }
 
     fn silent() -> NodeView {
@@ -275,9 +291,9 @@ mod tests {
             "it was resumed by another program"
         );
         assert!(matches!(judge(&killed(), &silent(), true), Proof::Proven), "there is nothing to pause");
-        let joins = NodeStatus { held: Some(ProcessFault::Failed), ..runs };
+        let joins = NodeStatus { suspension: Some(ProcessFault::Failed), ..runs };
         assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
-        let exited = NodeStatus { held: Some(ProcessFault::Paused), ..killed() };
+        let exited = NodeStatus { suspension: Some(ProcessFault::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
     }
 
@@ -297,12 +313,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_the_backend_no_longer_holds_was_released() {
-        let free = NodeStatus { held: None, ..killed() };
-        let held = SuspensionFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
+    fn a_node_that_the_backend_no_longer_suspends_was_released() {
+        let free = NodeStatus { suspension: None, ..killed() };
+        let suspension = SuspensionFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
         let of = |nodes: &[NodeStatus]| {
             let seen = Seen { nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS };
-            (seen.released(&held).map(str::to_owned), seen.judge_free(&held).is_proven())
+            (seen.released(&suspension).map(str::to_owned), seen.judge_free(&suspension).is_proven())
         };
         assert_eq!(of(&[killed()]), (None, true), "another fault holds it");
         assert_eq!(

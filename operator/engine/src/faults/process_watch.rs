@@ -35,7 +35,7 @@ impl ProcessWatch {
         let running = status.filter(|status| status.state == NodeState::Running);
         *self = match (*self, running) {
             // A new operator has yet to hear from the pod.
-            (Self::Unknown, _) if !reports && status.is_none_or(|status| status.held.is_none()) => {
+            (Self::Unknown, _) if !reports && status.is_none_or(|status| status.suspension.is_none()) => {
                 Self::Unknown
             }
             (_, None) => Self::Starting { since_ms: now_ms },

@@ -48,7 +48,7 @@ impl Given {
 
 /// Whether the node runs, and no fault holds it.
 pub(super) fn is_up(status: &NodeStatus) -> bool {
-    status.held.is_none() && status.state == NodeState::Running
+    status.suspension.is_none() && status.state == NodeState::Running
 }
 
 /// Adds the setting of one effect to those of other faults.
@@ -112,7 +112,7 @@ impl Fault {
         let doubt = unmeasured
             .filter(|_| proof.is_proven() && !self.was_proven)
             .map(|node| format!("{node} has not been measured, because another fault holds it"));
-        self.awaits_held_node = doubt.is_some();
+        self.awaits_suspended_node = doubt.is_some();
         doubt.map_or(proof, Proof::Unproven)
     }
 }
@@ -277,7 +277,7 @@ impl Seen<'_> {
     /// A node's report, which must match the given setting; `None` while another fault holds the node.
     fn reported(&self, node: &str, given: &Given) -> Result<Option<&SettingSeen>, String> {
         let status = self.status(node).ok_or_else(|| format!("{node} is not observed"))?;
-        if status.held.is_some() {
+        if status.suspension.is_some() {
             return Ok(None);
         }
         if status.state != NodeState::Running {

@@ -66,7 +66,7 @@ mod tests {
             address: Ipv4Addr::LOCALHOST.into(),
             restarts: 0,
             paused: false,
-            held: Some(ProcessFault::Ended),
+            suspension: Some(ProcessFault::Ended),
             runs: Runs::default(),
         };
         let down = |name| status(name, NodeState::Exited { code: Some(0), signal: None });

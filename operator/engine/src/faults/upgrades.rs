@@ -211,7 +211,7 @@ mod tests {
             address: std::net::Ipv4Addr::LOCALHOST.into(),
             restarts: 1,
             paused: false,
-            held: None,
+            suspension: None,
             runs,
         };
         take(fault, &[status], views);

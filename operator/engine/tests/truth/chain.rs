@@ -62,8 +62,8 @@ pub fn id(tag: u8, number: u64) -> Id {
     Id(id)
 }
 
-pub fn is_held(faults: &[&What], node: usize) -> bool {
-    faults.iter().any(|what| what.holds(node))
+pub fn is_suspended(faults: &[&What], node: usize) -> bool {
+    faults.iter().any(|what| what.suspends(node))
 }
 
 fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
@@ -72,15 +72,15 @@ fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
 
 /// By node, whether it runs on the side of a quorum.
 pub fn can_go_on(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
-    let runs = |node| !is_held(faults, node) && !is_lost(node);
+    let runs = |node| !is_suspended(faults, node) && !is_lost(node);
     let voters =
         |node| (0..VALIDATORS).filter(|other| runs(*other) && !are_apart(faults, node, *other)).count();
     std::array::from_fn(|node| runs(node) && voters(node) >= QUORUM)
 }
 
 pub fn has_honest_peer(world: &World, faults: &[&What], node: usize, at_ms: u64) -> bool {
-    let is_peer = |other| other != node && !is_held(faults, other) && !are_apart(faults, node, other);
-    !is_held(faults, node) && !world.has_lost_peers(node, at_ms) && (0..NODES).any(is_peer)
+    let is_peer = |other| other != node && !is_suspended(faults, other) && !are_apart(faults, node, other);
+    !is_suspended(faults, node) && !world.has_lost_peers(node, at_ms) && (0..NODES).any(is_peer)
 }
 
 impl Chain {

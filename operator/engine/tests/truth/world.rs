@@ -167,7 +167,7 @@ impl What {
         matches!(self, Self::Pause(nodes) if nodes.contains(&node))
     }
 
-    pub fn holds(&self, node: usize) -> bool {
+    pub fn suspends(&self, node: usize) -> bool {
         self.ends(node) || self.pauses(node)
     }
 

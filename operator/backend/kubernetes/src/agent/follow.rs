@@ -286,7 +286,7 @@ impl Follower {
         let Report { cuts, sent, received, .. } = &self.last;
         let is_counting = !(cuts.is_empty() && sent.is_empty() && received.is_empty());
         let is_due = self.pairs_since.elapsed() < PROVING || reported.elapsed() >= STEADY;
-        (is_counting && is_due) || self.shim.is_held() || self.is_shaped_due()
+        (is_counting && is_due) || self.shim.is_suspended() || self.is_shaped_due()
     }
 
     fn is_shaped_due(&self) -> bool {
@@ -296,14 +296,16 @@ impl Follower {
     async fn apply(&mut self, message: &LinkTable, reports: &mpsc::Sender<AgentReport>) -> Result<(), End> {
         let unread = |error: wire::WireError| End::Stream(error.to_string());
         let table = wire::read_table(message).map_err(unread)?;
-        let hold = message.hold.as_ref().map(wire::node::read_hold).transpose().map_err(unread)?;
-        let of_process = |(name, hold): (&String, _)| Ok((name.clone(), wire::node::read_hold(hold)?));
+        let suspension =
+            message.hold.as_ref().map(wire::node::read_suspension).transpose().map_err(unread)?;
+        let of_process =
+            |(name, suspension): (&String, _)| Ok((name.clone(), wire::node::read_suspension(suspension)?));
         let of_processes =
             message.process_holds.iter().map(of_process).collect::<Result<_, _>>().map_err(unread)?;
         let instructed = self.shim.instruct(table.version, &message.upgrade, of_processes);
         instructed.map_err(|error| End::Stream(format!("cannot write to the shim's folder: {error}")))?;
         // Applied before the node may start, also when the links cannot be cut.
-        self.shim.apply(table.version, hold);
+        self.shim.apply(table.version, suspension);
         self.setting.apply(table.version, message.setting.as_ref().map(wire::setting::read_setting));
         let version = Some(wire::version(table.version));
         let pod::Shaping { base, faulted, probed, .. } = &table.shaping;

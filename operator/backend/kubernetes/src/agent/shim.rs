@@ -52,8 +52,8 @@ enum Command {
     /// No table was applied yet: a hold in force stays.
     Unknown,
     Free,
-    Hold {
-        hold: ProcessFault,
+    Suspend {
+        fault: ProcessFault,
         lease: Lease,
     },
 }
@@ -62,10 +62,10 @@ impl Command {
     fn request(self) -> Request {
         match self {
             Self::Free => Request::Free,
-            Self::Hold { hold, lease } => match lease.remaining(Instant::now()) {
+            Self::Suspend { fault, lease } => match lease.remaining(Instant::now()) {
                 // The hold has expired, and must not begin again.
                 left if left < Duration::from_millis(1) => Request::Status,
-                left => Request::Hold { hold, lease: left },
+                left => Request::Suspend { fault, lease: left },
             },
             Self::Unknown => Request::Status,
         }
@@ -81,7 +81,7 @@ pub(super) struct NodeShim {
     applied: Option<Version>,
     /// The one that both containers mount.
     folder: PathBuf,
-    holds_processes: bool,
+    suspends_processes: bool,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -96,7 +96,7 @@ impl NodeShim {
             seen,
             applied: None,
             folder,
-            holds_processes: false,
+            suspends_processes: false,
             _task: AbortOnDropHandle::new(task),
         }
     }
@@ -107,26 +107,24 @@ impl NodeShim {
         &mut self,
         version: Version,
         upgrade: &str,
-        holds: Vec<(String, (ProcessFault, Duration))>,
+        suspensions: Vec<(String, (ProcessFault, Duration))>,
     ) -> io::Result<()> {
         if self.applied.is_some_and(|applied| version <= applied) {
             return Ok(());
         }
         let now = SystemTime::now();
-        let held = |(process, (hold, lease)): (String, (ProcessFault, Duration))| processes::Held {
-            process,
-            hold,
-            until: now + lease,
+        let suspension = |(process, (fault, lease)): (String, (ProcessFault, Duration))| {
+            processes::Suspension { process, fault, until: now + lease }
         };
-        let holds: Vec<_> = holds.into_iter().map(held).collect();
-        self.holds_processes = !holds.is_empty();
+        let suspensions: Vec<_> = suspensions.into_iter().map(suspension).collect();
+        self.suspends_processes = !suspensions.is_empty();
         processes::replace(&self.folder, upgrade::FILE, upgrade)?;
-        processes::write_holds(&self.folder, &holds)
+        processes::write_suspensions(&self.folder, &suspensions)
     }
 
     /// Whether a fault holds the node, or one of its processes.
-    pub(super) fn is_held(&self) -> bool {
-        self.holds_processes || self.status().is_some_and(|status| status.held.is_some())
+    pub(super) fn is_suspended(&self) -> bool {
+        self.suspends_processes || self.status().is_some_and(|status| status.suspension.is_some())
     }
 
     /// What the launcher reports of the node's processes.
@@ -150,14 +148,14 @@ impl NodeShim {
     }
 
     /// Applies the hold that a table has for the node, unless a newer table was applied.
-    pub(super) fn apply(&mut self, version: Version, hold: Option<(ProcessFault, Duration)>) {
+    pub(super) fn apply(&mut self, version: Version, suspension: Option<(ProcessFault, Duration)>) {
         if self.applied.is_some_and(|applied| version <= applied) {
             return;
         }
         self.applied = Some(version);
-        self.command.send_replace(match hold {
+        self.command.send_replace(match suspension {
             None => Command::Free,
-            Some((hold, lease)) => Command::Hold { hold, lease: Lease::new(lease, Instant::now()) },
+            Some((fault, lease)) => Command::Suspend { fault, lease: Lease::new(lease, Instant::now()) },
         });
     }
 
@@ -213,8 +211,8 @@ async fn control(
     loop {
         let command = *commands.borrow_and_update();
         let status = timeout(ANSWER_TIMEOUT, ask(&mut stream, command.request())).await??;
-        let is_busy = matches!(command, Command::Hold { .. })
-            || status.held.is_some()
+        let is_busy = matches!(command, Command::Suspend { .. })
+            || status.suspension.is_some()
             || status.state != State::Running;
         reported.send_if_modified(|seen| {
             // The remaining time of a lease does not count as a change.

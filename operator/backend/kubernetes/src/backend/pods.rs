@@ -150,7 +150,7 @@ impl Pods {
                     address: self.address(&name, family).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
                     restarts: crashed + self.replaced.get(&name).copied().unwrap_or(0),
                     paused: false,
-                    held: None,
+                    suspension: None,
                     runs: pod.map(|pod| runs(pod)).unwrap_or_default(),
                     name: node,
                 }

@@ -9,10 +9,10 @@ mod compose;
 mod cuts;
 mod ends;
 mod evidence;
-mod holds;
 mod settings;
 mod shaped;
 mod software;
+mod suspensions;
 
 use std::{
     collections::BTreeMap,
@@ -34,12 +34,12 @@ use tokio::sync::watch;
 pub(super) use self::awaited::Awaited;
 use self::{
     compose::SentTable,
-    holds::{Holds, Restarts, ShimReport},
     settings::AppliedSettings,
     shaped::Shaped,
     software::Software,
+    suspensions::{Restarts, ShimReport, Suspensions},
 };
-pub use self::{holds::ObservedNode, software::NodeUpgrade};
+pub use self::{software::NodeUpgrade, suspensions::ObservedNode};
 use super::{pairs::Pairs, wire as convert};
 
 /// Older reports prove nothing about the present; even an idle agent sends one per second.
@@ -168,7 +168,7 @@ pub(super) struct TestnetState {
     /// `None` while the links are not known.
     shaped: Option<Shaped>,
     /// `None` while the holds are not known.
-    holds: Option<Holds>,
+    suspensions: Option<Suspensions>,
     /// `None` while the settings are not known.
     settings: Option<AppliedSettings>,
     software: Software,
@@ -199,7 +199,7 @@ impl TestnetState {
             opened: false,
             desired: Vec::new(),
             shaped: None,
-            holds: None,
+            suspensions: None,
             settings: None,
             software: Software::default(),
             ends: Ends::default(),
@@ -218,7 +218,7 @@ impl TestnetState {
 
     /// Whether every part of a table is known.
     fn is_known(&self) -> bool {
-        self.opened && self.shaped.is_some() && self.holds.is_some() && self.settings.is_some()
+        self.opened && self.shaped.is_some() && self.suspensions.is_some() && self.settings.is_some()
     }
 
     pub(super) fn cpu_waits(&self) -> BTreeMap<String, CpuWait> {

@@ -95,18 +95,18 @@ fn span(links: &[Links]) -> String {
 fn together(preview: &Preview<'_>, stretch: &Stretch) -> Option<Vec<String>> {
     let names = &preview.names;
     let groups = stretch.links.groups()?;
-    let held = by_value(&stretch.nodes);
+    let suspended = by_value(&stretch.nodes);
     let clocks = by_value(&stretch.clocks);
     let ramps = preview.valid.faults.iter().filter_map(|fault| Some((&fault.id, fault.ramp?)));
     let ramps: Vec<_> = ramps.filter(|(id, _)| stretch.faults.contains(id)).collect();
-    if ramps.len() + held.len() + clocks.len() + stretch.others.len() + groups.len() > MOST_LINES {
+    if ramps.len() + suspended.len() + clocks.len() + stretch.others.len() + groups.len() > MOST_LINES {
         return None;
     }
     let mut lines = Vec::new();
     lines.extend(
         ramps.iter().map(|(id, ramp)| format!("{id} reaches this after {}", format_duration(ramp.over))),
     );
-    lines.extend(held.iter().map(|(what, nodes)| format!("{}: {}", names.set(nodes), what.as_str())));
+    lines.extend(suspended.iter().map(|(what, nodes)| format!("{}: {}", names.set(nodes), what.as_str())));
     lines.extend(clocks.iter().map(|(offset, nodes)| format!("{}: clock {offset}", names.set(nodes))));
     lines.extend(stretch.others.iter().map(|other| format!("{}: {}", names.set(&other.nodes), other.does)));
     lines.extend(

@@ -23,7 +23,7 @@ pub fn status() -> NodeStatus {
         address: std::net::Ipv4Addr::LOCALHOST.into(),
         restarts: 0,
         paused: false,
-        held: None,
+        suspension: None,
         runs: netsplit_backend::Runs::default(),
     }
 }
@@ -84,20 +84,20 @@ fn a_clock_is_proven_by_its_report_and_by_the_times_of_status_and_blocks() {
 
 /// A node that a fault holds reports nothing; a node that ended by itself proves nothing.
 #[test]
-fn a_setting_is_not_judged_while_another_fault_holds_its_node() {
+fn a_setting_is_not_judged_while_another_fault_suspends_its_node() {
     let view = view((AT - 1, 0), (AT - 1, 0));
-    let held = NodeStatus { held: Some(ProcessFault::Killed), ..status() };
-    assert!(judge(&SettingsSeen::new(), &held, &view).is_ok());
+    let suspended = NodeStatus { suspension: Some(ProcessFault::Killed), ..status() };
+    assert!(judge(&SettingsSeen::new(), &suspended, &view).is_ok());
     let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
     assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
 }
 
 #[test]
-fn the_evidence_of_a_held_node_is_its_last_measurement() {
+fn the_evidence_of_a_suspended_node_is_its_last_measurement() {
     let view = view((AT + 100, 1_990), (AT + 400, 1_900));
-    let held = NodeStatus { held: Some(ProcessFault::Paused), ..status() };
+    let suspended = NodeStatus { suspension: Some(ProcessFault::Paused), ..status() };
     let mut measured = BTreeMap::new();
-    let [before, running, after] = [&held, &status(), &held]
+    let [before, running, after] = [&suspended, &status(), &suspended]
         .map(|status| judge_after(&mut measured, &reading(2_000), status, &view).unwrap());
     assert_eq!(before, "a-0: not measured while another fault held it");
     assert!(running.contains("+1990 ms off") && after == running, "{running}; {after}");
@@ -140,8 +140,8 @@ fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     let unread = Given { read_at: long_ago, ..given() };
     assert_eq!(lost(given(), &SettingsSeen::new(), &status()), "");
     assert!(lost(unread, &SettingsSeen::new(), &status()).contains("its lease may have ended"));
-    let held = NodeStatus { held: Some(ProcessFault::Paused), ..status() };
-    assert_eq!(lost(unread, &SettingsSeen::new(), &held), "");
+    let suspended = NodeStatus { suspension: Some(ProcessFault::Paused), ..status() };
+    assert_eq!(lost(unread, &SettingsSeen::new(), &suspended), "");
     assert_eq!(lost(unread, &reading(2_000), &status()), "");
 }
 

@@ -31,7 +31,7 @@ pub struct Faults {
     cuts: BTreeMap<String, Cut>,
     /// The ids of cuts that this operator has healed.
     healed: Vec<String>,
-    holds: BTreeMap<usize, ProcessFault>,
+    suspensions: BTreeMap<usize, ProcessFault>,
     ends: Ends,
 }
 
@@ -42,7 +42,7 @@ struct Cut {
 
 impl Faults {
     pub fn in_force(&self) -> Vec<What> {
-        let held = |(node, hold): (&usize, &ProcessFault)| match hold {
+        let what = |(node, fault): (&usize, &ProcessFault)| match fault {
             ProcessFault::Paused => What::Pause(vec![*node]),
             ProcessFault::Ended => What::Restart(vec![*node]),
             ProcessFault::Failed | ProcessFault::Killed => What::Kill(vec![*node]),
@@ -50,17 +50,17 @@ impl Faults {
         self.cuts
             .values()
             .map(|cut| What::Split(cut.side.clone()))
-            .chain(self.holds.iter().map(held))
+            .chain(self.suspensions.iter().map(what))
             .collect()
     }
 
     /// Ends what has reached its end; returns whether there was anything.
     pub fn expire(&mut self) -> bool {
-        let before = self.cuts.len() + self.holds.len();
+        let before = self.cuts.len() + self.suspensions.len();
         let now = Instant::now().into_std();
         self.cuts.retain(|id, _| self.ends.cuts.get(id).is_none_or(|end| now < *end));
-        self.holds.retain(|node, _| self.ends.nodes.get(&name(*node)).is_none_or(|end| now < *end));
-        self.cuts.len() + self.holds.len() < before
+        self.suspensions.retain(|node, _| self.ends.nodes.get(&name(*node)).is_none_or(|end| now < *end));
+        self.cuts.len() + self.suspensions.len() < before
     }
 }
 
@@ -148,16 +148,17 @@ fn unsupported<T>() -> Result<T, BackendError> {
 impl Backend for ModelBackend {
     async fn apply(&self, desired: Desired) -> Result<(), BackendError> {
         let mut model = self.model()?;
-        let mut holds = BTreeMap::new();
-        for wanted in &desired.holds {
-            let hold = holds.entry(index(&wanted.node)).or_insert(wanted.hold);
-            *hold = wanted.hold.max(*hold);
+        let mut suspensions = BTreeMap::new();
+        for wanted in &desired.suspensions {
+            let fault = suspensions.entry(index(&wanted.node)).or_insert(wanted.fault);
+            *fault = wanted.fault.max(*fault);
         }
         // The first change adopts the holds of the operator before.
         let has_applied = self.has_applied.swap(true, Ordering::Relaxed);
-        let is_dead =
-            |node: &usize| model.chain.nodes[*node].is_crashed && !model.faults.holds.contains_key(node);
-        if has_applied && holds.keys().any(is_dead) {
+        let is_dead = |node: &usize| {
+            model.chain.nodes[*node].is_crashed && !model.faults.suspensions.contains_key(node)
+        };
+        if has_applied && suspensions.keys().any(is_dead) {
             return Err(BackendError::Invalid("the node has no running process".to_owned()));
         }
         let mut before = std::mem::take(&mut model.faults.cuts);
@@ -167,7 +168,7 @@ impl Backend for ModelBackend {
             model.faults.cuts.insert(wanted.id, cut);
         }
         model.faults.healed.extend(before.into_keys());
-        model.faults.holds = holds;
+        model.faults.suspensions = suspensions;
         self.shared.follow_faults(&mut model);
         Ok(())
     }
@@ -195,7 +196,7 @@ impl Backend for ModelBackend {
                 address: Ipv4Addr::UNSPECIFIED.into(),
                 restarts: node.restarts,
                 paused: node.is_paused && node.is_up(),
-                held: model.faults.holds.get(&index).copied(),
+                suspension: model.faults.suspensions.get(&index).copied(),
                 runs: Runs { exits: exits.collect(), ..Runs::default() },
             }
         };

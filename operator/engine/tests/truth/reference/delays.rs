@@ -9,7 +9,7 @@ use super::{
     past::{Past, steps},
 };
 use crate::{
-    chain::{has_honest_peer, is_held},
+    chain::{has_honest_peer, is_suspended},
     world::{Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
 };
 
@@ -138,11 +138,11 @@ fn after_heal(past: &Past<'_>, fault: usize, code: Reason, slack_ms: u64) -> Fin
     let Some(healed_ms) = past.history.healed_ms[fault] else { return Finding::default() };
     let limit_ms = past.world.recover_ms();
     // A fault that begins with the heal may be applied a moment after it.
-    let is_chain_held = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
+    let is_chain_blocked = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
         .all(|at_ms| !past.could_go_on(at_ms).contains(&true));
     judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms)
         .may_fail(code, past.history.crashed_ms.is_some())
-        .may_be_invalid(&[Reason::AllNodesHeld], is_chain_held)
+        .may_be_invalid(&[Reason::AllNodesHeld], is_chain_blocked)
 }
 
 pub fn honest_peer(past: &Past<'_>, node: usize) -> Finding {
@@ -169,7 +169,7 @@ fn waits_for_peer(past: &Past<'_>, node: usize, unseen_ms: u64) -> Vec<Wait> {
         let mut wait =
             current.unwrap_or(Wait { time: at_ms..at_ms, counted: Vec::new(), is_for_good: false });
         let added = steps(wait.time.end..at_ms + STEP_MS);
-        let counted = added.filter(|step_ms| !is_held(&past.faults_at(*step_ms), node));
+        let counted = added.filter(|step_ms| !is_suspended(&past.faults_at(*step_ms), node));
         wait.counted.extend(counted.map(|step_ms| (step_ms, false)));
         wait.time.end = at_ms + STEP_MS;
         wait.is_for_good =

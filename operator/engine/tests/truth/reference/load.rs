@@ -9,7 +9,7 @@ use super::{
     past::{Past, steps},
 };
 use crate::{
-    chain::is_held,
+    chain::is_suspended,
     history::{Fate, Transfer},
     world::{BLOCK_MS, LATENCY_MS, NODES, STEP_MS},
 };
@@ -149,9 +149,9 @@ fn is_refused_without_fault(past: &Past<'_>, transfer: &Transfer) -> bool {
 /// the chain's fault. They would have been slow if they were due in a long silence of the chain, or if they had waited
 /// for the paused node and then taken as long as the slowest one.
 fn could_unsent_be_slow(past: &Past<'_>, slowest_ms: u64) -> bool {
-    let holds_any = |at_ms: u64| {
+    let suspends_any = |at_ms: u64| {
         let faults = past.faults_at(at_ms);
-        (0..NODES).any(|node| is_held(&faults, node))
+        (0..NODES).any(|node| is_suspended(&faults, node))
     };
     let turns_away = |silence: &Range<u64>| {
         past.history.transfers.iter().any(|transfer| {
@@ -163,7 +163,7 @@ fn could_unsent_be_slow(past: &Past<'_>, slowest_ms: u64) -> bool {
     };
     let mut long_silences =
         past.silences().into_iter().filter(|silence| silence.end - silence.start > LATENCY_MS - SLACK_MS);
-    let in_silence = long_silences.any(|silence| turns_away(&silence) || steps(silence).any(holds_any));
+    let in_silence = long_silences.any(|silence| turns_away(&silence) || steps(silence).any(suspends_any));
     let hang_ms = (0..NODES).map(|node| longest_hang_ms(past, node)).max().unwrap_or(0);
     in_silence || hang_ms > 0 && hang_ms + slowest_ms > LATENCY_MS - SLACK_MS
 }

@@ -9,7 +9,7 @@ use super::{
     past::{Past, steps},
 };
 use crate::{
-    chain::{FIRST_HEIGHT, is_held},
+    chain::{FIRST_HEIGHT, is_suspended},
     world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS},
 };
 
@@ -34,10 +34,10 @@ fn is_void(past: &Past<'_>, fault: usize) -> bool {
     let inner = during.start + 2 * SLACK_MS..during.end.saturating_sub(2 * SLACK_MS);
     let is_covered = |node: usize| {
         steps(inner.clone())
-            .all(|at_ms| is_held(&past.history.in_force(past.world, at_ms, Some(fault)), node))
+            .all(|at_ms| is_suspended(&past.history.in_force(past.world, at_ms, Some(fault)), node))
     };
     steps(inner.clone()).next().is_some()
-        && (0..NODES).any(|node| past.world.faults[fault].what.holds(node) && is_covered(node))
+        && (0..NODES).any(|node| past.world.faults[fault].what.suspends(node) && is_covered(node))
 }
 
 /// A node crashed at the moment of the fault that was to hold it, which then could not begin.
@@ -49,7 +49,7 @@ fn has_crashed_at_its_fault(past: &Past<'_>) -> bool {
     let mut faults = past.world.faults.iter().zip(&past.history.applied_ms);
     faults.any(|(fault, applied_ms)| {
         let due_ms = past.from_ms + fault.at_ms - BASELINE_MS;
-        applied_ms.is_none() && fault.what.holds(*node) && due_ms.abs_diff(crashed_ms) <= SLACK_MS
+        applied_ms.is_none() && fault.what.suspends(*node) && due_ms.abs_diff(crashed_ms) <= SLACK_MS
     })
 }
 

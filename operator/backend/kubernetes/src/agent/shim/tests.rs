@@ -8,12 +8,12 @@ fn version(sequence: u64) -> Version {
     Version { term: 1, sequence }
 }
 
-fn status(held: Option<ProcessFault>) -> Status {
+fn status(suspension: Option<ProcessFault>) -> Status {
     Status {
         state: State::Running,
         pid: Some(7),
         paused: false,
-        held,
+        suspension,
         left: Duration::ZERO,
         restarts: 0,
         upgrade: 0,
@@ -29,15 +29,15 @@ impl Listener {
     }
 }
 
-async fn answer(stream: &mut BufReader<UnixStream>, held: Option<ProcessFault>) -> Request {
+async fn answer(stream: &mut BufReader<UnixStream>, suspension: Option<ProcessFault>) -> Request {
     let mut line = String::new();
     stream.read_line(&mut line).await.unwrap();
-    stream.write_all(format!("{}\n", status(held)).as_bytes()).await.unwrap();
+    stream.write_all(format!("{}\n", status(suspension)).as_bytes()).await.unwrap();
     line.trim_end().parse().unwrap()
 }
 
 #[tokio::test]
-async fn the_shim_gets_the_hold_of_the_newest_table_and_no_command_before_the_first() {
+async fn the_shim_gets_the_suspension_of_the_newest_table_and_no_command_before_the_first() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("socket");
     let mut shim = NodeShim::follow(socket.clone());
@@ -49,16 +49,16 @@ async fn the_shim_gets_the_hold_of_the_newest_table_and_no_command_before_the_fi
     assert_eq!(shim.status(), Some(status(None)));
 
     shim.apply(version(5), Some((ProcessFault::Killed, LEASE)));
-    let Request::Hold { hold, lease } = answer(&mut stream, Some(ProcessFault::Killed)).await else {
+    let Request::Suspend { fault, lease } = answer(&mut stream, Some(ProcessFault::Killed)).await else {
         panic!("a hold")
     };
-    assert!(hold == ProcessFault::Killed && lease <= LEASE && lease > LEASE / 2, "{hold:?} {lease:?}");
+    assert!(fault == ProcessFault::Killed && lease <= LEASE && lease > LEASE / 2, "{fault:?} {lease:?}");
     shim.changed().await;
-    assert_eq!(shim.status().unwrap().held, Some(hold));
+    assert_eq!(shim.status().unwrap().suspension, Some(fault));
     // From an earlier leader.
     shim.apply(version(4), None);
-    let again = answer(&mut stream, Some(hold)).await;
-    assert!(matches!(again, Request::Hold { .. }), "{again:?}");
+    let again = answer(&mut stream, Some(fault)).await;
+    assert!(matches!(again, Request::Suspend { .. }), "{again:?}");
     shim.apply(version(6), None);
     assert_eq!(answer(&mut stream, None).await, Request::Free);
 
@@ -70,24 +70,24 @@ async fn the_shim_gets_the_hold_of_the_newest_table_and_no_command_before_the_fi
 }
 
 #[tokio::test]
-async fn an_expired_hold_does_not_begin_again() {
+async fn an_expired_suspension_does_not_begin_again() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("socket");
     let listener = Listener(UnixListener::bind(&socket).unwrap());
     let mut shim = NodeShim::follow(socket);
     shim.apply(version(1), Some((ProcessFault::Paused, Duration::from_millis(250))));
     let mut stream = listener.connected().await;
-    let mut holds = 0;
+    let mut suspensions = 0;
     loop {
         match answer(&mut stream, None).await {
-            Request::Hold { .. } => holds += 1,
+            Request::Suspend { .. } => suspensions += 1,
             request => {
                 assert_eq!(request, Request::Status);
                 break;
             }
         }
     }
-    assert!(holds > 0, "no hold was sent");
+    assert!(suspensions > 0, "no hold was sent");
     // After a table was applied, giving up frees nothing.
     shim.give_up_waiting();
     assert_eq!(answer(&mut stream, None).await, Request::Status);

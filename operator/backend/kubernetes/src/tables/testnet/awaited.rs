@@ -18,7 +18,7 @@ pub(in super::super) struct Awaited {
     /// Nodes whose agents must be able to shape links.
     pub(super) shape: BTreeSet<String>,
     /// The hold that each node shim must report.
-    pub(super) holds: BTreeMap<String, ProcessFault>,
+    pub(super) suspensions: BTreeMap<String, ProcessFault>,
     /// The setting that each node must report.
     pub(super) settings: Settings,
 }
@@ -76,7 +76,10 @@ impl TestnetState {
             Some((name.clone(), agent.refused.clone().or(disconnected)))
         };
         let tables = awaited.tables.iter().filter_map(missing);
-        tables.chain(self.unconfirmed_holds(awaited, now)).chain(self.unconfirmed_settings(awaited)).collect()
+        tables
+            .chain(self.unconfirmed_suspensions(awaited, now))
+            .chain(self.unconfirmed_settings(awaited))
+            .collect()
     }
 
     /// Whether an awaited agent cannot cut or shape links, so that waiting is pointless.

@@ -32,7 +32,7 @@ pub(super) struct SentTable {
     expected: Vec<(u64, bool)>,
     /// The epoch of the faulted links, if there are any, and all links.
     shaping: (Option<u64>, Arc<Part>),
-    hold: Option<ProcessFault>,
+    suspension: Option<ProcessFault>,
     setting: Option<Setting>,
     upgrade: String,
     processes: BTreeMap<String, ProcessFault>,
@@ -69,8 +69,8 @@ impl TestnetState {
 
     /// Sends every agent its table if it has changed. `renew`: also if it only has leases to renew.
     pub(super) fn publish(&mut self, now: Instant, renew: bool) {
-        let (Some(shaped), Some(holds), Some(settings), true) =
-            (&self.shaped, &self.holds, &self.settings, self.opened)
+        let (Some(shaped), Some(suspensions), Some(settings), true) =
+            (&self.shaped, &self.suspensions, &self.settings, self.opened)
         else {
             return;
         };
@@ -91,15 +91,16 @@ impl TestnetState {
                 probes: probes.iter().map(|end| (end.pair, end.lasts.is_some())).collect(),
                 expected: expected.iter().map(|end| (end.pair, end.lasts.is_some())).collect(),
                 shaping: (part.is_leased().then(|| shaped.epoch()), Arc::clone(&part)),
-                hold: holds.of(&name),
+                suspension: suspensions.of(&name),
                 setting: settings.of(&name),
                 upgrade: self.software.upgrade_message(&name),
-                processes: self.software.holds_of(&name),
+                processes: self.software.suspensions_of(&name),
                 awaits_image: self.software.awaits_image(&name),
             };
-            let is_held =
-                sent_table.hold.is_some() || sent_table.setting.is_some() || !sent_table.processes.is_empty();
-            let is_leased = !cuts.is_empty() || !probes.is_empty() || part.is_leased() || is_held;
+            let has_node_fault = sent_table.suspension.is_some()
+                || sent_table.setting.is_some()
+                || !sent_table.processes.is_empty();
+            let is_leased = !cuts.is_empty() || !probes.is_empty() || part.is_leased() || has_node_fault;
             if agent.sent_table.as_ref() == Some(&sent_table) && !(renew && is_leased) {
                 continue;
             }
@@ -116,13 +117,16 @@ impl TestnetState {
             });
             let end = self.ends.nodes.get(&name);
             let until_image = || {
-                let fault = sent_table.hold.unwrap_or(ProcessFault::Ended).max(ProcessFault::Ended);
-                convert::node::hold(fault, MAX_LEASE)
+                let fault = sent_table.suspension.unwrap_or(ProcessFault::Ended).max(ProcessFault::Ended);
+                convert::node::suspension(fault, MAX_LEASE)
             };
             let message = wire::LinkTable {
-                hold: sent_table.awaits_image.then(until_image).or_else(|| holds.message(&name, end, now)),
+                hold: sent_table
+                    .awaits_image
+                    .then(until_image)
+                    .or_else(|| suspensions.message(&name, end, now)),
                 upgrade: sent_table.upgrade.clone(),
-                process_holds: self.software.holds_message(&name, end, now),
+                process_holds: self.software.suspensions_message(&name, end, now),
                 setting: settings.message(&name, end, now),
                 ..convert::table(&table, &name, peers.collect())
             };

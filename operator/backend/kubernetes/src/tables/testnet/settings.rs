@@ -52,10 +52,11 @@ impl TestnetState {
         let before =
             self.settings.replace(AppliedSettings { wanted: settings, lasts, deadline: now + lasts });
         // Before every part is known no agent gets a table. A held node does not report.
-        let is_held = |node: &str| self.holds.as_ref().is_none_or(|holds| holds.of(node).is_some());
+        let is_suspended =
+            |node: &str| self.suspensions.as_ref().is_none_or(|suspensions| suspensions.of(node).is_some());
         let is_news = |(node, setting): &(&String, &Setting)| {
             let known = before.as_ref().and_then(|before| before.of(node));
-            self.is_known() && known != Some(**setting) && !is_held(node)
+            self.is_known() && known != Some(**setting) && !is_suspended(node)
         };
         let desired = self.settings.iter().flat_map(|settings| &settings.wanted);
         let settings = desired.filter(is_news).map(|(node, setting)| (node.clone(), *setting)).collect();

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{ProcessFault, ProcessHold, Upgrade};
+use netsplit_backend::{ProcessFault, ProcessSuspension, Upgrade};
 use netsplit_proto::agent as wire;
 
 use super::{TestnetState, ends::lease_left};
@@ -22,7 +22,7 @@ pub struct NodeUpgrade {
 #[derive(Debug, Default)]
 pub(super) struct Software {
     pub(super) upgrades: BTreeMap<String, NodeUpgrade>,
-    holds: Vec<ProcessHold>,
+    suspensions: Vec<ProcessSuspension>,
     lease: Duration,
     renewed: Option<Instant>,
 }
@@ -36,19 +36,22 @@ impl Software {
         self.upgrades.get(node).map(|upgrade| upgrade.to.of_command().encode()).unwrap_or_default()
     }
 
-    pub(super) fn holds_of(&self, node: &str) -> BTreeMap<String, ProcessFault> {
-        ProcessHold::of_node(&self.holds, node)
+    pub(super) fn suspensions_of(&self, node: &str) -> BTreeMap<String, ProcessFault> {
+        ProcessSuspension::of_node(&self.suspensions, node)
     }
 
     /// A hold without time left is sent, too: the launcher then reports that it has lapsed.
-    pub(super) fn holds_message(
+    pub(super) fn suspensions_message(
         &self,
         node: &str,
         end: Option<&Instant>,
         now: Instant,
     ) -> HashMap<String, wire::NodeHold> {
         let left = lease_left(self.renewed.unwrap_or(now) + self.lease, end, now);
-        self.holds_of(node).into_iter().map(|(process, hold)| (process, convert::hold(hold, left))).collect()
+        self.suspensions_of(node)
+            .into_iter()
+            .map(|(process, fault)| (process, convert::suspension(fault, left)))
+            .collect()
     }
 
     pub(super) fn renew(&mut self, now: Instant) {
@@ -65,9 +68,14 @@ impl TestnetState {
     }
 
     /// Holds exactly these processes. No agent confirms that: the launchers' reports are the evidence.
-    pub(in super::super) fn set_processes(&mut self, holds: Vec<ProcessHold>, lease: Duration, now: Instant) {
-        if !(holds.is_empty() && self.software.holds.is_empty()) {
-            self.software.holds = holds;
+    pub(in super::super) fn set_processes(
+        &mut self,
+        suspensions: Vec<ProcessSuspension>,
+        lease: Duration,
+        now: Instant,
+    ) {
+        if !(suspensions.is_empty() && self.software.suspensions.is_empty()) {
+            self.software.suspensions = suspensions;
             self.software.lease = lease;
             self.software.renew(now);
             self.publish(now, true);

@@ -8,8 +8,8 @@ use netsplit_proto::agent::{self as wire, node_hold::What, node_report};
 
 use super::WireError;
 
-pub(crate) fn hold(hold: ProcessFault, lease: Duration) -> wire::NodeHold {
-    let what = match hold {
+pub(crate) fn suspension(fault: ProcessFault, lease: Duration) -> wire::NodeHold {
+    let what = match fault {
         ProcessFault::Paused => What::Paused,
         ProcessFault::Failed => What::Failed,
         ProcessFault::Ended => What::Ended,
@@ -18,31 +18,31 @@ pub(crate) fn hold(hold: ProcessFault, lease: Duration) -> wire::NodeHold {
     wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64 }
 }
 
-pub(crate) fn read_hold(message: &wire::NodeHold) -> Result<(ProcessFault, Duration), WireError> {
-    let hold = match message.what() {
+pub(crate) fn read_suspension(message: &wire::NodeHold) -> Result<(ProcessFault, Duration), WireError> {
+    let fault = match message.what() {
         What::Paused => ProcessFault::Paused,
         What::Failed => ProcessFault::Failed,
         What::Ended => ProcessFault::Ended,
         What::Killed => ProcessFault::Killed,
         What::Unknown => return Err(WireError(format!("an unknown hold {}", message.what))),
     };
-    Ok((hold, Duration::from_millis(message.lease_ms)))
+    Ok((fault, Duration::from_millis(message.lease_ms)))
 }
 
 pub(crate) fn status(status: &Status) -> wire::NodeReport {
-    let Status { state, pid, paused, held, left, restarts, upgrade } = *status;
+    let Status { state, pid, paused, suspension: fault, left, restarts, upgrade } = *status;
     let state = match state {
         State::Starting => None,
         State::Running => Some(node_report::State::Running(true)),
         State::Exited(code) => Some(node_report::State::Exited(code)),
         State::Killed(signal) => Some(node_report::State::Killed(signal)),
     };
-    let held = held.map(|held| hold(held, left));
+    let held = fault.map(|fault| suspension(fault, left));
     wire::NodeReport { state, pid, paused, held, restarts, upgrade }
 }
 
 pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireError> {
-    let held = message.held.as_ref().map(read_hold).transpose()?;
+    let suspension = message.held.as_ref().map(read_suspension).transpose()?;
     Ok(Status {
         state: match message.state {
             None => State::Starting,
@@ -52,8 +52,8 @@ pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireErro
         },
         pid: message.pid,
         paused: message.paused,
-        held: held.map(|(hold, _)| hold),
-        left: held.map(|(_, left)| left).unwrap_or_default(),
+        suspension: suspension.map(|(fault, _)| fault),
+        left: suspension.map(|(_, left)| left).unwrap_or_default(),
         restarts: message.restarts,
         upgrade: message.upgrade,
     })
@@ -72,28 +72,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holds_and_statuses_survive_encoding() {
+    fn suspensions_and_statuses_survive_encoding() {
         let lease = Duration::from_secs(30);
         let states = [State::Running, State::Exited(1), State::Exited(7), State::Killed(9)];
         let faults = [ProcessFault::Paused, ProcessFault::Failed, ProcessFault::Ended, ProcessFault::Killed];
         for (one, state) in faults.into_iter().zip(states) {
-            assert_eq!(read_hold(&hold(one, lease)), Ok((one, lease)));
+            assert_eq!(read_suspension(&suspension(one, lease)), Ok((one, lease)));
             let paused = one == ProcessFault::Paused;
-            let reported =
-                Status { state, pid: Some(7), paused, held: Some(one), left: lease, restarts: 2, upgrade: 7 };
+            let reported = Status {
+                state,
+                pid: Some(7),
+                paused,
+                suspension: Some(one),
+                left: lease,
+                restarts: 2,
+                upgrade: 7,
+            };
             assert_eq!(read_status(&status(&reported)), Ok(reported));
         }
         let first = Status {
             state: State::Starting,
             pid: None,
             paused: false,
-            held: None,
+            suspension: None,
             left: Duration::ZERO,
             restarts: 0,
             upgrade: 0,
         };
         assert_eq!(read_status(&status(&first)), Ok(first));
         let newer = wire::NodeHold { what: 9, lease_ms: 1 };
-        assert_eq!(read_hold(&newer).unwrap_err().to_string(), "the message has an unknown hold 9");
+        assert_eq!(read_suspension(&newer).unwrap_err().to_string(), "the message has an unknown hold 9");
     }
 }

@@ -1,4 +1,4 @@
-use netsplit_backend::{LinksRequest, NodeHold, NodeReport, ProcessFault, SettingSeen};
+use netsplit_backend::{LinksRequest, NodeReport, NodeSuspension, ProcessFault, SettingSeen};
 
 use super::{
     super::{
@@ -72,7 +72,7 @@ fn an_offset_goes_to_the_nodes_own_agent_and_is_in_force_when_the_node_reports_i
 }
 
 #[test]
-fn a_held_node_gets_its_setting_and_is_not_waited_for() {
+fn a_suspended_node_gets_its_setting_and_is_not_waited_for() {
     let now = Instant::now();
     let (mut state, tables) = known(now);
     let running = netsplit_proto::agent::NodeReport {
@@ -85,7 +85,7 @@ fn a_held_node_gets_its_setting_and_is_not_waited_for() {
     };
     state.report("a", 1, report, now);
     state
-        .set_nodes((vec![NodeHold { node: "a".to_owned(), hold: ProcessFault::Killed }], LEASE), now)
+        .set_nodes((vec![NodeSuspension { node: "a".to_owned(), fault: ProcessFault::Killed }], LEASE), now)
         .unwrap();
     let (_, awaited) = state.set_settings(wanted(&[("a", 2_000)]), now).unwrap();
     assert_eq!(sent_setting(&tables[0]), Some((clock(2_000), LEASE)));

@@ -11,12 +11,12 @@ use super::{
 };
 use crate::tables::{PodIdentity, ReviewError, TableHub, TokenReviewer};
 
-fn hold(node: &str, hold: ProcessFault) -> NodeHold {
-    NodeHold { node: node.to_owned(), hold }
+fn suspension(node: &str, fault: ProcessFault) -> NodeSuspension {
+    NodeSuspension { node: node.to_owned(), fault }
 }
 
-fn wanted(holds: &[(&str, ProcessFault)]) -> Wanted {
-    (holds.iter().map(|(node, what)| hold(node, *what)).collect(), LEASE)
+fn wanted(suspensions: &[(&str, ProcessFault)]) -> Wanted {
+    (suspensions.iter().map(|(node, what)| suspension(node, *what)).collect(), LEASE)
 }
 
 /// The status of a running node.
@@ -25,7 +25,7 @@ fn runs() -> Status {
         state: State::Running,
         pid: Some(7),
         paused: false,
-        held: None,
+        suspension: None,
         left: Duration::ZERO,
         restarts: 0,
         upgrade: 0,
@@ -33,11 +33,11 @@ fn runs() -> Status {
 }
 
 fn killed() -> Status {
-    Status { state: State::Killed(9), held: Some(ProcessFault::Killed), left: LEASE, ..runs() }
+    Status { state: State::Killed(9), suspension: Some(ProcessFault::Killed), left: LEASE, ..runs() }
 }
 
 fn paused() -> Status {
-    Status { paused: true, held: Some(ProcessFault::Paused), left: LEASE, ..runs() }
+    Status { paused: true, suspension: Some(ProcessFault::Paused), left: LEASE, ..runs() }
 }
 
 /// The agent with this stream reports the shim's status.
@@ -56,13 +56,13 @@ fn running(now: Instant) -> (TestnetState, Vec<Tables>) {
     (state, tables)
 }
 
-fn sent_hold(tables: &Tables) -> Option<(ProcessFault, Duration)> {
+fn sent_suspension(tables: &Tables) -> Option<(ProcessFault, Duration)> {
     let table = tables.borrow().clone().expect("a table was sent");
-    table.hold.as_ref().map(|hold| convert::read_hold(hold).unwrap())
+    table.hold.as_ref().map(|suspension| convert::read_suspension(suspension).unwrap())
 }
 
-fn held(state: &mut TestnetState, node: &str, now: Instant) -> Option<ProcessFault> {
-    state.observed_nodes(now)[node].held
+fn observed_suspension(state: &mut TestnetState, node: &str, now: Instant) -> Option<ProcessFault> {
+    state.observed_nodes(now)[node].suspension
 }
 
 fn pod(state: NodeState) -> NodeStatus {
@@ -73,21 +73,24 @@ fn pod(state: NodeState) -> NodeStatus {
         address: IpAddr::V4(Ipv4Addr::LOCALHOST),
         restarts: 1,
         paused: false,
-        held: None,
+        suspension: None,
         runs: Runs::default(),
     }
 }
 
 #[test]
-fn a_hold_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it() {
+fn a_suspension_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it() {
     let now = Instant::now();
     let (mut state, tables) = running(now);
     let both =
         wanted(&[("a", ProcessFault::Paused), ("a", ProcessFault::Killed), ("b", ProcessFault::Paused)]);
     let (before, awaited) = state.set_nodes(both, now).unwrap();
     assert_eq!(before, Some((Vec::new(), LEASE)));
-    assert_eq!(sent_hold(&tables[0]), Some((ProcessFault::Killed, LEASE)), "the strongest hold counts");
-    assert_eq!((sent_hold(&tables[1]), sent_hold(&tables[2])), (Some((ProcessFault::Paused, LEASE)), None));
+    assert_eq!(sent_suspension(&tables[0]), Some((ProcessFault::Killed, LEASE)), "the strongest hold counts");
+    assert_eq!(
+        (sent_suspension(&tables[1]), sent_suspension(&tables[2])),
+        (Some((ProcessFault::Paused, LEASE)), None)
+    );
     let waits = |state: &TestnetState| {
         state.unconfirmed(&awaited, now).into_iter().map(|(name, _)| name).collect::<Vec<_>>()
     };
@@ -103,11 +106,11 @@ fn a_hold_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it()
     let nodes = state.observed_nodes(now);
     let a = nodes["a"].merge(pod(NodeState::Running));
     assert_eq!(
-        (a.state, a.held, a.pid),
+        (a.state, a.suspension, a.pid),
         (NodeState::Exited { code: None, signal: Some(9) }, Some(ProcessFault::Killed), Some(7))
     );
     let b = nodes["b"].merge(pod(NodeState::Running));
-    assert_eq!((b.state, b.paused, b.held), (NodeState::Running, true, Some(ProcessFault::Paused)));
+    assert_eq!((b.state, b.paused, b.suspension), (NodeState::Running, true, Some(ProcessFault::Paused)));
     assert_eq!(
         nodes["c"].merge(pod(NodeState::Running)),
         NodeStatus { pid: Some(7), ..pod(NodeState::Running) }
@@ -119,7 +122,7 @@ fn a_hold_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_reports_it()
     // Released nodes are not waited for.
     let (_, awaited) = state.set_nodes(wanted(&[("b", ProcessFault::Paused)]), now).unwrap();
     assert!(state.unconfirmed(&awaited, now).is_empty());
-    assert_eq!((sent_hold(&tables[0]), held(&mut state, "a", now)), (None, None));
+    assert_eq!((sent_suspension(&tables[0]), observed_suspension(&mut state, "a", now)), (None, None));
 }
 
 #[test]
@@ -149,7 +152,7 @@ fn nodes_without_a_process_or_a_shim_are_refused() {
     state.set_cuts(Vec::new(), now).unwrap();
     let mut refused = |node: &str| {
         let error = state.set_nodes(wanted(&[(node, ProcessFault::Killed)]), now).unwrap_err();
-        assert_eq!(sent_hold(&tables[0]), None);
+        assert_eq!(sent_suspension(&tables[0]), None);
         error.to_string()
     };
     assert_eq!(refused("z"), "no node is called \"z\"");
@@ -161,50 +164,50 @@ fn nodes_without_a_process_or_a_shim_are_refused() {
         |node: &str| state.set_nodes(wanted(&[(node, ProcessFault::Killed)]), now).unwrap_err().to_string();
     assert_eq!(refused("a"), "a has no running process");
     assert_eq!(refused("b"), "b cannot be held: its link agent is not connected");
-    let short = (vec![hold("a", ProcessFault::Killed)], Duration::from_millis(1));
+    let short = (vec![suspension("a", ProcessFault::Killed)], Duration::from_millis(1));
     assert!(
         state.set_nodes(short, now).unwrap_err().to_string().starts_with("a lease of 1ms is not between")
     );
 }
 
 #[test]
-fn holds_are_renewed_and_expire_with_their_lease() {
+fn suspensions_are_renewed_and_expire_with_their_lease() {
     let now = Instant::now();
     let (mut state, tables) = running(now);
     state.set_nodes(wanted(&[("a", ProcessFault::Killed)]), now).unwrap();
     report(&mut state, ("a", 1), Some(&killed()), now);
     let later = now + LEASE / 2;
     assert!(state.renew(later).is_empty());
-    assert_eq!(sent_hold(&tables[0]), Some((ProcessFault::Killed, LEASE)), "renewed");
+    assert_eq!(sent_suspension(&tables[0]), Some((ProcessFault::Killed, LEASE)), "renewed");
     report(&mut state, ("a", 1), Some(&killed()), later);
-    assert_eq!(held(&mut state, "a", now + LEASE), Some(ProcessFault::Killed));
+    assert_eq!(observed_suspension(&mut state, "a", now + LEASE), Some(ProcessFault::Killed));
     // The lease was not renewed.
     let over = later + LEASE;
-    assert_eq!(held(&mut state, "a", over), None);
-    assert_eq!(sent_hold(&tables[0]), None);
+    assert_eq!(observed_suspension(&mut state, "a", over), None);
+    assert_eq!(sent_suspension(&tables[0]), None);
     state.set_nodes(wanted(&[("b", ProcessFault::Paused)]), over).unwrap();
     assert_eq!(state.renew(over + LEASE), ["the hold of b"]);
     assert!(state.renew(over + LEASE).is_empty(), "it is reported once");
 }
 
 #[test]
-fn a_node_that_its_shim_released_is_not_held_even_if_that_is_desired() {
+fn a_node_that_its_shim_released_is_not_suspended_even_if_that_is_desired() {
     let now = Instant::now();
     let (mut state, _tables) = running(now);
     state.set_nodes(wanted(&[("a", ProcessFault::Paused), ("b", ProcessFault::Killed)]), now).unwrap();
     report(&mut state, ("a", 1), Some(&paused()), now);
     report(&mut state, ("b", 2), Some(&Status { left: LEASE / 10, ..killed() }), now);
     report(&mut state, ("a", 1), Some(&Status { restarts: 0, ..runs() }), now);
-    assert_eq!(held(&mut state, "a", now), None);
+    assert_eq!(observed_suspension(&mut state, "a", now), None);
     // Its agent has left, so the lease could not be renewed.
     state.leave("b", 2);
-    assert_eq!(held(&mut state, "b", now + LEASE / 20), Some(ProcessFault::Killed));
-    assert_eq!(held(&mut state, "b", now + LEASE / 10), None);
+    assert_eq!(observed_suspension(&mut state, "b", now + LEASE / 20), Some(ProcessFault::Killed));
+    assert_eq!(observed_suspension(&mut state, "b", now + LEASE / 10), None);
 }
 
 /// A fault follows the node to its new pod.
 #[test]
-fn the_successor_of_a_held_nodes_pod_gets_the_hold_before_the_node_starts() {
+fn the_successor_of_a_suspended_nodes_pod_gets_the_suspension_before_the_node_starts() {
     let now = Instant::now();
     let (mut state, _) = running(now);
     state.set_nodes(wanted(&[("a", ProcessFault::Killed)]), now).unwrap();
@@ -213,18 +216,18 @@ fn the_successor_of_a_held_nodes_pod_gets_the_hold_before_the_node_starts() {
     state.set_members(members, now);
     // No pod runs, and the hold has not expired.
     let node = state.observed_nodes(now)["a"].clone();
-    assert_eq!(node.merge(pod(NodeState::Starting)).held, Some(ProcessFault::Killed));
+    assert_eq!(node.merge(pod(NodeState::Starting)).suspension, Some(ProcessFault::Killed));
     let (stream, tables) = state.join("a", newcomer("a", "ua2", 4), now).unwrap();
-    assert_eq!(sent_hold(&tables), Some((ProcessFault::Killed, LEASE)));
+    assert_eq!(sent_suspension(&tables), Some((ProcessFault::Killed, LEASE)));
     report(&mut state, ("a", stream), None, now);
     let started = state.observed_nodes(now)["a"].merge(pod(NodeState::Running));
     assert_eq!(
-        (started.state, started.held),
+        (started.state, started.suspension),
         (NodeState::Starting, Some(ProcessFault::Killed)),
         "only the shim runs"
     );
     report(&mut state, ("a", stream), Some(&Status { state: State::Starting, pid: None, ..killed() }), now);
-    assert_eq!(held(&mut state, "a", now), Some(ProcessFault::Killed));
+    assert_eq!(observed_suspension(&mut state, "a", now), Some(ProcessFault::Killed));
     // The new shim counts from zero, but the total must not decrease.
     state.set_nodes(wanted(&[]), now).unwrap();
     report(&mut state, ("a", stream), Some(&Status { restarts: 1, ..runs() }), now);
@@ -239,19 +242,19 @@ fn a_restarted_agent_releases_no_node() {
     report(&mut state, ("a", 1), Some(&paused()), now);
     let again = Newcomer { boot: 2, ..newcomer("a", "ua", 1) };
     let (stream, tables) = state.join("a", again, now).unwrap();
-    assert_eq!(sent_hold(&tables), Some((ProcessFault::Paused, LEASE)));
+    assert_eq!(sent_suspension(&tables), Some((ProcessFault::Paused, LEASE)));
     // It has not connected to the shim yet.
     report(&mut state, ("a", stream), None, now);
     let status = state.observed_nodes(now)["a"].merge(pod(NodeState::Running));
     assert_eq!(
-        (status.state, status.paused, status.held),
+        (status.state, status.paused, status.suspension),
         (NodeState::Running, true, Some(ProcessFault::Paused))
     );
 }
 
 /// The first call adopts what the previous leader left in force.
 #[test]
-fn a_new_leader_adopts_holds_before_it_sends_any_table() {
+fn a_new_leader_adopts_suspensions_before_it_sends_any_table() {
     let now = Instant::now();
     let mut state = TestnetState::new(8, 1);
     state.set_members(vec![member("a", "ua", 1)], now);
@@ -261,10 +264,10 @@ fn a_new_leader_adopts_holds_before_it_sends_any_table() {
     state.set_settings((Settings::new(), LEASE), now).unwrap();
     assert!(tables.borrow().is_none());
     let (before, awaited) = state.set_nodes(wanted(&[("a", ProcessFault::Killed)]), now).unwrap();
-    assert_eq!((before, sent_hold(&tables)), (None, Some((ProcessFault::Killed, LEASE))));
+    assert_eq!((before, sent_suspension(&tables)), (None, Some((ProcessFault::Killed, LEASE))));
     assert_eq!(state.unconfirmed(&awaited, now).len(), 2, "the table and the hold");
     report(&mut state, ("a", stream), Some(&killed()), now);
-    assert_eq!(held(&mut state, "a", now), Some(ProcessFault::Killed));
+    assert_eq!(observed_suspension(&mut state, "a", now), Some(ProcessFault::Killed));
 }
 
 #[derive(Debug)]
@@ -291,13 +294,13 @@ async fn a_node_that_was_killed_by_hand_is_released_at_once_and_faults_stay() {
     let shim = async {
         let mut table = tables[0].clone();
         table.wait_for(|table| table.as_ref().is_some_and(|table| table.hold.is_some())).await.unwrap();
-        assert_eq!(sent_hold(&tables[0]).map(|(hold, _)| hold), Some(ProcessFault::Killed));
+        assert_eq!(sent_suspension(&tables[0]).map(|(fault, _)| fault), Some(ProcessFault::Killed));
         links.with(|testnet| report(testnet, ("a", 1), Some(&killed()), Instant::now())).unwrap();
     };
     let (ended, ()) = tokio::join!(links.kill("a"), shim);
     ended.unwrap();
     assert_eq!(
-        (sent_hold(&tables[0]), sent_hold(&tables[1]).map(|(hold, _)| hold)),
+        (sent_suspension(&tables[0]), sent_suspension(&tables[1]).map(|(fault, _)| fault)),
         (None, Some(ProcessFault::Paused))
     );
 }

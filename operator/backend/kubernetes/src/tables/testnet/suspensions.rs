@@ -8,7 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{BackendError, NodeHold, NodeState, NodeStatus, ProcessFault, ProcessStatus, Runs};
+use netsplit_backend::{
+    BackendError, NodeState, NodeStatus, NodeSuspension, ProcessFault, ProcessStatus, Runs,
+};
 use netsplit_node_shim::{Lease, State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
 
@@ -16,17 +18,17 @@ use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::tables::wire::node as convert;
 
 /// All desired holds, and their lease.
-pub(in super::super) type Wanted = (Vec<NodeHold>, Duration);
+pub(in super::super) type Wanted = (Vec<NodeSuspension>, Duration);
 
 #[derive(Debug)]
-pub(super) struct Holds {
+pub(super) struct Suspensions {
     wanted: BTreeMap<String, ProcessFault>,
     lease: Lease,
 }
 
-impl Holds {
-    fn new((holds, lasts): Wanted, now: Instant) -> Self {
-        Self { wanted: NodeHold::strongest(holds), lease: Lease::new(lasts, now) }
+impl Suspensions {
+    fn new((suspensions, lasts): Wanted, now: Instant) -> Self {
+        Self { wanted: NodeSuspension::strongest(suspensions), lease: Lease::new(lasts, now) }
     }
 
     /// The desired hold of a node.
@@ -37,7 +39,7 @@ impl Holds {
     /// The same as a message.
     pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<wire::NodeHold> {
         let left = lease_left(self.lease.expires_at(), end, now);
-        Some(convert::hold(self.of(node).filter(|_| !left.is_zero())?, left))
+        Some(convert::suspension(self.of(node).filter(|_| !left.is_zero())?, left))
     }
 }
 
@@ -57,14 +59,14 @@ impl ShimReport {
         status.ok().map(|status| Self { lease: Lease::new(status.left, now), status })
     }
 
-    fn holds(&self, now: Instant) -> Option<ProcessFault> {
-        self.status.held.filter(|_| !self.lease.is_expired(now))
+    fn suspension(&self, now: Instant) -> Option<ProcessFault> {
+        self.status.suspension.filter(|_| !self.lease.is_expired(now))
     }
 
     /// Whether the node is in the desired state. An orderly end may take longer, so its hold alone counts.
-    fn has_state(&self, hold: ProcessFault, now: Instant) -> bool {
-        self.holds(now) == Some(hold)
-            && match hold {
+    fn has_state(&self, fault: ProcessFault, now: Instant) -> bool {
+        self.suspension(now) == Some(fault)
+            && match fault {
                 ProcessFault::Failed | ProcessFault::Ended => true,
                 ProcessFault::Killed => self.status.state != State::Running,
                 ProcessFault::Paused => self.status.paused,
@@ -94,7 +96,7 @@ impl Restarts {
 pub struct ObservedNode {
     /// `None` if no shim has reported.
     status: Option<Status>,
-    held: Option<ProcessFault>,
+    suspension: Option<ProcessFault>,
     restarts: u32,
     processes: Vec<ProcessStatus>,
     exits: Vec<Exit>,
@@ -116,7 +118,7 @@ impl ObservedNode {
             Some(State::Killed(signal)) => NodeState::Exited { code: None, signal: Some(signal) },
             Some(State::Starting) => NodeState::Starting,
             // A shim starts the node only after its first command.
-            None if self.held.is_some() && pod.state == NodeState::Running => NodeState::Starting,
+            None if self.suspension.is_some() && pod.state == NodeState::Running => NodeState::Starting,
             None => pod.state.clone(),
         };
         let runs = Runs {
@@ -131,7 +133,7 @@ impl ObservedNode {
             state,
             pid: status.and_then(|status| status.pid),
             paused: status.is_some_and(|status| status.paused),
-            held: self.held,
+            suspension: self.suspension,
             restarts: pod.restarts + self.restarts,
             ..pod
         }
@@ -148,37 +150,38 @@ impl TestnetState {
     ) -> Result<(Option<Wanted>, Awaited), BackendError> {
         self.check_nodes(&wanted, now)?;
         let was_known = self.is_known();
-        let before = self.holds.replace(Holds::new(wanted, now));
-        let desired = self.holds.iter().flat_map(|holds| &holds.wanted);
-        let is_news = |(node, hold): &(&String, &ProcessFault)| {
-            before.as_ref().is_none_or(|before| before.of(node) != Some(**hold))
+        let before = self.suspensions.replace(Suspensions::new(wanted, now));
+        let desired = self.suspensions.iter().flat_map(|suspensions| &suspensions.wanted);
+        let is_news = |(node, fault): &(&String, &ProcessFault)| {
+            before.as_ref().is_none_or(|before| before.of(node) != Some(**fault))
         };
-        let holds = desired.filter(is_news).map(|(node, hold)| (node.clone(), *hold)).collect();
+        let suspensions = desired.filter(is_news).map(|(node, fault)| (node.clone(), *fault)).collect();
         self.publish(now, true);
         // Now every part is known, so all agents get their first table.
         let tables = if !was_known && self.is_known() { self.newest(|_| true) } else { BTreeMap::new() };
         let before = before.map(|before| {
-            let hold = |(node, hold)| NodeHold { node, hold };
-            (before.wanted.into_iter().map(hold).collect(), before.lease.duration())
+            let suspension = |(node, fault)| NodeSuspension { node, fault };
+            (before.wanted.into_iter().map(suspension).collect(), before.lease.duration())
         });
-        Ok((before, Awaited { tables, holds, ..Awaited::default() }))
+        Ok((before, Awaited { tables, suspensions, ..Awaited::default() }))
     }
 
     /// The desired holds; `None` while they are not known.
     pub(in super::super) fn desired_nodes(&self) -> Option<Wanted> {
-        let holds = self.holds.as_ref()?;
-        let hold = |(node, hold): (&String, &ProcessFault)| NodeHold { node: node.clone(), hold: *hold };
-        Some((holds.wanted.iter().map(hold).collect(), holds.lease.duration()))
+        let suspensions = self.suspensions.as_ref()?;
+        let suspension =
+            |(node, fault): (&String, &ProcessFault)| NodeSuspension { node: node.clone(), fault: *fault };
+        Some((suspensions.wanted.iter().map(suspension).collect(), suspensions.lease.duration()))
     }
 
-    fn check_nodes(&self, (holds, lease): &Wanted, now: Instant) -> Result<(), BackendError> {
-        if let Some(problem) = bad_lease(*lease).filter(|_| !holds.is_empty()) {
+    fn check_nodes(&self, (suspensions, lease): &Wanted, now: Instant) -> Result<(), BackendError> {
+        if let Some(problem) = bad_lease(*lease).filter(|_| !suspensions.is_empty()) {
             return Err(BackendError::Invalid(problem));
         }
-        for NodeHold { node, .. } in holds {
+        for NodeSuspension { node, .. } in suspensions {
             let known = self.nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?;
             // The first call adopts the holds of the previous leader, whose agents may not be connected yet.
-            let Some(before) = &self.holds else { continue };
+            let Some(before) = &self.suspensions else { continue };
             if before.of(node).is_some() {
                 continue;
             }
@@ -192,7 +195,7 @@ impl TestnetState {
                         "it has no shim: it has not started yet, or an earlier version of netsplit created its pod",
                     );
                 }
-                Some(report) if report.holds(now).is_none() && report.status.state != State::Running => {
+                Some(report) if report.suspension(now).is_none() && report.status.state != State::Running => {
                     return Err(BackendError::Invalid(format!("{node} has no running process")));
                 }
                 Some(_) => {}
@@ -213,60 +216,67 @@ impl TestnetState {
 
     /// Renews the holds unless their lease has expired; then returns their names for the error.
     pub(super) fn renew_nodes(&mut self, now: Instant) -> Option<String> {
-        if let Some(ended) = self.expire_holds(now) {
+        if let Some(ended) = self.expire_suspensions(now) {
             return Some(ended);
         }
-        if let Some(holds) = &mut self.holds {
-            holds.lease.renew(now);
+        if let Some(suspensions) = &mut self.suspensions {
+            suspensions.lease.renew(now);
         }
         None
     }
 
     /// Removes the desired holds if their lease has expired; then returns their names.
-    fn expire_holds(&mut self, now: Instant) -> Option<String> {
-        let holds =
-            self.holds.as_mut().filter(|holds| holds.lease.is_expired(now) && !holds.wanted.is_empty())?;
-        let names: Vec<String> = std::mem::take(&mut holds.wanted).into_keys().collect();
+    fn expire_suspensions(&mut self, now: Instant) -> Option<String> {
+        let suspensions = self
+            .suspensions
+            .as_mut()
+            .filter(|suspensions| suspensions.lease.is_expired(now) && !suspensions.wanted.is_empty())?;
+        let names: Vec<String> = std::mem::take(&mut suspensions.wanted).into_keys().collect();
         Some(format!("the hold of {}", names.join(", ")))
     }
 
     /// What the shim of every node reports.
     pub(in super::super) fn observed_nodes(&mut self, now: Instant) -> BTreeMap<String, ObservedNode> {
-        if self.expire_holds(now).is_some() {
+        if self.expire_suspensions(now).is_some() {
             self.publish(now, false);
         }
         let observed = |(name, node): (&String, &super::Node)| {
             let report = node.agent.as_ref().and_then(|agent| agent.shim.as_ref());
-            let wanted = self.holds.as_ref().and_then(|holds| holds.of(name));
+            let wanted = self.suspensions.as_ref().and_then(|suspensions| suspensions.of(name));
             // A shim without a command yet has not released anything.
-            let has_released =
-                |report: &ShimReport| report.status.state != State::Starting && report.holds(now).is_none();
-            let held = wanted.filter(|_| !report.is_some_and(has_released));
+            let has_released = |report: &ShimReport| {
+                report.status.state != State::Starting && report.suspension(now).is_none()
+            };
+            let suspension = wanted.filter(|_| !report.is_some_and(has_released));
             let status = report.map(|report| report.status);
             // Its container may end and start meanwhile, which is no exit of the node.
             let is_upgrading = self.software.upgrades.get(name).is_some_and(|upgrade| {
                 upgrade.awaits_image || status.is_none_or(|status| status.upgrade != upgrade.to.id)
             });
-            let held = held.or(is_upgrading.then_some(ProcessFault::Ended));
+            let suspension = suspension.or(is_upgrading.then_some(ProcessFault::Ended));
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
             let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
-            (name.clone(), ObservedNode { status, held, restarts, processes, exits })
+            (name.clone(), ObservedNode { status, suspension, restarts, processes, exits })
         };
         self.nodes.iter().map(observed).collect()
     }
 
     /// Nodes whose shims do not report the awaited hold, each with the reason if it is known.
-    pub(super) fn unconfirmed_holds(&self, awaited: &Awaited, now: Instant) -> Vec<(String, Option<String>)> {
-        let missing = |(name, hold): (&String, &ProcessFault)| {
+    pub(super) fn unconfirmed_suspensions(
+        &self,
+        awaited: &Awaited,
+        now: Instant,
+    ) -> Vec<(String, Option<String>)> {
+        let missing = |(name, fault): (&String, &ProcessFault)| {
             let agent = self.nodes.get(name)?.agent.as_ref();
             let report = agent.and_then(|agent| agent.shim.as_ref());
-            let is_held = report.is_some_and(|report| report.has_state(*hold, now));
+            let is_suspended = report.is_some_and(|report| report.has_state(*fault, now));
             let disconnected = agent.is_none_or(|agent| agent.stream.is_none());
-            (!is_held).then(|| (name.clone(), disconnected.then(|| "it is not connected".to_owned())))
+            (!is_suspended).then(|| (name.clone(), disconnected.then(|| "it is not connected".to_owned())))
         };
-        awaited.holds.iter().filter_map(missing).collect()
+        awaited.suspensions.iter().filter_map(missing).collect()
     }
 }
 

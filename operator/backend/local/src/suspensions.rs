@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::NodeHold;
+use netsplit_backend::NodeSuspension;
 use netsplit_node_shim::Lease;
 use parking_lot::Mutex;
 use tokio::{sync::Notify, time::timeout};
@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The nodes that are held, and their lease.
 #[derive(Debug, Default)]
-pub(super) struct Holds {
+pub(super) struct Suspensions {
     active: Mutex<Option<ActiveFaults>>,
     changed: Notify,
     /// Started when a node is first paused.
@@ -38,27 +38,29 @@ struct ActiveFaults {
     grace: Duration,
 }
 
-impl Holds {
+impl Suspensions {
     /// Stores the desired holds; all other nodes run. Returns the changed nodes, for [`Self::settle`].
     pub(super) fn take(
         &self,
         nodes: &Nodes,
-        holds: Vec<NodeHold>,
+        suspensions: Vec<NodeSuspension>,
         lasts: Duration,
         grace: Duration,
     ) -> Result<Vec<Arc<Node>>, Failure> {
-        for NodeHold { node, .. } in &holds {
+        for NodeSuspension { node, .. } in &suspensions {
             let found = nodes.get(node)?;
-            if !found.is_held() && !found.is_running() {
+            if !found.is_suspended() && !found.is_running() {
                 return Err(Failure::Invalid(format!("{node} has no running process")));
             }
         }
-        let wanted = NodeHold::strongest(holds);
-        let is_changed = |node: &&Arc<Node>| node.hold(wanted.get(node.name()).copied());
+        let wanted = NodeSuspension::strongest(suspensions);
+        let is_changed = |node: &&Arc<Node>| node.set_suspension(wanted.get(node.name()).copied());
         let changed = nodes.iter().filter(is_changed).cloned().collect();
-        let held: Vec<_> = nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
+        let suspended: Vec<_> =
+            nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
         let lease = Lease::new(lasts, Instant::now());
-        *self.active.lock() = (!held.is_empty()).then_some(ActiveFaults { nodes: held, lease, grace });
+        *self.active.lock() =
+            (!suspended.is_empty()).then_some(ActiveFaults { nodes: suspended, lease, grace });
         self.changed.notify_one();
         Ok(changed)
     }
@@ -121,7 +123,7 @@ impl Holds {
             let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
             warn!(nodes = names.join(", "), "lease expired: nodes that a fault held run again");
             for node in &ended.nodes {
-                node.hold(None);
+                node.set_suspension(None);
             }
             if let Err(failure) = settle_all(ended.nodes, ended.grace).await {
                 error!(?failure, "cannot release a node");
