@@ -377,7 +377,7 @@ impl Session {
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.exits = crate::exits::of(status);
                 seen.are_exits_unknown = status.runs.are_exits_unknown;
-                seen.is_held_down = status.suspension.is_some_and(ProcessFault::is_down);
+                seen.is_kept_down = status.suspension.is_some_and(ProcessFault::is_down);
             }
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();

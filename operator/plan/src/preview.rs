@@ -100,7 +100,7 @@ fn stretch<'a>(
     [from_ms, to_ms]: [u64; 2],
 ) -> Stretch {
     let mut faults = Vec::new();
-    let mut held: Vec<Option<NodeFault>> = vec![None; nodes];
+    let mut suspensions: Vec<Option<NodeFault>> = vec![None; nodes];
     let mut offsets_ms = vec![0; nodes];
     let mut others = Vec::new();
     for fault in active {
@@ -114,7 +114,10 @@ fn stretch<'a>(
         };
         others.extend(other.clone());
         if let Some(process) = effect.process().filter(|_| other.is_none()) {
-            process.nodes.iter().for_each(|node| held[*node] = held[*node].max(Some(process.what)));
+            process
+                .nodes
+                .iter()
+                .for_each(|node| suspensions[*node] = suspensions[*node].max(Some(process.what)));
         }
         if let Some(clock) = effect.clock() {
             let offset_ms = clock.offset.as_millis();
@@ -127,7 +130,7 @@ fn stretch<'a>(
         to_ms,
         faults,
         links,
-        nodes: held.into_iter().enumerate().filter_map(|(node, what)| Some((node, what?))).collect(),
+        nodes: suspensions.into_iter().enumerate().filter_map(|(node, what)| Some((node, what?))).collect(),
         clocks: skewed.map(|(node, ms)| (node, Offset::millis(ms))).collect(),
         others,
     }

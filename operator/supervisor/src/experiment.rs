@@ -108,7 +108,7 @@ impl Journal for File {
         }
         observed.abort = observed.abort.take().or_else(|| self.end.get().cloned());
         for node in &mut observed.nodes {
-            node.stays_down = node.ending.is_some() && !node.is_held_down;
+            node.stays_down = node.ending.is_some() && !node.is_kept_down;
         }
         let unwritten = self.problem.as_deref().map(|why| Problem::new(Reason::StateNotWritten, why));
         observed.spoiled = unwritten.or_else(|| self.memory.problem(observed));

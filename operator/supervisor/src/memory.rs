@@ -19,8 +19,8 @@ impl OutOfMemory {
 
     /// A node was killed without a fault, and the kernel has killed for memory during the run.
     pub fn problem(&self, observed: &Observed) -> Option<Problem> {
-        let mut unheld = observed.nodes.iter().filter(|node| !node.is_held_down);
-        let node = unheld.find(|node| node.ending.as_deref() == Some(KILLED))?;
+        let mut not_kept_down = observed.nodes.iter().filter(|node| !node.is_kept_down);
+        let node = not_kept_down.find(|node| node.ending.as_deref() == Some(KILLED))?;
         (kills()? > self.kills_before?).then(|| {
             let text = format!(
                 "the host ran out of memory, and {} was killed: use fewer nodes, or give the machine more",

@@ -68,7 +68,8 @@ enum Doubt {
     /// This node has reported it late.
     Untimed(NodeIndex),
     /// This node may have made it before a fault paused or ended it.
-    Held(NodeIndex),
+    #[serde(rename = "Held")]
+    Suspended(NodeIndex),
     /// It is not final, and the first poll after the heal has shown it.
     Polled,
 }
@@ -79,7 +80,7 @@ impl Doubtful {
         match self.why {
             Doubt::ReadLate(at_ms) => record.read_late(at_ms, doubt),
             Doubt::Untimed(node) => record.untimed(node),
-            Doubt::Held(node) => record.unseen_before_hold(node, self.top, doubt),
+            Doubt::Suspended(node) => record.unseen_before_suspension(node, self.top, doubt),
             Doubt::Polled => {
                 let text = format!("the first poll after the heal has shown block {}, so {doubt}", self.top);
                 Problem::new(Reason::NodeNotWatched, text)
@@ -161,8 +162,8 @@ impl Converge {
                 self.target = self.target.max(top);
             } else if block.earliest_ms < healed_ms {
                 self.doubt(top, Doubt::Untimed(block.node));
-            } else if let Some(node) = block.held_node(healed_ms) {
-                self.doubt(top, Doubt::Held(node));
+            } else if let Some(node) = block.suspended_node(healed_ms) {
+                self.doubt(top, Doubt::Suspended(node));
             } else {
                 self.doubt(top, Doubt::ReadLate(block.at_ms));
             }
@@ -171,9 +172,9 @@ impl Converge {
 
     /// Branches show a replayed block before it is final, and before its report arrives.
     fn see_replays(&mut self, record: &Record<'_>, healed_ms: u64) {
-        for (index, node) in record.honest().filter(|(index, node)| node.up && !record.is_held(*index)) {
+        for (index, node) in record.honest().filter(|(index, node)| node.up && !record.is_suspended(*index)) {
             if let Some(replay) = node.unseen.replay.filter(|replay| replay.since_ms < healed_ms) {
-                self.doubt(replay.head, Doubt::Held(index));
+                self.doubt(replay.head, Doubt::Suspended(index));
             }
         }
     }
@@ -279,7 +280,7 @@ impl Converge {
         let detail = self.agreement(&format!("{} after {origin}", seconds(*took_ms)));
         let limit = Span::new(healed_ms, healed_ms + self.within_ms);
         let passed = Ruling::passed(evidence, detail, Some(*took_ms));
-        Some(self.pauses.unless_all_held(record, limit, "converge", passed))
+        Some(self.pauses.unless_all_suspended(record, limit, "converge", passed))
     }
 
     fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {

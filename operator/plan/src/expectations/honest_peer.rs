@@ -65,7 +65,7 @@ impl HonestPeer {
             record.gaps.of_run(Span::new(now_ms, now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
         for (node, since_ms) in &mut self.nodes {
             // Peers are sampled, so the node may have had none for the whole time in which netsplit was away or held up.
-            if was_away && !record.is_held(*node) {
+            if was_away && !record.is_suspended(*node) {
                 let from_ms = *since_ms.get_or_insert(record.last_step_ms);
                 let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
                 self.longest_ms = self.longest_ms.max(Some(lacked_ms));
@@ -80,7 +80,7 @@ impl HonestPeer {
                 self.pauses.forget(*node);
                 self.unseen.forget(*node);
                 self.lags_ms.remove(node);
-            } else if !record.is_held(*node) {
+            } else if !record.is_suspended(*node) {
                 let lag_ms = nodes.read_lags.longest_ms();
                 if since_ms.is_none() && lag_ms > 0 {
                     self.lags_ms.insert(*node, lag_ms);

@@ -58,9 +58,16 @@ impl Pauses {
 
     /// Turns a pass into Invalid if other faults paused every node for the whole limit after the heal: the chain then got
     /// over those faults, and not over this one. A miss stands, since the nodes still had all of their time.
-    pub fn unless_all_held(&self, record: &Record<'_>, limit: Span, verb: &str, ruling: Ruling) -> Ruling {
-        let was_held = |(node, _)| self.window(node, limit.from_ms, limit.lasts_ms()).from_ms > limit.to_ms;
-        if ruling.is_met() && record.honest().all(was_held) {
+    pub fn unless_all_suspended(
+        &self,
+        record: &Record<'_>,
+        limit: Span,
+        verb: &str,
+        ruling: Ruling,
+    ) -> Ruling {
+        let was_suspended =
+            |(node, _)| self.window(node, limit.from_ms, limit.lasts_ms()).from_ms > limit.to_ms;
+        if ruling.is_met() && record.honest().all(was_suspended) {
             let detail = format!("other faults held every node, or left no quorum: none could {verb}");
             return Ruling::invalid(Reason::AllNodesHeld, detail);
         }

@@ -186,8 +186,8 @@ impl Recover {
             let is_over = record.at_end || record.now_ms >= one.window.to_ms + REPORT_GRACE_MS;
             let name = record.nodes.name(one.node);
             let doubt = format!("it may be from before the heal, and {name} had no higher one in time");
-            let problem = match block.held {
-                Some(node) => record.unseen_before_hold(node, block.height, &doubt),
+            let problem = match block.suspended_node {
+                Some(node) => record.unseen_before_suspension(node, block.height, &doubt),
                 None => record.read_late(block.at_ms, &doubt),
             };
             return is_over.then(|| Ruling::invalid_because(problem).missed_at(one.window.to_ms));
@@ -200,7 +200,7 @@ impl Recover {
         }
         let limit = Span::new(healed_ms, healed_ms + self.within_ms);
         let passed = Ruling::passed(evidence, detail, Some(slowest_ms));
-        Some(self.pauses.unless_all_held(record, limit, "recover", passed))
+        Some(self.pauses.unless_all_suspended(record, limit, "recover", passed))
     }
 
     /// `due` are the nodes whose time is over.
@@ -208,7 +208,7 @@ impl Recover {
         let node = |one: &Comeback| &record.nodes.list[one.node];
         // Neither the silence of a node that was not watched counts, nor when its reports arrived.
         let is_disconnected = |one: &Comeback| {
-            !(node(one).is_watched() || node(one).is_known_down() || record.is_held(one.node))
+            !(node(one).is_watched() || node(one).is_known_down() || record.is_suspended(one.node))
         };
         let had_gap = |one: &Comeback| {
             record.gaps.nodes(Span::new(healed_ms, one.window.to_ms)).any(|other| other == one.node)

@@ -76,7 +76,8 @@ struct Mute {
 struct Unread {
     until_ms: u64,
     /// Another fault has held the node since. Otherwise, its next answer shows its blocks with their lag.
-    was_held: bool,
+    #[serde(rename = "was_held")]
+    was_suspended: bool,
 }
 
 impl Seen {
@@ -91,10 +92,10 @@ impl Seen {
         if step.lasts_ms() == 0 {
             return;
         }
-        let held = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
+        let suspended = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
         let is_free = |at_ms| {
             let is_blocked = record.blocked_nodes_at(fault, at_ms);
-            record.honest().any(|(node, _)| !is_blocked[node] && !held.contains(&node))
+            record.honest().any(|(node, _)| !is_blocked[node] && !suspended.contains(&node))
         };
         if is_free(step.from_ms) && is_free(step.to_ms) {
             self.free_ms += step.lasts_ms();
@@ -132,7 +133,7 @@ impl Seen {
             Some(Problem::new(Reason::NodeNotWatched, text).unless(record.invalidating_cause(during)))
         };
         let hidden = || {
-            let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_held)?.0);
+            let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_suspended)?.0);
             let text = format!(
                 "{name} did not answer, or may have been catching up, because of another fault, so it may have finalized \
                  blocks unseen: leave more time between the two faults"
@@ -144,18 +145,18 @@ impl Seen {
 
     /// A node shows such blocks only when it answers again. After the heal, they look like new ones.
     fn see_hidden(&mut self, record: &Record<'_>, fault: &FaultState) {
-        for (index, node) in record.honest().filter(|(index, _)| !fault.holds(*index)) {
+        for (index, node) in record.honest().filter(|(index, _)| !fault.suspends(*index)) {
             if node.runs_unread(record.now_ms) {
                 self.unread.entry(index).or_default().until_ms = record.now_ms;
             }
             // The silence of an API that may be behind proves as little as its blocks.
             if node.unseen.is_catching_up(record.now_ms) {
-                self.unread.insert(index, Unread { until_ms: record.now_ms, was_held: true });
+                self.unread.insert(index, Unread { until_ms: record.now_ms, was_suspended: true });
             }
         }
         self.unread.retain(|index, unread| {
             let node = &record.nodes.list[*index];
-            unread.was_held |= record.is_held(*index);
+            unread.was_suspended |= record.is_suspended(*index);
             node.polls.may_show_block_of(unread.until_ms + REPORT_GRACE_MS)
                 || node.unseen.is_replaying(record.now_ms)
         });
@@ -169,7 +170,7 @@ impl Seen {
     fn see_mute(&mut self, record: &Record<'_>, observed: &Observed) {
         let is_mute = |name: &str| observed.nodes.iter().any(|seen| seen.is_mute && seen.name == name);
         let mut running =
-            record.honest().filter(|(index, node)| node.is_watched() && !record.is_held(*index));
+            record.honest().filter(|(index, node)| node.is_watched() && !record.is_suspended(*index));
         let mute = running.find(|(_, node)| is_mute(&node.name)).map(|(node, _)| {
             let from_ms = self.mute.filter(|mute| mute.node == node).map(|mute| mute.during.from_ms);
             Mute { node, during: Span::new(from_ms.unwrap_or(record.now_ms), record.now_ms) }
@@ -231,7 +232,7 @@ fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'
 /// A poll may take seconds to show a block. Only a node's first block after the heal shows that no earlier one is on its way.
 fn may_poll_earlier_block(record: &Record<'_>, heal_ms: u64) -> bool {
     let is_silent = |(index, node): (usize, &NodeState)| {
-        node.is_watched() && !record.is_held(index) && node.last_final_at_ms < Some(heal_ms)
+        node.is_watched() && !record.is_suspended(index) && node.last_final_at_ms < Some(heal_ms)
     };
     record.nodes.are_polled && record.honest().any(is_silent)
 }

@@ -10,7 +10,7 @@ use super::{
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{Books, Hold, NodeState},
+    nodes::{Books, NodeState, Suspension},
     others::Others,
     span::Span,
 };
@@ -25,7 +25,8 @@ impl State {
         let mut invalid = Vec::new();
         // As of the step before: the step that shows a node running again also shows the restart by its
         // fault.
-        let mut holds: Vec<Hold> = (0..self.nodes.list.len()).map(|node| self.hold_of(node)).collect();
+        let mut suspensions: Vec<Suspension> =
+            (0..self.nodes.list.len()).map(|node| self.suspension_of(node)).collect();
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
@@ -37,8 +38,8 @@ impl State {
                 self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
             }
         }
-        for (node, hold) in holds.iter_mut().enumerate() {
-            hold.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
+        for (node, suspension) in suspensions.iter_mut().enumerate() {
+            suspension.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
         }
         // A fault by hand continues whatever other links do.
         if !self.has_no_expectations() {
@@ -48,10 +49,10 @@ impl State {
             invalid.extend(self.see_emulation(observed));
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
-        self.note_unseen(log.now_ms, observed, &holds);
+        self.note_unseen(log.now_ms, observed, &suspensions);
         let books =
             Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
-        let fresh = self.nodes.see(log, observed, &holds, books);
+        let fresh = self.nodes.see(log, observed, &suspensions, books);
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
@@ -172,18 +173,20 @@ impl State {
         nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
     }
 
-    fn hold_of(&self, node: usize) -> Hold {
-        let holding = || self.faults.iter().filter(|fault| fault.holds(node)).filter_map(FaultState::process);
+    fn suspension_of(&self, node: usize) -> Suspension {
+        let suspending =
+            || self.faults.iter().filter(|fault| fault.suspends(node)).filter_map(FaultState::process);
         let is_ended = self.faults.iter().any(|fault| fault.ends(node));
         // No sidecar makes blocks without the node's own process.
-        let is_whole = holding().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
-        let is_held = holding().next().is_some();
-        Hold {
-            is_held,
+        let is_whole =
+            suspending().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
+        let is_suspended = suspending().next().is_some();
+        Suspension {
+            is_suspended,
             is_ended,
             stays_ended: false,
             is_frozen: is_whole && !is_ended,
-            is_partial: is_held && !is_whole,
+            is_partial: is_suspended && !is_whole,
         }
     }
 

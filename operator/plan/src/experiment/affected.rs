@@ -59,9 +59,11 @@ impl State {
     fn affects(&self, fault: usize, node: NodeIndex) -> bool {
         let others = || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.has(node));
         let is_ended = others().any(|(_, other)| other.ends(node));
-        let is_held = others().next().is_some();
+        let is_suspended = others().next().is_some();
         let process = self.faults[fault].plan.effect.process();
-        let name = |fault: &FaultState| fault.plan.effect.process().and_then(|held| held.process.clone());
+        let name = |fault: &FaultState| {
+            fault.plan.effect.process().and_then(|suspension| suspension.process.clone())
+        };
         let own = name(&self.faults[fault]);
         // Another fault of the whole node, or an earlier one of the same process.
         let hides = |other: &FaultState| {
@@ -82,7 +84,7 @@ impl State {
             // A running node has to do these itself.
             Some(NodeFault::Join | NodeFault::FullDisk) => node.up && !is_ended,
             Some(NodeFault::Pause) => node.up && !is_ended && !is_paused,
-            None => node.up && !is_held,
+            None => node.up && !is_suspended,
         }
     }
 

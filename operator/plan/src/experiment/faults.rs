@@ -182,13 +182,13 @@ impl FaultState {
 
     /// Whether it holds this node, or held it and the node has not been seen running since. Nothing is
     /// expected of such a node.
-    pub(crate) fn holds(&self, node: NodeIndex) -> bool {
+    pub(crate) fn suspends(&self, node: NodeIndex) -> bool {
         self.waits_for_nodes() && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
-    /// As [`Self::holds`], for a fault that ends the process.
+    /// As [`Self::suspends`], for a fault that ends the process.
     pub(crate) fn ends(&self, node: NodeIndex) -> bool {
-        self.holds(node) && self.process().is_some_and(SuspensionFault::ends_processes)
+        self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
     fn id(&self) -> &str {

@@ -53,8 +53,8 @@ pub(crate) struct NodeState {
     pub outran_stream: bool,
     restarts: Option<u32>,
     /// Its restarts when a fault last kept it down; `None` again once it runs, and that fault is over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    restarts_when_held: Option<u32>,
+    #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
+    restarts_when_kept_down: Option<u32>,
     /// It has been seen running: from then on its absence is an exit.
     was_up: bool,
     /// When its last exit was observed.
@@ -148,8 +148,8 @@ impl Exit {
 /// What the run's own faults do to a node.
 #[derive(Clone, Copy, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "several faults may hold a node in different ways")]
-pub(crate) struct Hold {
-    pub is_held: bool,
+pub(crate) struct Suspension {
+    pub is_suspended: bool,
     /// It has no process then.
     pub is_ended: bool,
     /// The same after this step, whose observations may have shown that the fault is over.
@@ -188,12 +188,12 @@ impl Nodes {
         }
     }
 
-    /// `holds` is by node.
+    /// `suspensions` is by node.
     pub fn see(
         &mut self,
         log: &mut Log,
         observed: &Observed,
-        holds: &[Hold],
+        suspensions: &[Suspension],
         books: Books<'_>,
     ) -> Vec<Fresh> {
         let Books { agreement, mut validity, gaps } = books;
@@ -202,12 +202,12 @@ impl Nodes {
         self.read_lags.see(log.now_ms, &observed.host);
         for (index, node) in self.list.iter_mut().enumerate() {
             let seen = observed.node(index, &node.name).unwrap_or(&gone);
-            let hold = holds.get(index).copied().unwrap_or_default();
+            let suspension = suspensions.get(index).copied().unwrap_or_default();
             let new_exits = node.new_exits(seen);
             for new in new_exits {
-                self.exits.add(log, &node.name, &new.exit, hold.is_ended);
+                self.exits.add(log, &node.name, &new.exit, suspension.is_ended);
             }
-            node.see(log, seen, new_exits, hold);
+            node.see(log, seen, new_exits, suspension);
             node.is_light |= seen.conduct == ConductObserved::Light;
             if !observed.validators.is_empty() {
                 node.power = seen.power;
@@ -216,10 +216,10 @@ impl Nodes {
                 node.attack_acts = node.attack_acts.max(Some(acts));
                 continue;
             }
-            if let Some(span) = node.see_stream(log.now_ms, hold.is_held) {
+            if let Some(span) = node.see_stream(log.now_ms, suspension.is_suspended) {
                 gaps.add(Gap { node: Some(index), span });
             }
-            node.polls.see(log.now_ms, seen, hold);
+            node.polls.see(log.now_ms, seen, suspension);
             self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
             let mut skipped = 0;
             for block in &seen.new_blocks {
@@ -259,7 +259,7 @@ impl Nodes {
                 validity.lost(lost);
             }
         }
-        self.mark_replayed(&mut fresh, holds);
+        self.mark_replayed(&mut fresh, suspensions);
         self.read_lags.prune(log.now_ms);
         let slowest =
             self.list.iter().filter(|node| node.is_honest()).map(|node| node.height).min().unwrap_or(0);
@@ -317,17 +317,17 @@ impl NodeState {
 
     /// A fault has released it, and its new process has ended by itself.
     pub fn has_failed_to_return(&self) -> bool {
-        self.restarts_when_held.is_some() && self.ended == Some(Ended::ByItself)
+        self.restarts_when_kept_down.is_some() && self.ended == Some(Ended::ByItself)
     }
 
     /// A process that ends at its start may never be seen running, or only before its fault is seen to be over.
     fn see_return(&mut self, log: &mut Log, seen: &NodeObserved) {
-        if seen.is_held_down {
-            self.restarts_when_held = self.restarts_when_held.max(Some(seen.restarts));
+        if seen.is_kept_down {
+            self.restarts_when_kept_down = self.restarts_when_kept_down.max(Some(seen.restarts));
         } else if (seen.up && self.ended.is_none()) || self.is_restarted_by_hand(seen) {
-            self.restarts_when_held = None;
+            self.restarts_when_kept_down = None;
         } else if let Some(how) = seen.ending.as_ref().filter(|_| !seen.up)
-            && self.restarts_when_held.is_some_and(|before| seen.restarts > before)
+            && self.restarts_when_kept_down.is_some_and(|before| seen.restarts > before)
             && self.ended != Some(Ended::ByItself)
         {
             log.note(TimelineKind::NodeDown, format!("{} exited at its start", self.name));
@@ -376,12 +376,18 @@ impl NodeState {
         }
     }
 
-    fn see(&mut self, log: &mut Log, seen: &NodeObserved, new_exits: &[ExitObserved], hold: Hold) {
-        let Hold { is_ended, stays_ended, .. } = hold;
+    fn see(
+        &mut self,
+        log: &mut Log,
+        seen: &NodeObserved,
+        new_exits: &[ExitObserved],
+        suspension: Suspension,
+    ) {
+        let Suspension { is_ended, stays_ended, .. } = suspension;
         self.see_return(log, seen);
         let restarted = self.has_restarted(seen);
         let went = self.up && !seen.up;
-        let is_asked_by_others = seen.is_held_down || self.is_restarted_by_hand(seen);
+        let is_asked_by_others = seen.is_kept_down || self.is_restarted_by_hand(seen);
         self.restarts_by_hand = Some(seen.restarts_by_hand);
         let is_asked = is_ended || is_asked_by_others;
         if is_asked || restarted || !seen.up {
@@ -442,8 +448,8 @@ impl NodeState {
     }
 
     /// Returns a gap in its blocks that has just ended.
-    fn see_stream(&mut self, now_ms: u64, is_held: bool) -> Option<Span> {
-        if self.up && !self.following && !is_held {
+    fn see_stream(&mut self, now_ms: u64, is_suspended: bool) -> Option<Span> {
+        if self.up && !self.following && !is_suspended {
             self.unwatched_since_ms.get_or_insert(now_ms);
             return None;
         }

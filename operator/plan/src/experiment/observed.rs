@@ -87,8 +87,8 @@ pub struct NodeObserved {
     #[serde(default)]
     pub are_exits_unknown: bool,
     /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
-    #[serde(default)]
-    pub is_held_down: bool,
+    #[serde(rename = "is_held_down", default)]
+    pub is_kept_down: bool,
     /// It has exited, and only a user would start it again.
     #[serde(default)]
     pub stays_down: bool,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     is_default,
     limits::{LAG_MS, REPORT_GRACE_MS},
-    nodes::Hold,
+    nodes::Suspension,
     observed::{FinalBlock, NodeObserved},
     read_lag::BlockLag,
 };
@@ -15,11 +15,11 @@ use super::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Polls {
     /// When a fault last held the node. It finalized nothing then, so that time is no lag.
-    #[serde(default, skip_serializing_if = "is_default")]
-    held_at_ms: u64,
+    #[serde(rename = "held_at_ms", default, skip_serializing_if = "is_default")]
+    suspended_at_ms: u64,
     /// Whether the polls had a lag when that hold began.
-    #[serde(default, skip_serializing_if = "is_default")]
-    was_slow_before_hold: bool,
+    #[serde(rename = "was_slow_before_hold", default, skip_serializing_if = "is_default")]
+    was_slow_before_suspension: bool,
     /// The latest [`NodeObserved::read_until_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_until_ms: Option<u64>,
@@ -33,13 +33,13 @@ pub(crate) struct Polls {
 
 impl Polls {
     /// To be called before [`Self::lag_of`] for the blocks of the same step.
-    pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, hold: Hold) {
+    pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, suspension: Suspension) {
         self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
-        if hold.is_held {
-            self.held_at_ms = now_ms;
-            self.was_slow_before_hold = self.lag_ms > 0;
+        if suspension.is_suspended {
+            self.suspended_at_ms = now_ms;
+            self.was_slow_before_suspension = self.lag_ms > 0;
         } else if let Some(lag_ms) =
-            seen.new_blocks.iter().map(|block| lag_since(block, self.held_at_ms)).max()
+            seen.new_blocks.iter().map(|block| lag_since(block, self.suspended_at_ms)).max()
             && (lag_ms > self.lag_ms || now_ms >= self.lag_until_ms)
         {
             self.lag_until_ms = if lag_ms > 0 { now_ms + REPORT_GRACE_MS } else { 0 };
@@ -48,11 +48,12 @@ impl Polls {
     }
 
     pub fn lag_of(&self, block: &FinalBlock, host_lag_ms: u64) -> BlockLag {
-        let poll_ms = lag_since(block, self.held_at_ms);
-        let across_hold_ms = host_lag_ms.max(lag_since(block, 0));
+        let poll_ms = lag_since(block, self.suspended_at_ms);
+        let across_suspension_ms = host_lag_ms.max(lag_since(block, 0));
         // A slow node may have had a block unread for long when its hold began.
-        let read_ms = if self.was_slow_before_hold { across_hold_ms } else { host_lag_ms.max(poll_ms) };
-        BlockLag { read_ms, poll_ms, across_hold_ms }
+        let read_ms =
+            if self.was_slow_before_suspension { across_suspension_ms } else { host_lag_ms.max(poll_ms) };
+        BlockLag { read_ms, poll_ms, across_suspension_ms }
     }
 
     /// Whether the node has had unread blocks in every step so far.

@@ -10,10 +10,10 @@ use crate::faults::Effect;
 /// a Byzantine node for a vote, nor on it or on a light one to pass a message on.
 pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
     let cuts = Cuts::of(nodes.len(), faults);
-    let is_held = |node: &NodeIndex| {
-        faults.iter().filter_map(|fault| fault.process()).any(|held| held.nodes.contains(node))
+    let is_suspended = |node: &NodeIndex| {
+        faults.iter().filter_map(|fault| fault.process()).any(|suspension| suspension.nodes.contains(node))
     };
-    let free = (0..nodes.len()).filter(|node| !is_held(node));
+    let free = (0..nodes.len()).filter(|node| !is_suspended(node));
     let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) = free.partition(|node| nodes[*node].relays());
     let sides = cuts.sides(relays);
     let going = going(&sides, nodes, finality);

@@ -23,7 +23,7 @@ pub(crate) struct BlockLag {
     pub poll_ms: u64,
     /// As `read_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold,
     /// or from a shutdown in which the node no longer answered.
-    pub across_hold_ms: u64,
+    pub across_suspension_ms: u64,
 }
 
 /// The lags that are recent enough to have delayed a block, at most one for each step.
@@ -72,9 +72,9 @@ impl ReadLags {
 pub(crate) struct LaggedBlock {
     pub height: u64,
     pub at_ms: u64,
-    /// See [`Fresh::held_node`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub held: Option<usize>,
+    /// See [`Fresh::suspended_node`].
+    #[serde(rename = "held", default, skip_serializing_if = "Option::is_none")]
+    pub suspended_node: Option<usize>,
 }
 
 impl LaggedBlock {
@@ -90,7 +90,7 @@ impl LaggedBlock {
         let new = fresh.iter().filter(is_lagged).map(|block| Self {
             height: block.height,
             at_ms: block.at_ms,
-            held: block.held_node(heal_ms),
+            suspended_node: block.suspended_node(heal_ms),
         });
         known.into_iter().chain(new).min_by_key(|block| Reverse(block.height))
     }

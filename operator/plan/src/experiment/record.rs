@@ -105,7 +105,7 @@ impl Record<'_> {
         let state = &self.nodes.list[node];
         state.up
             && state.polls.may_show_block_of(limit_ms)
-            && !self.is_held(node)
+            && !self.is_suspended(node)
             && !self.at_end
             && self.now_ms < limit_ms + UNWATCHED_MS
     }
@@ -115,8 +115,8 @@ impl Record<'_> {
         self.honest().any(|(node, _)| self.awaits_poll(node, limit_ms))
     }
 
-    pub fn is_held(&self, node: NodeIndex) -> bool {
-        self.faults.iter().any(|fault| fault.holds(node))
+    pub fn is_suspended(&self, node: NodeIndex) -> bool {
+        self.faults.iter().any(|fault| fault.suspends(node))
     }
 
     /// When a later upgrade began to replace what this one has given the node.
@@ -130,7 +130,7 @@ impl Record<'_> {
     /// The first honest node that may run, and finalize blocks, without being observed.
     pub fn unwatched(&self) -> Option<&NodeState> {
         let is_unwatched = |(index, node): &(NodeIndex, &NodeState)| {
-            !(self.is_held(*index) || node.is_watched() || node.is_known_down())
+            !(self.is_suspended(*index) || node.is_watched() || node.is_known_down())
         };
         self.honest().find(is_unwatched).map(|(_, node)| node)
     }
@@ -231,7 +231,7 @@ impl Record<'_> {
     }
 
     /// A result depends on blocks that a node may have made before a fault paused or ended it.
-    pub fn unseen_before_hold(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
+    pub fn unseen_before_suspension(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
         let name = self.nodes.name(node);
         let text = format!(
             "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \
@@ -254,11 +254,11 @@ impl Record<'_> {
                 move |fault: &&FaultState| fault.span(self.now_ms).is_some_and(|own| own.overlaps(span));
             self.faults.iter().filter(overlaps)
         };
-        let (holding, others): (Vec<&FaultState>, Vec<&FaultState>) =
+        let (suspending, others): (Vec<&FaultState>, Vec<&FaultState>) =
             during(Span::new(middle_ms, middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
         let mut parts = Vec::new();
-        if !holding.is_empty() {
-            parts.push(format!("{} held {}", names(&holding), self.held_by(&holding)));
+        if !suspending.is_empty() {
+            parts.push(format!("{} held {}", names(&suspending), self.describe_suspended(&suspending)));
         }
         if !others.is_empty() {
             parts.push(format!(
@@ -290,15 +290,15 @@ impl Record<'_> {
     }
 
     /// `2 of 4 validators, and a block needs 3`.
-    fn held_by(&self, faults: &[&FaultState]) -> String {
-        let is_held =
+    fn describe_suspended(&self, faults: &[&FaultState]) -> String {
+        let is_suspended =
             |node: &NodeIndex| faults.iter().any(|fault| fault.plan.effect.kind().nodes().contains(node));
         let Finality { makers, quorum, .. } = self.finality;
-        let held = makers.iter().filter(|node| is_held(node)).count();
-        if let Some(quorum) = quorum.filter(|_| held > 0) {
-            return format!("{held} of {} validators, and a block needs {quorum}", makers.len());
+        let suspended = makers.iter().filter(|node| is_suspended(node)).count();
+        if let Some(quorum) = quorum.filter(|_| suspended > 0) {
+            return format!("{suspended} of {} validators, and a block needs {quorum}", makers.len());
         }
-        listed((0..self.nodes.list.len()).filter(is_held).map(|node| self.nodes.name(node).to_owned()))
+        listed((0..self.nodes.list.len()).filter(is_suspended).map(|node| self.nodes.name(node).to_owned()))
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     State, is_default,
-    nodes::{Hold, NodeState},
+    nodes::{NodeState, Suspension},
     observed::{NodeObserved, Observed},
     span::Span,
 };
@@ -120,14 +120,14 @@ struct Bounds {
 }
 
 impl State {
-    /// To be called before the nodes take in this observation. `holds` is by node.
-    pub(super) fn note_unseen(&mut self, now_ms: u64, observed: &Observed, holds: &[Hold]) {
+    /// To be called before the nodes take in this observation. `suspensions` is by node.
+    pub(super) fn note_unseen(&mut self, now_ms: u64, observed: &Observed, suspensions: &[Suspension]) {
         if !self.nodes.are_polled {
             return;
         }
         let is_hidden = |index: &&usize| {
-            let (node, hold) = (&self.nodes.list[**index], holds[**index]);
-            let is_stopping = hold.is_ended || hold.is_frozen;
+            let (node, suspension) = (&self.nodes.list[**index], suspensions[**index]);
+            let is_stopping = suspension.is_ended || suspension.is_frozen;
             node.unseen.is_running
                 && (is_stopping || node.is_unread(now_ms) || node.unseen.is_catching_up(now_ms))
         };
@@ -144,7 +144,7 @@ impl State {
             has_witness: hidden_makers < self.finality.quorum.unwrap_or(1),
         };
         let gone = NodeObserved::default();
-        for ((index, node), hold) in self.nodes.list.iter_mut().enumerate().zip(holds) {
+        for ((index, node), suspension) in self.nodes.list.iter_mut().enumerate().zip(suspensions) {
             let Some(read_until_ms) = node.polls.read_until_ms else { continue };
             let seen = observed.node(index, &node.name).unwrap_or(&gone);
             let has_ended = node.up && (!seen.up || node.has_restarted(seen));
@@ -155,23 +155,24 @@ impl State {
             // A node may exit because it has lost its sidecar, and then stays down until the heal.
             let has_exited =
                 node.unseen.has_exited || node.newly_exited(seen).any(|process| process == MAIN_PROCESS);
-            node.unseen.has_exited = hold.is_partial && has_exited;
+            node.unseen.has_exited = suspension.is_partial && has_exited;
             let is_silent = node.is_unread(now_ms) || !seen.up || !seen.following;
             let unread = Span::new(read_until_ms, now_ms + node.polls.lag_ms);
             // An API that is slow to return, or to catch up, also hides the blocks of the next fault.
             let is_not_back = node.is_unread(now_ms) && node.unseen.open_replay().is_some();
             let is_still_behind = has_fault && (is_not_back || node.unseen.may_lag(now_ms));
-            if has_ended || hold.is_frozen || (hold.is_held && is_silent) || is_still_behind {
+            if has_ended || suspension.is_frozen || (suspension.is_suspended && is_silent) || is_still_behind
+            {
                 node.unseen.extend(unread, bounds);
             }
             let has_lost_sidecar =
-                hold.is_ended && node.newly_exited(seen).any(|process| process != MAIN_PROCESS);
-            let was_out = hold.is_partial || has_lost_sidecar || node.unseen.outage.goes_on;
+                suspension.is_ended && node.newly_exited(seen).any(|process| process != MAIN_PROCESS);
+            let was_out = suspension.is_partial || has_lost_sidecar || node.unseen.outage.goes_on;
             node.unseen.outage.goes_on = was_out && is_silent;
             if was_out && node.runs_unread(now_ms) {
                 node.unseen.allow_to_catch_up(unread, bounds.has_witness);
             }
-            node.unseen.see(now_ms, seen, *hold, depth);
+            node.unseen.see(now_ms, seen, *suspension, depth);
         }
     }
 }
@@ -261,7 +262,7 @@ impl Unseen {
         self.replay = Some(replay);
     }
 
-    fn see(&mut self, now_ms: u64, seen: &NodeObserved, hold: Hold, depth: u64) {
+    fn see(&mut self, now_ms: u64, seen: &NodeObserved, suspension: Suspension, depth: u64) {
         let head = seen.final_height.saturating_add(seen.unfinal_blocks);
         if head != self.latest.head {
             self.latest = Mark { at_ms: now_ms, head };
@@ -278,15 +279,17 @@ impl Unseen {
             }
         }
         // A sidecar that serves the API may learn of blocks only now and then, and of none once its node shuts down.
-        let trusted_ms = |read_ms: u64| if hold.is_ended { 0 } else { read_ms.saturating_sub(UNREAD_MS) };
+        let trusted_ms =
+            |read_ms: u64| if suspension.is_ended { 0 } else { read_ms.saturating_sub(UNREAD_MS) };
         let current_ms =
             seen.read_until_ms.map(|read_ms| read_ms.min(self.latest.at_ms.max(trusted_ms(read_ms))));
         if let Some(at_ms) = current_ms.filter(|at_ms| *at_ms > self.known.at_ms) {
             self.know(now_ms, at_ms, head);
         }
         self.known_final = seen.final_height;
-        self.shutdown_since_ms = (hold.is_ended && seen.up).then(|| self.shutdown_since_ms.unwrap_or(now_ms));
-        let is_idle = hold.is_frozen || self.has_exited || (!seen.up && !hold.is_partial);
+        self.shutdown_since_ms =
+            (suspension.is_ended && seen.up).then(|| self.shutdown_since_ms.unwrap_or(now_ms));
+        let is_idle = suspension.is_frozen || self.has_exited || (!seen.up && !suspension.is_partial);
         if !self.is_running {
             self.idle.to_ms = now_ms;
         } else if is_idle {
@@ -316,9 +319,14 @@ mod tests {
 
     const BOUNDS: Bounds =
         Bounds { chain_head: 0, chain_final: 0, depth: 0, block_interval_ms: 1_000, has_witness: false };
-    const FREE: Hold =
-        Hold { is_held: false, is_ended: false, stays_ended: false, is_frozen: false, is_partial: false };
-    const HELD: Hold = Hold { is_held: true, ..FREE };
+    const FREE: Suspension = Suspension {
+        is_suspended: false,
+        is_ended: false,
+        stays_ended: false,
+        is_frozen: false,
+        is_partial: false,
+    };
+    const SUSPENDED: Suspension = Suspension { is_suspended: true, ..FREE };
 
     fn answer(final_height: u64, head: u64) -> NodeObserved {
         let unfinal_blocks = head - final_height;
@@ -331,29 +339,37 @@ mod tests {
         }
     }
 
-    /// The node was last read at 1 s with the head 20, is held from `held_at_ms` on, and is still unread at 5.1 s.
-    fn highest_replayed(hold: Hold, held_at_ms: u64, up: bool, bounds: Bounds) -> Option<u64> {
+    /// The node was last read at 1 s with the head 20, is held from `suspended_at_ms` on, and is still unread at 5.1 s.
+    fn highest_replayed(
+        suspension: Suspension,
+        suspended_at_ms: u64,
+        up: bool,
+        bounds: Bounds,
+    ) -> Option<u64> {
         let mut unseen = Unseen::default();
         unseen.see(1_000, &answer(14, 20), FREE, bounds.depth);
-        unseen.see(held_at_ms, &NodeObserved { up, ..answer(14, 20) }, hold, bounds.depth);
+        unseen.see(suspended_at_ms, &NodeObserved { up, ..answer(14, 20) }, suspension, bounds.depth);
         unseen.extend(Span::new(1_000, 5_100), bounds);
         (0..99).rfind(|height| unseen.replay_of(*height).is_some())
     }
 
     #[test]
     fn a_node_may_replay_a_block_for_each_block_time_in_which_it_ran_unseen() {
-        let highest = |(hold, at_ms, up): (Hold, u64, bool)| highest_replayed(hold, at_ms, up, BOUNDS);
-        let (ending, frozen) = (Hold { is_ended: true, ..HELD }, Hold { is_frozen: true, ..HELD });
+        let highest = |(suspension, at_ms, up): (Suspension, u64, bool)| {
+            highest_replayed(suspension, at_ms, up, BOUNDS)
+        };
+        let (ending, frozen) =
+            (Suspension { is_ended: true, ..SUSPENDED }, Suspension { is_frozen: true, ..SUSPENDED });
         assert_eq!([(ending, 1_100, true), (ending, 1_100, false)].map(highest), [Some(25), Some(21)]);
         assert_eq!([(frozen, 1_100, true), (frozen, 3_100, true)].map(highest), [Some(21), Some(23)]);
-        assert_eq!(highest((Hold { is_partial: true, ..HELD }, 1_100, false)), Some(25));
+        assert_eq!(highest((Suspension { is_partial: true, ..SUSPENDED }, 1_100, false)), Some(25));
         assert_eq!(highest_replayed(ending, 1_100, true, Bounds { depth: 6, ..BOUNDS }), Some(19));
     }
 
     #[test]
     fn a_node_is_at_most_one_block_ahead_of_a_witness() {
         let bounds = Bounds { chain_head: 22, has_witness: true, ..BOUNDS };
-        assert_eq!(highest_replayed(HELD, 1_100, true, bounds), Some(23));
+        assert_eq!(highest_replayed(SUSPENDED, 1_100, true, bounds), Some(23));
     }
 
     fn ended_at(final_height: u64, head: u64) -> Unseen {
@@ -374,14 +390,14 @@ mod tests {
 
     #[test]
     fn answers_with_the_same_height_during_a_shutdown_do_not_show_that_the_node_has_stopped() {
-        let highest = |hold: Hold| {
+        let highest = |suspension: Suspension| {
             let mut unseen = Unseen::default();
             unseen.see(1_000, &answer(20, 20), FREE, 0);
-            unseen.see(9_000, &NodeObserved { read_until_ms: Some(9_000), ..answer(20, 20) }, hold, 0);
+            unseen.see(9_000, &NodeObserved { read_until_ms: Some(9_000), ..answer(20, 20) }, suspension, 0);
             unseen.extend(Span::new(9_000, 9_100), BOUNDS);
             unseen.replay.map(|replay| replay.head)
         };
-        assert_eq!([FREE, Hold { is_ended: true, ..HELD }].map(highest), [Some(22), Some(29)]);
+        assert_eq!([FREE, Suspension { is_ended: true, ..SUSPENDED }].map(highest), [Some(22), Some(29)]);
     }
 
     #[test]
@@ -400,7 +416,7 @@ mod tests {
     #[test]
     fn a_node_in_a_long_shutdown_runs_unread_even_if_its_api_answers() {
         let mut node = NodeState::default();
-        node.unseen.see(1_000, &answer(20, 20), Hold { is_ended: true, ..HELD }, 0);
+        node.unseen.see(1_000, &answer(20, 20), Suspension { is_ended: true, ..SUSPENDED }, 0);
         assert_eq!([1_500, 2_500].map(|now_ms| node.runs_unread(now_ms)), [false, true]);
     }
 

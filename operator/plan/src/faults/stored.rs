@@ -23,8 +23,8 @@ pub(super) struct StoredFault {
     links: Option<Links>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ramp: Option<Ramp>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    held: Option<SuspensionFault>,
+    #[serde(rename = "held", default, skip_serializing_if = "Option::is_none")]
+    suspension: Option<SuspensionFault>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clocks: Option<ClockFault>,
     /// Of every kind that format 1 did not have.
@@ -51,7 +51,7 @@ impl From<PlannedFault> for StoredFault {
             link_sets: Vec::new(),
             links: None,
             ramp: None,
-            held: None,
+            suspension: None,
             clocks: None,
             effect: None,
         };
@@ -63,7 +63,7 @@ impl From<PlannedFault> for StoredFault {
             Effect::Link(LinkFault { link_sets, links, ramp }) => {
                 Self { link_sets: stored(link_sets), links: Some(links), ramp, ..nothing }
             }
-            Effect::Process(process) => Self { held: Some(process), ..nothing },
+            Effect::Process(process) => Self { suspension: Some(process), ..nothing },
             Effect::Clock(clock) => Self { clocks: Some(clock), ..nothing },
             later @ Effect::Disk(_) => Self { effect: Some(later), ..nothing },
         }
@@ -72,11 +72,11 @@ impl From<PlannedFault> for StoredFault {
 
 impl From<StoredFault> for PlannedFault {
     fn from(stored: StoredFault) -> Self {
-        let StoredFault { id, at_ms, trigger, lasts_ms, link_sets, links, ramp, held, clocks, effect } =
+        let StoredFault { id, at_ms, trigger, lasts_ms, link_sets, links, ramp, suspension, clocks, effect } =
             stored;
         let link_sets =
             link_sets.into_iter().map(|StoredLinkSet { from, to }| LinkSet { from, to }).collect();
-        let effect = effect.unwrap_or(match (held, clocks, links) {
+        let effect = effect.unwrap_or(match (suspension, clocks, links) {
             (Some(process), ..) => Effect::Process(process),
             (None, Some(clock), _) => Effect::Clock(clock),
             (None, None, Some(links)) => Effect::Link(LinkFault { link_sets, links, ramp }),

@@ -223,7 +223,7 @@ fn zero_is_a_value_and_a_missing_series_is_none() {
 }
 
 #[test]
-fn always_is_about_each_sample_and_excuses_only_a_held_node() {
+fn always_is_about_each_sample_and_excuses_only_a_suspended_node() {
     let always = "metric: {series: errors, atMost: 0, when: always}";
     let spike = |now| {
         let values = Ok(vec![SeriesValue { series: "errors".to_owned(), value: f64::from(now == 9_000) }]);

@@ -100,7 +100,7 @@ fn offsets_of_one_clock_add_up() {
 }
 
 #[test]
-fn the_proof_of_a_clock_may_wait_for_a_held_node_but_has_to_come() {
+fn the_proof_of_a_clock_may_wait_for_a_suspended_node_but_has_to_come() {
     let valid = experiment("faults: [{at: 5s, for: 20s, clock: [full], offset: 2s}]\n  expect: [agreement]");
     let phase = |released_ms: u64| {
         let edit = move |now, observed: &mut Observed| {

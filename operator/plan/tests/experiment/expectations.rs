@@ -258,7 +258,7 @@ fn branching(agrees_ms: fn(usize) -> u64) -> World {
 }
 
 #[test]
-fn converge_pauses_the_limit_of_a_held_node_only() {
+fn converge_pauses_the_limit_of_a_suspended_node_only() {
     let beside_kill = |lasts: &str, agrees_ms| {
         let faults = CUT.replace("}}]", &format!("}}}}, {{at: 6s, for: {lasts}, kill: [validator-3]}}]"));
         let valid = experiment(&format!("{faults}\n  expect: [{{converge: {{within: 2s, after: cut}}}}]"));

@@ -236,7 +236,7 @@ fn a_block_in_a_first_answer_proves_no_recovery_even_if_other_nodes_have_shown_i
 }
 
 #[test]
-fn a_slow_start_after_a_hold_casts_no_doubt_on_a_stall() {
+fn a_slow_start_after_a_suspension_casts_no_doubt_on_a_stall() {
     let pause = "{at: 5s, for: 15s, pause: [validator-0, validator-1, full-0]}";
     assert_eq!(verdict(answering_late(untimed()), pause, "stall: {within: 5s}"), PASSED);
 }

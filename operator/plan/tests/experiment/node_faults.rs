@@ -103,7 +103,7 @@ fn half_the_validators_down_is_a_stall() {
 }
 
 #[test]
-fn a_stall_while_every_node_is_held_proves_nothing() {
+fn a_stall_while_every_node_is_suspended_proves_nothing() {
     let faults = "faults: [{name: crash, at: 5s, for: 8s, kill: [validator, full]}]";
     let run = run(&mut World::default(), faults, "expect: [{stall: {within: 2s}}]");
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
@@ -135,7 +135,7 @@ fn an_unproven_kill_is_invalid() {
 }
 
 #[test]
-fn a_node_that_another_fault_holds_is_judged_after_that_one() {
+fn a_node_that_another_fault_suspends_is_judged_after_that_one() {
     let faults = "faults: [{name: away, at: 5s, for: 20s, kill: [full-1]}, {name: crash, at: 6s, for: 5s, kill: [validator-1]}]";
     let expect = "expect: [{recover: {within: 5s, after: crash}}, {recover: {within: 5s, after: away}}]";
     let stuck = run(&mut World { lost_node: Some(5), ..World::default() }, faults, expect);

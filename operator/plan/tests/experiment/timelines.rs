@@ -181,8 +181,8 @@ fn nodes() {
         node.restarts = u32::from(now > 3_000) + u32::from(now > 4_000);
     });
     runs.add("is restarted by hand, and then exits", &quiet, by_hand);
-    let held = of_one(|now, node| node.is_held_down = (3_000..4_000).contains(&now));
-    runs.add("is killed by hand", &quiet, World { up: but(4, 3_000..4_000), ..held });
+    let killed = of_one(|now, node| node.is_kept_down = (3_000..4_000).contains(&now));
+    runs.add("is killed by hand", &quiet, World { up: but(4, 3_000..4_000), ..killed });
     let unreported = World { up: but(4, 6_000..FOR_GOOD), ..of_one(|_, node| node.ending = None) };
     runs.add("is no longer reported", &quiet, unreported);
     let early = World { up: but(4, 1_000..2_000), following: but(0, 0..3_000), ..w() };
@@ -399,9 +399,9 @@ fn recoveries() {
     runs.add("a node only fetches an old block", &killed, fetches());
     runs.add("and its fault ends by a timer", &killed, World { opens_at: Some(10_905), ..fetches() });
     let and = |other: &str| of(&format!("{SPLIT}, {other}"), within);
-    let held = and("{at: 6s, for: 9s, kill: [full-0]}");
-    runs.add("a node is held for longer", &held, w());
-    runs.add("and is late then", &held, World { dead: between(15_000..19_000), ..w() });
+    let suspended = and("{at: 6s, for: 9s, kill: [full-0]}");
+    runs.add("a node is held for longer", &suspended, w());
+    runs.add("and is late then", &suspended, World { dead: between(15_000..19_000), ..w() });
     runs.add("a node is taken in its time", &and("{at: 11500ms, for: 5s, pause: [full-0]}"), w());
     let late = World { lost_node: Some(4), ..w() };
     runs.add("and after it", &and("{at: 13500ms, for: 5s, pause: [full-0]}"), late);

@@ -83,8 +83,8 @@ fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
         let crashes = move |now: u64, observed: &mut Observed| {
             let node = &mut observed.nodes[1];
             if now >= 5_400 {
-                node.is_held_down = now < 7_400;
-                node.restarts = u32::from(!node.is_held_down);
+                node.is_kept_down = now < 7_400;
+                node.restarts = u32::from(!node.is_kept_down);
                 node.up = (7_400..7_400 + runs_for).contains(&now);
                 node.ending = (!node.up).then(|| "exited (1)".to_owned());
             }

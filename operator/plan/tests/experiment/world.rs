@@ -116,12 +116,12 @@ impl Active {
         self.effect.as_ref()?.process()
     }
 
-    fn holds(&self, node: NodeIndex) -> bool {
+    fn suspends(&self, node: NodeIndex) -> bool {
         self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
     fn ends(&self, node: NodeIndex) -> bool {
-        self.holds(node) && self.process().is_some_and(SuspensionFault::ends_processes)
+        self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
     /// Blocks go on while nodes are down, as long as they are few, and while clocks are off or disks slow.
@@ -340,8 +340,9 @@ impl World {
                 fault.healed.get_or_insert(at);
             }
         }
-        let held = |node| self.now.faults.iter().any(|fault| fault.is_on(now) && fault.holds(node));
-        let no_quorum = (0..4).filter(|node| held(*node)).count() > 1;
+        let is_suspended =
+            |node| self.now.faults.iter().any(|fault| fault.is_on(now) && fault.suspends(node));
+        let no_quorum = (0..4).filter(|node| is_suspended(*node)).count() > 1;
         let stalled = self.now.faults.iter().filter(|fault| fault.stops_blocks()).any(|fault| {
             let Some(applied) = fault.applied else { return false };
             let until = match (fault.healed, self.recovers_after) {
@@ -361,7 +362,9 @@ impl World {
         self.now.height += 1;
         let healed = self.now.faults.iter().any(|fault| fault.healed.is_some());
         for index in 0..NODES {
-            if !(self.up)(index, now) || self.is_held(index, now) || (healed && self.lost_node == Some(index))
+            if !(self.up)(index, now)
+                || self.is_suspended(index, now)
+                || (healed && self.lost_node == Some(index))
             {
                 continue;
             }
@@ -378,8 +381,8 @@ impl World {
         }
     }
 
-    fn is_held(&self, node: NodeIndex, now: u64) -> bool {
-        self.now.faults.iter().any(|fault| fault.is_on(now) && fault.holds(node))
+    fn is_suspended(&self, node: NodeIndex, now: u64) -> bool {
+        self.now.faults.iter().any(|fault| fault.is_on(now) && fault.suspends(node))
     }
 
     fn audit(&self, observed: &Observed) -> Vec<Audited> {
@@ -397,7 +400,7 @@ impl World {
             .map(|index| {
                 let ends = || self.now.faults.iter().filter(|fault| fault.ends(index));
                 let up = (self.up)(index, now) && !ends().any(|fault| fault.is_on(now));
-                let following = (self.following)(index, now) && !self.is_held(index, now);
+                let following = (self.following)(index, now) && !self.is_suspended(index, now);
                 let restarts = ends().filter(|fault| fault.healed.is_some_and(|at| at <= now)).count() as u32;
                 let node = &mut self.now.nodes[index];
                 let new_blocks = if up && following { std::mem::take(&mut node.pending) } else { Vec::new() };

@@ -30,7 +30,8 @@ struct Sampled {
     /// When its last good sample was asked for.
     good_ms: Option<u64>,
     /// The last step at which a fault held it.
-    held_ms: Option<u64>,
+    #[serde(rename = "held_ms")]
+    suspended_ms: Option<u64>,
     /// When its last sample was taken that was out of bounds, but excused by a fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
@@ -54,7 +55,7 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
 impl Sampled {
     /// The problem if it has given no sample for too long between these times.
     fn hole(&self, record: &Record<'_>, from_ms: u64, to_ms: u64) -> Option<Problem> {
-        let last_ms = self.good_ms.max(self.held_ms).max(self.excused_ms);
+        let last_ms = self.good_ms.max(self.suspended_ms).max(self.excused_ms);
         let unsampled_ms = to_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
         (unsampled_ms > UNSAMPLED_MS).then(|| {
             let text =
@@ -69,7 +70,7 @@ impl Metric {
         let sampled = |node: &NodeIndex| Sampled {
             node: *node,
             good_ms: None,
-            held_ms: None,
+            suspended_ms: None,
             excused_ms: None,
             trouble: None,
         };
@@ -87,8 +88,8 @@ impl Metric {
     pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
         let record = step.record;
         let from_ms = if self.when == When::Always { record.running_ms } else { step.due_ms? };
-        for sampled in self.nodes.iter_mut().filter(|sampled| record.is_held(sampled.node)) {
-            sampled.held_ms = Some(record.now_ms);
+        for sampled in self.nodes.iter_mut().filter(|sampled| record.is_suspended(sampled.node)) {
+            sampled.suspended_ms = Some(record.now_ms);
         }
         for news in step.news {
             if let Checked::Sample(sample) = news
@@ -124,7 +125,8 @@ impl Metric {
             self.lack = sampled.hole(record, record.running_ms, sample.at_ms);
         }
         // A node that has just been started or resumed may serve metrics before they are complete or normal.
-        let is_starting = sampled.held_ms.is_some_and(|held_ms| sample.at_ms <= held_ms + UNSAMPLED_MS);
+        let is_starting =
+            sampled.suspended_ms.is_some_and(|suspended_ms| sample.at_ms <= suspended_ms + UNSAMPLED_MS);
         if let Some(SeriesValue { series, value }) = outside {
             if is_starting {
                 // This is no good sample, so a run cannot end on it.

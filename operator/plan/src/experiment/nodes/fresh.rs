@@ -1,6 +1,6 @@
 //! New blocks, and how well their times are known.
 
-use super::{Hold, NodeState, Nodes};
+use super::{NodeState, Nodes, Suspension};
 use crate::experiment::{read_lag::BlockLag, unseen::Replayed};
 
 /// A block above every height that its node has reported before.
@@ -24,11 +24,11 @@ impl Fresh {
 
     /// How much too late it may be dated for any reason, including a fault that has held a node.
     pub fn longest_lag_ms(&self) -> u64 {
-        self.lag.across_hold_ms.max(self.replay_lag_ms())
+        self.lag.across_suspension_ms.max(self.replay_lag_ms())
     }
 
     /// If it was read in time to be from after this heal, the node that may nevertheless have had it during a fault.
-    pub fn held_node(&self, heal_ms: u64) -> Option<usize> {
+    pub fn suspended_node(&self, heal_ms: u64) -> Option<usize> {
         let is_read_in_time = self.at_ms >= heal_ms.saturating_add(self.lag.read_ms);
         is_read_in_time.then(|| self.replayed.map_or(self.node, |replayed| replayed.node))
     }
@@ -36,12 +36,13 @@ impl Fresh {
 
 impl Nodes {
     /// Whichever node shows a block may have fetched it from one that has replayed it after a fault.
-    pub(super) fn mark_replayed(&self, fresh: &mut [Fresh], holds: &[Hold]) {
+    pub(super) fn mark_replayed(&self, fresh: &mut [Fresh], suspensions: &[Suspension]) {
         let replaying: Vec<(usize, &NodeState)> =
             self.list.iter().enumerate().filter(|(_, node)| node.unseen.replay.is_some()).collect();
         for block in fresh {
             let is_source = |(index, node): &&(usize, &NodeState)| {
-                *index == block.node || (node.up && holds.get(*index).is_none_or(|hold| !hold.is_held))
+                *index == block.node
+                    || (node.up && suspensions.get(*index).is_none_or(|suspension| !suspension.is_suspended))
             };
             let replayed = |&(index, node): &(usize, &NodeState)| {
                 let replay = node.unseen.replay_of(block.height)?;
