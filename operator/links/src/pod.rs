@@ -181,7 +181,7 @@ pub struct Options {
 
 /// One cut of the table in force.
 #[derive(Debug)]
-struct Held {
+struct ActiveCut {
     id: u64,
     /// Counted before the cut's addresses changed.
     earlier_drops: u64,
@@ -192,7 +192,7 @@ struct Held {
     lapsed: bool,
 }
 
-impl Held {
+impl ActiveCut {
     fn interrupt(&mut self, sentence: String) {
         // The first interruption is the one to explain.
         self.interrupted.get_or_insert(sentence);
@@ -209,7 +209,7 @@ pub struct PodAgent {
     /// Why links cannot be shaped here, as a sentence.
     cannot_shape: Option<String>,
     applied: Option<Version>,
-    held: BTreeMap<String, Held>,
+    cuts: BTreeMap<String, ActiveCut>,
 }
 
 impl PodAgent {
@@ -225,7 +225,7 @@ impl PodAgent {
             shaped: Shaped::open(address, shape).map_err(|source| ProbeError::Open { address, source })?,
             cannot_shape: Shaped::unable(shape),
             applied: None,
-            held: BTreeMap::new(),
+            cuts: BTreeMap::new(),
         })
     }
 
@@ -374,11 +374,11 @@ impl PodAgent {
     }
 
     fn note(&mut self, table: &Table, changed: &Changed, now: Instant) {
-        let mut before = std::mem::take(&mut self.held);
+        let mut before = std::mem::take(&mut self.cuts);
         for cut in &table.cuts {
             let id = cut.id.to_string();
             let deadline = now + cut.lease;
-            let mut held = before.remove(&id).unwrap_or(Held {
+            let mut active = before.remove(&id).unwrap_or(ActiveCut {
                 id: cut.id,
                 earlier_drops: 0,
                 drops: 0,
@@ -387,27 +387,28 @@ impl PodAgent {
                 deadline,
                 lapsed: false,
             });
-            held.deadline = deadline;
-            held.lapsed = false;
+            active.deadline = deadline;
+            active.lapsed = false;
             // With other addresses the cut has new rules, whose counters start at 0.
             if changed.ended.contains(&id) {
-                held.earlier_drops += std::mem::take(&mut held.drops);
+                active.earlier_drops += std::mem::take(&mut active.drops);
             }
             if let Some((_, open_for)) = changed.lapsed.iter().find(|(lapsed, _)| *lapsed == id) {
-                held.interrupt(format!("its lease ended {} ms before it was renewed", open_for.as_millis()));
+                active
+                    .interrupt(format!("its lease ended {} ms before it was renewed", open_for.as_millis()));
             }
             if changed.rebuilt {
-                held.interrupt("its rules were removed from the kernel and added again".to_owned());
+                active.interrupt("its rules were removed from the kernel and added again".to_owned());
             }
-            self.held.insert(id, held);
+            self.cuts.insert(id, active);
         }
     }
 
     /// Records the cuts whose lease has expired.
     fn expire(&mut self, now: Instant) {
-        for held in self.held.values_mut().filter(|held| !held.lapsed && now >= held.deadline) {
-            held.lapsed = true;
-            held.interrupt("its lease ended before it was renewed".to_owned());
+        for active in self.cuts.values_mut().filter(|active| !active.lapsed && now >= active.deadline) {
+            active.lapsed = true;
+            active.interrupt("its lease ended before it was renewed".to_owned());
         }
     }
 
@@ -415,35 +416,35 @@ impl PodAgent {
         match self.table.observe() {
             Ok(observed) => {
                 for found in observed {
-                    if let Some(held) = self.held.get_mut(&found.id) {
-                        held.drops = found.drops;
-                        held.rule_missing |= found.rule_missing;
+                    if let Some(active) = self.cuts.get_mut(&found.id) {
+                        active.drops = found.drops;
+                        active.rule_missing |= found.rule_missing;
                     }
                 }
             }
             Err(error) => {
                 let sentence = error_chain(&error);
-                self.held.values_mut().for_each(|held| held.interrupt(sentence.clone()));
+                self.cuts.values_mut().for_each(|active| active.interrupt(sentence.clone()));
             }
         }
     }
 
     fn report(&mut self, now: Instant, shaped: bool) -> Report {
-        let cut = |held: &Held| CutReport {
-            id: held.id,
-            drops: held.earlier_drops + held.drops,
-            lease_left_ms: if held.lapsed {
+        let cut = |active: &ActiveCut| CutReport {
+            id: active.id,
+            drops: active.earlier_drops + active.drops,
+            lease_left_ms: if active.lapsed {
                 0
             } else {
-                held.deadline.saturating_duration_since(now).as_millis() as u64
+                active.deadline.saturating_duration_since(now).as_millis() as u64
             },
-            rule_missing: held.rule_missing,
-            interrupted: held.interrupted.clone(),
+            rule_missing: active.rule_missing,
+            interrupted: active.interrupted.clone(),
         };
         let (sent, received) = self.ends.counts(now);
         Report {
             applied: self.applied,
-            cuts: self.held.values().map(cut).collect(),
+            cuts: self.cuts.values().map(cut).collect(),
             sent,
             received,
             shaped: shaped.then(|| self.shaped.report()),

@@ -11,7 +11,7 @@ use std::{
 };
 
 use crate::shape::{
-    FLIGHTS, HeldProbe, LinkEntry, Purpose, Stream,
+    DelayedProbe, FLIGHTS, LinkEntry, Purpose, Stream,
     samples::Samples,
     train::{Arrivals, Train},
 };
@@ -105,20 +105,23 @@ impl Inward {
         }
     }
 
-    pub(super) fn take(&mut self, held: &HeldProbe) {
+    pub(super) fn take(&mut self, delayed: &DelayedProbe) {
         let at_ms = self.now_ms();
-        let Some(link) = self.links.get_mut(&held.probe.link) else { return };
-        if held.probe.session != self.session || held.from != link.entry.from || held.came < link.since {
+        let Some(link) = self.links.get_mut(&delayed.probe.link) else { return };
+        if delayed.probe.session != self.session
+            || delayed.from != link.entry.from
+            || delayed.came < link.since
+        {
             return;
         }
-        if let Some((train, place)) = held.probe.train() {
+        if let Some((train, place)) = delayed.probe.train() {
             if let Some(of) = link.entry.state.rate.and_then(Train::of) {
-                link.trains.take(of, train, place, held.left);
+                link.trains.take(of, train, place, delayed.left);
             }
             return;
         }
-        let (state, number) = (link.entry.state, held.probe.number);
-        let took = held.left as i64 - held.came as i64;
+        let (state, number) = (link.entry.state, delayed.probe.number);
+        let took = delayed.left as i64 - delayed.came as i64;
         let jitter = link.stream.jitter(Purpose::ProbeJitter, number, state.jitter);
         match link.count(number, at_ms, state.is_overtaking(took, jitter)) {
             Arrival::First if !link.stream.hits(Purpose::ProbeReorder, number, state.reorder) => {
@@ -216,10 +219,10 @@ mod tests {
         LinkEntry { from: IpAddr::from([10, 0, 0, 1]), to: IpAddr::from([10, 0, 0, 2]), number: 7, state }
     }
 
-    fn probe(number: u64, came_ms: u64, held_ms: u64) -> HeldProbe {
+    fn probe(number: u64, came_ms: u64, delay_ms: u64) -> DelayedProbe {
         let probe = TimedProbe { session: 3, link: 7, number, sent: 0 };
         let came = came_ms * MS;
-        HeldProbe { probe, from: IpAddr::from([10, 0, 0, 1]), came, left: came + held_ms * MS }
+        DelayedProbe { probe, from: IpAddr::from([10, 0, 0, 1]), came, left: came + delay_ms * MS }
     }
 
     fn seen(inward: &Inward) -> Seen {
@@ -227,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_links_latency_is_how_long_it_held_probes_since_its_last_change() {
+    fn a_links_latency_is_how_long_it_delayed_probes_since_its_last_change() {
         let mut inward = Inward::new();
         inward.set(3, 1, &[entry(20)], 100 * MS);
         inward.take(&probe(1, 99, 500));
@@ -240,9 +243,10 @@ mod tests {
         assert_eq!(seen(&inward).samples, WINDOW, "nothing has changed");
         inward.set(3, 1, &[entry(30)], 500 * MS);
         assert_eq!(seen(&inward).samples, 0);
-        let stranger = HeldProbe { from: IpAddr::from([10, 0, 0, 9]), ..probe(50, 600, 30) };
+        let stranger = DelayedProbe { from: IpAddr::from([10, 0, 0, 9]), ..probe(50, 600, 30) };
         inward.take(&stranger);
-        inward.take(&HeldProbe { probe: TimedProbe { session: 4, ..stranger.probe }, ..probe(50, 600, 30) });
+        inward
+            .take(&DelayedProbe { probe: TimedProbe { session: 4, ..stranger.probe }, ..probe(50, 600, 30) });
         assert_eq!(seen(&inward).samples, 0);
         inward.take(&probe(51, 600, 30));
         inward.forget(|from, _| from == IpAddr::from([10, 0, 0, 1]), 700 * MS);
@@ -268,7 +272,7 @@ mod tests {
 
     /// The second copy enters again, so it seems not to have been held, and leaves first.
     #[test]
-    fn of_a_probe_and_its_copy_the_one_that_was_held_counts() {
+    fn of_a_probe_and_its_copy_the_one_that_was_delayed_counts() {
         let mut inward = Inward::new();
         inward.set(3, 1, &[entry(20)], 0);
         for number in 1..=9 {

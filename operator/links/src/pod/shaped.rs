@@ -18,14 +18,14 @@ use crate::{
     emulator::CutsInForce,
     model::Cut,
     shape::{
-        Counters, HeldProbe, Inlet, LinkEntry, LinkState, LinkTable, ShapeError, ShapeOptions, ShapeReport,
-        Shaper, arrival,
+        Counters, DelayedProbe, Inlet, LinkEntry, LinkState, LinkTable, ShapeError, ShapeOptions,
+        ShapeReport, Shaper, arrival,
     },
     track::random,
 };
 
 /// Probes that wait to be counted: two seconds at the highest rate.
-const HELD_PROBES: usize = 8_192;
+const MAX_DELAYED_PROBES: usize = 8_192;
 
 /// The desired state of shaped links.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,7 +104,7 @@ pub(super) struct Shaped {
     socket: UdpSocket,
     /// Started for the first shaped link.
     shaper: Option<Shaper>,
-    held: (SyncSender<HeldProbe>, Receiver<HeldProbe>),
+    delayed: (SyncSender<DelayedProbe>, Receiver<DelayedProbe>),
     inward: Inward,
     outward: Outward,
     cuts: CutsInForce,
@@ -125,7 +125,7 @@ impl Shaped {
             options,
             socket,
             shaper: None,
-            held: mpsc::sync_channel(HELD_PROBES),
+            delayed: mpsc::sync_channel(MAX_DELAYED_PROBES),
             inward: Inward::new(),
             outward,
             cuts: CutsInForce::default(),
@@ -181,7 +181,7 @@ impl Shaped {
     fn start(&mut self) -> Result<(), ShapeError> {
         if self.shaper.is_none() {
             let socket = self.socket.try_clone().map_err(ShapeError::Thread)?;
-            let inlet = Inlet::new(socket, self.held.0.clone());
+            let inlet = Inlet::new(socket, self.delayed.0.clone());
             let shaper = Shaper::start_with(self.options, Some(inlet))?;
             shaper.cut(self.cuts.link_sets())?;
             self.shaper = Some(shaper);
@@ -232,8 +232,8 @@ impl Shaped {
 
     /// Counts the probes that have arrived.
     pub(super) fn receive(&mut self) {
-        while let Ok(held) = self.held.1.try_recv() {
-            self.inward.take(&held);
+        while let Ok(delayed) = self.delayed.1.try_recv() {
+            self.inward.take(&delayed);
         }
     }
 

@@ -14,7 +14,7 @@ use super::{
 
 /// The most packets that one link holds at a time; more are dropped and counted. On a link with a rate they
 /// exceed the rate.
-pub const MAX_HELD: usize = 8_192;
+pub const MAX_QUEUED: usize = 8_192;
 /// A packet that would wait longer than this for the link's rate is dropped and counted: a longer queue only
 /// turns a slow link into a late one.
 const MAX_BACKLOG: u64 = 100_000_000;
@@ -76,7 +76,8 @@ pub struct Counters {
     pub reordered: u64,
     pub corrupted: u64,
     /// Packets that wait in the link now, probes included.
-    pub held: u64,
+    #[serde(rename = "held")]
+    pub queued: u64,
 }
 
 #[derive(Debug)]
@@ -87,7 +88,7 @@ pub struct Link {
     /// Counts the beginnings of cuts: packets held before one must not leave after it.
     era: u32,
     counters: Counters,
-    held: usize,
+    queued: usize,
     /// When the last bit of the packets before has left, by the rate.
     free_at: u64,
     /// When the last packet that keeps the order leaves.
@@ -110,7 +111,7 @@ impl Link {
             cut: false,
             era: 0,
             counters: Counters::default(),
-            held: 0,
+            queued: 0,
             free_at: 0,
             latest: 0,
             slot: Slot::default(),
@@ -122,7 +123,7 @@ impl Link {
     }
 
     pub fn counters(&self) -> Counters {
-        Counters { held: self.held as u64, ..self.counters }
+        Counters { queued: self.queued as u64, ..self.counters }
     }
 
     /// Changes the state for packets from now on. Held packets leave as decided before.
@@ -171,7 +172,7 @@ impl Link {
             self.counters.lost += u64::from(!is_probe);
             return Fate::Drop(Dropped::Loss);
         }
-        if self.held >= MAX_HELD {
+        if self.queued >= MAX_QUEUED {
             if self.state.rate.is_none() {
                 return Fate::Drop(Dropped::Excess);
             }
@@ -179,14 +180,14 @@ impl Link {
             return Fate::Drop(Dropped::Overflow);
         }
         let fate = if is_probe { self.probe(number, now) } else { self.traffic(number, length, now) };
-        self.held += usize::from(matches!(fate, Fate::Leave { .. }));
+        self.queued += usize::from(matches!(fate, Fate::Leave { .. }));
         fate
     }
 
     /// A packet held since `era` leaves now; `false` if it must be dropped, since a cut has begun in between.
     #[must_use]
     pub fn release(&mut self, era: u32) -> bool {
-        self.held = self.held.saturating_sub(1);
+        self.queued = self.queued.saturating_sub(1);
         let leaves = era == self.era;
         self.counters.cut += u64::from(!leaves);
         leaves
@@ -210,10 +211,10 @@ impl Link {
         if self.cut {
             return Fate::Drop(Dropped::Cut);
         }
-        if self.held >= MAX_HELD {
+        if self.queued >= MAX_QUEUED {
             return Fate::Drop(Dropped::Overflow);
         }
-        self.held += 1;
+        self.queued += 1;
         let at = self.transmitted(length, now);
         Fate::Leave { at: self.delayed(at, 0), duplicate: false, corrupt: None }
     }

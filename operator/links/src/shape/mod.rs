@@ -11,7 +11,7 @@
 pub(crate) mod arrival;
 mod copies;
 mod header;
-mod hold;
+mod inlet;
 mod lateness;
 mod link;
 mod measure;
@@ -30,7 +30,7 @@ pub mod timed;
 pub(crate) mod train;
 mod worker;
 
-pub use hold::{HeldProbe, Inlet};
+pub use inlet::{DelayedProbe, Inlet};
 pub use link::{Arrival, Counters, Dropped, Fate, Link};
 pub(crate) use measure::FLIGHTS;
 pub use measure::{LinkMeasure, Measurer, patience};

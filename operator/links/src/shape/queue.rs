@@ -55,7 +55,7 @@ const WHOLE: u32 = 0xffff;
 const QUEUE_LENGTH: u32 = 65_536;
 /// The most packets of one queue that wait for their verdict. The rest is for packets that were not read yet:
 /// only root can read how many an overflowing queue has lost.
-const HELD_AT_MOST: u32 = QUEUE_LENGTH - 8_192;
+const MAX_WAITING: u32 = QUEUE_LENGTH - 8_192;
 /// Packets read at a time.
 const BATCH: usize = 64;
 /// Room for one packet: the largest one of an exact queue, with its attributes.
@@ -126,16 +126,16 @@ struct Queue {
     /// The number of the last packet that was read.
     last: u32,
     /// Packets without a verdict.
-    held: u32,
+    waiting: u32,
 }
 
 impl Queue {
     /// Counts a packet. Returns how many are missing before it, and whether it may wait for its verdict.
     fn take(&mut self, id: u32) -> (u32, bool) {
         let missing = id.wrapping_sub(self.last).wrapping_sub(1);
-        let may_wait = self.held < HELD_AT_MOST;
+        let may_wait = self.waiting < MAX_WAITING;
         self.last = id;
-        self.held += 1;
+        self.waiting += 1;
         (missing, may_wait)
     }
 }
@@ -259,7 +259,7 @@ impl Queues {
 
     fn verdict(&mut self, ticket: Ticket, verdict: u32, content: Option<&[u8]>, mark: Option<u32>) {
         if let Some(queue) = self.each.get_mut(usize::from(ticket.queue.wrapping_sub(self.numbers.start))) {
-            queue.held = queue.held.saturating_sub(1);
+            queue.waiting = queue.waiting.saturating_sub(1);
         }
         let mut attributes = Attributes::default();
         let mut code = [0; 8];
@@ -403,11 +403,11 @@ mod tests {
 
     #[test]
     fn a_queue_counts_missing_packets_and_limits_waiting_ones() {
-        let mut queue = Queue { last: u32::MAX - 1, held: 0 };
+        let mut queue = Queue { last: u32::MAX - 1, waiting: 0 };
         assert_eq!([u32::MAX, 0, 3].map(|id| queue.take(id)), [(0, true), (0, true), (2, true)]);
-        queue.held = HELD_AT_MOST;
+        queue.waiting = MAX_WAITING;
         assert_eq!(queue.take(4), (0, false));
-        queue.held -= 2;
+        queue.waiting -= 2;
         assert_eq!(queue.take(5), (0, true));
     }
 

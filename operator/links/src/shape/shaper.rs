@@ -16,7 +16,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    hold::Inlet, link::Counters, queue::QueueError, state::LinkState, table::LinkTable, worker::Worker,
+    inlet::Inlet, link::Counters, queue::QueueError, state::LinkState, table::LinkTable, worker::Worker,
 };
 use crate::{
     family::Family,
@@ -93,7 +93,8 @@ pub struct LinkReport {
 pub struct ShapeReport {
     pub links: Vec<LinkReport>,
     /// Packets held now.
-    pub held: usize,
+    #[serde(rename = "held")]
+    pub queued: usize,
     /// Packets that a full queue lost.
     pub queue_losses: u64,
     /// Packets that a full receive buffer lost.

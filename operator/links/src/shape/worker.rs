@@ -15,7 +15,7 @@ use super::{
     arrival,
     copies::{Copies, TWICE_MARK},
     header,
-    hold::Inlet,
+    inlet::Inlet,
     link::{Arrival, Dropped, Fate},
     queue::{Queues, Ticket},
     rules::{Matched, Rules},
@@ -40,7 +40,7 @@ const SHORTEST_GATE: Duration = Duration::from_millis(100);
 
 /// A packet that waits for its time.
 #[derive(Debug)]
-struct Held {
+struct DelayedPacket {
     link: usize,
     era: u32,
     ticket: Ticket,
@@ -64,7 +64,7 @@ pub(super) struct Worker {
     links: ShapedLinks,
     /// When the faults' lease ends; `None`: there are none.
     faults_until: Option<Instant>,
-    schedule: Schedule<Held>,
+    schedule: Schedule<DelayedPacket>,
     started: Instant,
     gate_renewed: Instant,
     report: ShapeReport,
@@ -207,13 +207,14 @@ impl Worker {
                 // Only measured for probes: this thread is as late with other packets.
                 let due = matches!(header.arrival, Arrival::Probe(_))
                     .then(|| at.saturating_sub(waited(packet.came)));
-                let held = Held { link: place, era: link.era(), ticket, altered, twice: duplicate, due };
+                let delayed =
+                    DelayedPacket { link: place, era: link.era(), ticket, altered, twice: duplicate, due };
                 if at <= now + EARLY {
-                    self.release(&held, now);
+                    self.release(&delayed, now);
                 } else if packet.may_wait {
-                    self.schedule.push(at, held);
+                    self.schedule.push(at, delayed);
                 } else {
-                    self.report.excess += u64::from(link.release(held.era));
+                    self.report.excess += u64::from(link.release(delayed.era));
                     self.queues.drop(ticket);
                 }
             }
@@ -222,20 +223,20 @@ impl Worker {
 
     fn release_due(&mut self) {
         let now = self.nanoseconds();
-        while let Some(held) = self.schedule.pop_due(now + EARLY) {
-            self.release(&held, now);
+        while let Some(delayed) = self.schedule.pop_due(now + EARLY) {
+            self.release(&delayed, now);
         }
     }
 
-    fn release(&mut self, held: &Held, now: u64) {
-        let shaped = self.links.at(held.link);
-        if !shaped.link.release(held.era) {
-            return self.queues.drop(held.ticket);
+    fn release(&mut self, delayed: &DelayedPacket, now: u64) {
+        let shaped = self.links.at(delayed.link);
+        if !shaped.link.release(delayed.era) {
+            return self.queues.drop(delayed.ticket);
         }
-        if let Some(due) = held.due {
+        if let Some(due) = delayed.due {
             shaped.lateness.take(now.saturating_sub(due));
         }
-        self.queues.accept(held.ticket, held.altered.as_deref(), held.twice.then_some(TWICE_MARK));
+        self.queues.accept(delayed.ticket, delayed.altered.as_deref(), delayed.twice.then_some(TWICE_MARK));
     }
 
     fn answer(&mut self, command: Command) -> Result<Answer, ShapeError> {
@@ -297,7 +298,7 @@ impl Worker {
         self.report.rules_intact &= intact && copies_intact;
         Ok(ShapeReport {
             links: self.links.reports(),
-            held: self.schedule.len(),
+            queued: self.schedule.len(),
             queue_losses: losses.queue,
             buffer_losses: losses.buffer,
             failures: self.queues.refused(),

@@ -31,7 +31,7 @@ pub(crate) const ALL: [(&str, Scenario); 15] = [
     ("duplicated_packets_arrive_twice_and_corrupt_ones_never", duplicate_and_corrupt),
     ("reordered_packets_overtake_others", reorder),
     ("no_packet_passes_unshaped_during_a_change", changes),
-    ("a_cut_drops_held_packets", cut),
+    ("a_cut_drops_queued_packets", cut),
     ("faults_expire_with_their_lease", lease),
     ("packets_lost_while_the_agent_is_stopped_are_reported", losses),
     ("packets_above_a_links_limit_are_reported", excess),
@@ -70,7 +70,7 @@ fn delay() {
     assert!(back.wait_for(100).iter().any(|came| came.took < MS));
     let report = shaper.report().unwrap();
     assert_eq!(report.links[0].counters.packets, 300);
-    assert_eq!((report.held, report.faults()), (0, vec![]));
+    assert_eq!((report.queued, report.faults()), (0, vec![]));
 }
 
 fn ping() {
@@ -126,7 +126,7 @@ fn rate() {
         slow.pace(600, MS * 8 / 3, payload(1_000));
         started.elapsed()
     });
-    until("the link is empty", || shaper.report().unwrap().held == 0);
+    until("the link is empty", || shaper.report().unwrap().queued == 0);
     let report = shaper.report().unwrap();
     let came = slow.wait_for(600 - report.links[0].counters.overflowed as usize);
     let most = (took + 120 * MS).as_millis() as usize / 8;
@@ -261,7 +261,7 @@ fn excess() {
         shaper.report().unwrap().links[0].counters.packets == u64::from(PACKETS)
     });
     let report = shaper.report().unwrap();
-    let lost = PACKETS as usize - report.held;
+    let lost = PACKETS as usize - report.queued;
     assert_eq!(report.faults(), [format!("{lost} packets were lost: the link agent can hold no more")]);
     assert_eq!(report.links[0].counters.overflowed, 0, "they were not lost to a rate");
 }

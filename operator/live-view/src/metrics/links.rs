@@ -100,12 +100,12 @@ pub(super) fn register(
         &["from", "to", "cause"],
         "Packets dropped by the link's loss, beyond its rate, or in flight when a cut began.",
     )?;
-    let held =
+    let queued =
         all.gauges("netsplit_link_held_packets", ENDS, "Packets that wait in the link, probes included.")?;
     let count = |[from, to]: [&str; 2], seen: Counters| {
         packets.with_label_values(&[from, to]).inc_by(seen.packets);
         bytes.with_label_values(&[from, to]).inc_by(seen.bytes);
-        held.with_label_values(&[from, to]).add(seen.held as i64);
+        queued.with_label_values(&[from, to]).add(seen.queued as i64);
         for (cause, packets) in [("loss", seen.lost), ("rate", seen.overflowed), ("cut", seen.cut)] {
             dropped.with_label_values(&[from, to, cause]).inc_by(packets);
         }

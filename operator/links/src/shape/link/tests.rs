@@ -173,26 +173,26 @@ fn jitter_does_not_move_the_mean() {
 }
 
 #[test]
-fn a_cut_drops_held_packets_for_good() {
+fn a_cut_drops_queued_packets_for_good() {
     let state = LinkState { latency: Duration::from_millis(20), ..LinkState::default() };
     let mut link = Link::new(state, Stream::new(1, 1));
     assert!(matches!(link.admit(Arrival::Traffic, 100, 0), Fate::Leave { .. }));
-    let held = link.era();
+    let earlier_era = link.era();
     link.set_cut(true);
     assert_eq!(link.admit(Arrival::Traffic, 100, MS), Fate::Drop(Dropped::Cut));
     link.set_cut(false);
-    assert!(!link.release(held));
+    assert!(!link.release(earlier_era));
     assert!(matches!(link.admit(Arrival::Traffic, 100, 2 * MS), Fate::Leave { .. }));
     assert!(link.release(link.era()));
     assert_eq!(link.counters().cut, 2);
 }
 
 #[test]
-fn the_packets_that_a_link_holds_are_limited() {
+fn the_packets_that_a_link_queues_are_limited() {
     for (rate, dropped, overflowed) in [(None, Dropped::Excess, 0), (Some(u64::MAX), Dropped::Overflow, 1)] {
         let state = LinkState { latency: Duration::from_secs(1), rate, ..LinkState::default() };
         let mut link = Link::new(state, Stream::new(1, 1));
-        for _ in 0..MAX_HELD {
+        for _ in 0..MAX_QUEUED {
             assert!(matches!(link.admit(Arrival::Traffic, 100, 0), Fate::Leave { .. }));
         }
         assert_eq!(link.admit(Arrival::Traffic, 100, 0), Fate::Drop(dropped));

@@ -97,7 +97,7 @@ pub(super) fn report(report: &ShapedReport) -> wire::ShapedReport {
         duplicated: seen.counters.duplicated,
         reordered: seen.counters.reordered,
         corrupted: seen.counters.corrupted,
-        held: seen.counters.held,
+        held: seen.counters.queued,
         probes_duplicated: seen.duplicated,
         probes_reordered: seen.reordered,
         rate: seen.rate,
@@ -135,7 +135,7 @@ pub(super) fn read_report(message: wire::ShapedReport) -> ShapedReport {
             duplicated: seen.duplicated,
             reordered: seen.reordered,
             corrupted: seen.corrupted,
-            held: seen.held,
+            queued: seen.held,
         },
     };
     let sent = |sent: wire::LinkSent| LinkSent { link: sent.link, last: sent.last };
@@ -191,7 +191,7 @@ pub(super) mod tests {
             duplicated: 6,
             reordered: 7,
             corrupted: 8,
-            held: 80,
+            queued: 80,
         };
         ShapedReport {
             received: vec![LinkReceived {

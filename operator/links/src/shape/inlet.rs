@@ -17,7 +17,7 @@ const TAKEN_AT_ONCE: usize = 256;
 
 /// A probe that has passed its link. Both times are of one clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HeldProbe {
+pub struct DelayedProbe {
     pub probe: TimedProbe,
     pub from: IpAddr,
     /// When it entered the namespace.
@@ -30,15 +30,15 @@ pub struct HeldProbe {
 #[derive(Debug)]
 pub struct Inlet {
     socket: UdpSocket,
-    held: SyncSender<HeldProbe>,
-    /// Probes for which `held` had no room.
+    delayed: SyncSender<DelayedProbe>,
+    /// Probes for which `delayed` had no room.
     missed: u64,
 }
 
 impl Inlet {
     /// `socket` is one of [`arrival::open`] that nothing else reads.
-    pub(crate) fn new(socket: UdpSocket, held: SyncSender<HeldProbe>) -> Self {
-        Self { socket, held, missed: 0 }
+    pub(crate) fn new(socket: UdpSocket, delayed: SyncSender<DelayedProbe>) -> Self {
+        Self { socket, delayed, missed: 0 }
     }
 
     pub(super) fn as_fd(&self) -> BorrowedFd<'_> {
@@ -54,8 +54,8 @@ impl Inlet {
         for _ in 0..TAKEN_AT_ONCE {
             let Some((probe, from, came)) = arrival::receive(&self.socket) else { return };
             let Ok(left) = arrival::clock() else { return };
-            let held = HeldProbe { probe, from, came, left };
-            self.missed += u64::from(self.held.try_send(held).is_err());
+            let delayed = DelayedProbe { probe, from, came, left };
+            self.missed += u64::from(self.delayed.try_send(delayed).is_err());
         }
     }
 }
