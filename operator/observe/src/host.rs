@@ -151,9 +151,9 @@ mod tests {
 
     use super::*;
 
-    fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
+    fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
         let deadline = Instant::now() + Duration::from_secs(10);
-        while !holds() {
+        while !condition() {
             assert!(Instant::now() < deadline, "{what} within 10 s");
             thread::yield_now();
         }

@@ -174,9 +174,9 @@ impl Observer {
     }
 
     /// Waits until that holds for the nodes. The caller sets the deadline.
-    pub async fn wait_until(&self, mut holds: impl FnMut(&[NodeView]) -> bool) {
+    pub async fn wait_until(&self, mut condition: impl FnMut(&[NodeView]) -> bool) {
         let mut changes = self.changes();
-        while !holds(&self.nodes()) {
+        while !condition(&self.nodes()) {
             if changes.changed().await.is_err() {
                 unreachable!("the sender lives as long as self");
             }

@@ -33,9 +33,9 @@ impl<T> Ring<T> {
         Cursor(self.first + self.entries.len() as u64)
     }
 
-    /// Before the first kept entry for which `holds` is true; behind the newest one if there is none.
-    pub fn first(&self, holds: impl FnMut(&T) -> bool) -> Cursor {
-        let place = self.entries.iter().position(holds);
+    /// Before the first kept entry for which `predicate` is true; behind the newest one if there is none.
+    pub fn first(&self, predicate: impl FnMut(&T) -> bool) -> Cursor {
+        let place = self.entries.iter().position(predicate);
         place.map_or_else(|| self.end(), |place| Cursor(self.first + place as u64))
     }
 

@@ -21,8 +21,8 @@ fn observe(config: ObserverConfig, nodes: &[&Arc<FakeNode>]) -> Observer {
     Observer::start_with(config, clients)
 }
 
-async fn until(observer: &Observer, what: &str, holds: impl FnMut(&[NodeView]) -> bool) {
-    let waited = timeout(Duration::from_mins(1), observer.wait_until(holds)).await;
+async fn until(observer: &Observer, what: &str, condition: impl FnMut(&[NodeView]) -> bool) {
+    let waited = timeout(Duration::from_mins(1), observer.wait_until(condition)).await;
     assert!(waited.is_ok(), "{what} within a minute: {:#?}", observer.nodes());
 }
 

@@ -44,7 +44,7 @@ pub fn run(lab: &mut Lab, shape: &Shape, readings: Option<&Path>) -> Result<Hour
     let mut soak = Soak::new(lab, shape)?;
     let broken = soak.run().err();
     let hour = soak.end(broken.as_ref(), readings)?;
-    if !hour.checks.iter().all(|check| check.held) {
+    if !hour.checks.iter().all(|check| check.is_met) {
         eprintln!("files of the testnet are left in {}", lab.keep_files().display());
     }
     Ok(hour)
@@ -322,7 +322,7 @@ impl<'a> Soak<'a> {
     }
 
     /// Waits for a condition; `false` when it does not hold in time. A fork is an error.
-    fn wait(&mut self, limit: Duration, mut holds: impl FnMut(&Agreement) -> bool) -> Result<bool> {
+    fn wait(&mut self, limit: Duration, mut condition: impl FnMut(&Agreement) -> bool) -> Result<bool> {
         let deadline = Instant::now() + limit;
         loop {
             {
@@ -330,7 +330,7 @@ impl<'a> Soak<'a> {
                 if let Some(fork) = agreement.fork() {
                     bail!("the chain forked: {fork}");
                 }
-                if holds(&agreement) {
+                if condition(&agreement) {
                     return Ok(true);
                 }
             }
@@ -355,7 +355,7 @@ impl<'a> Soak<'a> {
         let lasted = self.progress.elapsed();
         let until = self.meter.now();
         let mut checks = Vec::new();
-        let mut check = |name, held, detail| checks.push(Check { name, held, detail });
+        let mut check = |name, is_met, detail| checks.push(Check { name, is_met, detail });
         let status = status(self.lab)?;
         let (committed, committed_per_second) = status
             .load
@@ -370,7 +370,7 @@ impl<'a> Soak<'a> {
             let equal =
                 self.wait(self.shape.recover_within, |agreement| agreement.below(top, &all).is_empty());
             let agreement = self.followers.agreement();
-            let held = agreement.fork().is_none() && agreement.skipped() == 0 && matches!(equal, Ok(true));
+            let is_met = agreement.fork().is_none() && agreement.skipped() == 0 && matches!(equal, Ok(true));
             let detail = agreement.fork().map_or_else(
                 || {
                     let (compared, skipped) = (agreement.compared(), agreement.skipped());
@@ -378,7 +378,7 @@ impl<'a> Soak<'a> {
                 },
                 str::to_owned,
             );
-            check("no two nodes disagree on a final block", held, detail);
+            check("no two nodes disagree on a final block", is_met, detail);
             drop(agreement);
             let recoveries = Recoveries::of(self.recoveries.clone());
             let detail = format!("{} times, at most {:.2} s", recoveries.count, recoveries.max);
@@ -393,8 +393,8 @@ impl<'a> Soak<'a> {
             let detail =
                 format!("{committed_per_second:.0}/s of {}/s (at least {wanted:.0})", self.shape.rate);
             check("load becomes final", committed_per_second >= wanted, detail);
-            let (held, detail) = self.pruned()?;
-            check("old blocks are dropped", held, detail);
+            let (is_met, detail) = self.pruned()?;
+            check("old blocks are dropped", is_met, detail);
         }
         let networks = networks(self.lab);
         let mut down = vec!["down", "-t", TESTNET];

@@ -120,12 +120,12 @@ impl Judge<'_> {
             }
             self.figures.push(Figure { subject, what, unit, trend, judged });
         }
-        let held = broken.is_empty() && highest.is_some();
+        let is_met = broken.is_empty() && highest.is_some();
         let detail = match highest {
-            Some((subject, trend)) if held => format!("at most {:.1} {unit} ({subject})", trend.peak),
+            Some((subject, trend)) if is_met => format!("at most {:.1} {unit} ({subject})", trend.peak),
             _ => broken.join("; "),
         };
-        self.checks.push(Check { name, held, detail: detail.replace("  ", " ") });
+        self.checks.push(Check { name, is_met, detail: detail.replace("  ", " ") });
     }
 
     /// Each process that the soak never kills must be the same from beginning to end.
@@ -140,7 +140,7 @@ impl Judge<'_> {
             }
         }
         let detail = if broken.is_empty() { self.scope.steady.join(", ") } else { broken.join("; ") };
-        self.checks.push(Check { name: "no process ended by itself", held: broken.is_empty(), detail });
+        self.checks.push(Check { name: "no process ended by itself", is_met: broken.is_empty(), detail });
     }
 }
 
@@ -169,11 +169,11 @@ mod tests {
         let full_from = [("full-0".to_owned(), 1_800.0)];
         let scope = Scope { steady: &["full-0"], from: 1_200.0, until: 3_595.0, full_from: &full_from };
         let (checks, _) = judge(readings, &scope);
-        checks.iter().filter(|check| !check.held).map(|check| check.name).collect()
+        checks.iter().filter(|check| !check.is_met).map(|check| check.name).collect()
     }
 
     #[test]
-    fn what_is_flat_holds_and_warm_up_is_left_out() {
+    fn what_is_flat_passes_and_warm_up_is_left_out() {
         let warm = |at: f64| if at < 1_200.0 { at / 60.0 } else { 20.0 };
         assert!(broken(&readings(warm, |at| at.min(1_800.0) / 60.0, |_| 7)).is_empty());
     }
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_does_not_hold() {
+    fn what_was_not_measured_does_not_pass() {
         assert_eq!(broken(&Readings::default()).len(), 7);
     }
 }

@@ -49,5 +49,5 @@ pub fn nothing_left(lab: &Lab, down: Result<String>, networks: &BTreeSet<String>
     }
     let detail =
         if left.is_empty() { format!("{} namespaces are gone", networks.len()) } else { left.join("; ") };
-    Check { name, held: left.is_empty() && !networks.is_empty(), detail }
+    Check { name, is_met: left.is_empty() && !networks.is_empty(), detail }
 }

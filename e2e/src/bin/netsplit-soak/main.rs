@@ -117,7 +117,7 @@ fn soak(cli: &Cli) -> Result<bool> {
     } else {
         print!("{}", report.text());
     }
-    Ok(report.held())
+    Ok(report.all_met())
 }
 
 /// Passed, or Invalid because the host was overloaded: never Failed.
@@ -145,12 +145,12 @@ fn busy(runs: u32) -> Result<Runs> {
         trials.push(trial(&etcd, &kill("15s"), "a kill of etcd", RUNS_A_DECLARED_TESTNET.min(runs - done))?);
     }
     let wrong: Vec<&str> =
-        trials.iter().filter(|trial| !trial.check.held).map(|trial| trial.check.detail.as_str()).collect();
+        trials.iter().filter(|trial| !trial.check.is_met).map(|trial| trial.check.detail.as_str()).collect();
     let detail = if wrong.is_empty() { format!("{runs} runs of each experiment") } else { wrong.join("; ") };
     Ok(Runs {
         passed: trials.iter().map(|trial| trial.passed).sum(),
         host_overloaded: trials.iter().map(|trial| trial.host_overloaded).sum(),
-        check: Check { name, held: wrong.is_empty(), detail },
+        check: Check { name, is_met: wrong.is_empty(), detail },
     })
 }
 
@@ -195,7 +195,7 @@ fn again_and_again(
     lab.ok(&["down"]);
     lab.assert_nothing_left();
     let detail = if wrong.is_empty() { format!("{runs} runs") } else { wrong.join("; ") };
-    Ok(Runs { passed, host_overloaded, check: Check { name, held: wrong.is_empty(), detail } })
+    Ok(Runs { passed, host_overloaded, check: Check { name, is_met: wrong.is_empty(), detail } })
 }
 
 fn leases(times: u32) -> Check {
@@ -205,7 +205,7 @@ fn leases(times: u32) -> Check {
     let detail = if wrong.is_empty() { format!("{times} times each") } else { wrong.join("; ") };
     Check {
         name: "no fault outlives its lease, though all of netsplit hangs or dies",
-        held: wrong.is_empty(),
+        is_met: wrong.is_empty(),
         detail,
     }
 }

@@ -10,7 +10,8 @@ use crate::{shape::Shape, trend::Trend};
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
     pub name: &'static str,
-    pub held: bool,
+    #[serde(rename = "held")]
+    pub is_met: bool,
     pub detail: String,
 }
 
@@ -92,8 +93,8 @@ impl Report {
         hour.chain(runs).chain(&self.leases)
     }
 
-    pub fn held(&self) -> bool {
-        self.checks().all(|check| check.held)
+    pub fn all_met(&self) -> bool {
+        self.checks().all(|check| check.is_met)
     }
 
     pub fn text(&self) -> String {
@@ -110,10 +111,10 @@ impl Report {
         }
         line(&mut out, format_args!(""));
         for check in self.checks() {
-            let word = if check.held { "ok    " } else { "FAILED" };
+            let word = if check.is_met { "ok    " } else { "FAILED" };
             line(&mut out, format_args!("{word}  {}: {}", check.name, check.detail));
         }
-        line(&mut out, format_args!("\n{}", if self.held() { "PASSED" } else { "FAILED" }));
+        line(&mut out, format_args!("\n{}", if self.all_met() { "PASSED" } else { "FAILED" }));
         out
     }
 }

@@ -65,8 +65,8 @@ async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Re
 /// A restored status that was merged into the operator's keeps those of its fields that it did not have.
 fn without_leftovers(old: &ExperimentStatus) -> ExperimentStatus {
     let mut status = ExperimentStatus { state: None, ..old.clone() };
-    let says = |type_: &str, holds: bool| {
-        old.conditions.iter().any(|condition| condition.type_ == type_ && condition.status == holds.into())
+    let says = |type_: &str, is_true: bool| {
+        old.conditions.iter().any(|condition| condition.type_ == type_ && condition.status == is_true.into())
     };
     if says("Accepted", false) {
         status.started_at = None;
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn a_restored_status_keeps_nothing_of_the_one_that_it_was_merged_into() {
-        let status = |type_, holds: bool| ExperimentStatus {
-            conditions: vec![condition(type_, holds, "", "", Some(1))],
+        let status = |type_, is_true: bool| ExperimentStatus {
+            conditions: vec![condition(type_, is_true, "", "", Some(1))],
             ..ExperimentStatus::default()
         };
         let text = |text: &str| Some(text.to_owned());

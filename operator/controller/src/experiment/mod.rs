@@ -178,8 +178,8 @@ async fn write_not_running(
         finished_at: (!not_running.accepted).then(time::now),
         ..known
     };
-    let mut set = |type_, holds, reason, message: &str| {
-        set_condition(&mut status.conditions, condition(type_, holds, reason, message, generation));
+    let mut set = |type_, is_true, reason, message: &str| {
+        set_condition(&mut status.conditions, condition(type_, is_true, reason, message, generation));
     };
     if not_running.accepted {
         set("Accepted", true, "Valid", "the spec is valid");

@@ -110,8 +110,11 @@ mod tests {
         let refusal = Refusal::taken("taken".to_owned(), Duration::ZERO);
         let new = status(&old, &refusal, Some(1));
         assert_eq!((new.phase.as_deref(), new.ready, &new.experiment), (Some("Invalid"), 0, &None));
-        let holding = new.conditions.iter().filter(|condition| condition.status == true.into());
-        assert_eq!(holding.map(|condition| condition.type_.as_str()).collect::<Vec<_>>(), ["Stalled"]);
+        let true_conditions = new.conditions.iter().filter(|condition| condition.status == true.into());
+        assert_eq!(
+            true_conditions.map(|condition| condition.type_.as_str()).collect::<Vec<_>>(),
+            ["Stalled"]
+        );
         assert_eq!(status(&new, &refusal, Some(1)), new, "it is written once");
     }
 }

@@ -27,7 +27,7 @@ pub(crate) const ALL: [(&str, Scenario); 15] = [
     ("a_ping_shows_the_configured_latency", ping),
     ("each_direction_has_its_own_latency", directions),
     ("the_seed_decides_which_packets_are_lost", loss),
-    ("the_rate_holds_and_the_backlog_is_bounded", rate),
+    ("the_rate_is_kept_and_the_backlog_is_bounded", rate),
     ("duplicated_packets_arrive_twice_and_corrupt_ones_never", duplicate_and_corrupt),
     ("reordered_packets_overtake_others", reorder),
     ("no_packet_passes_unshaped_during_a_change", changes),

@@ -93,9 +93,12 @@ impl Download {
         let [kept, got] =
             [(honest, alone), (leechers, honest)].map(|(part, of)| 100.0 * part as f64 / of.max(1) as f64);
         let percent = |share: Share| f64::from(share.as_millionths()) / 1e4;
-        let holds = self.wanted.honest_keep.is_none_or(|least| kept >= percent(least))
+        let is_met = self.wanted.honest_keep.is_none_or(|least| kept >= percent(least))
             && self.wanted.leechers_get.is_none_or(|most| got <= percent(most));
-        (holds, format!("{detail}: {kept:.1}% of their speed without leechers; leechers got {got:.1}% of it"))
+        (
+            is_met,
+            format!("{detail}: {kept:.1}% of their speed without leechers; leechers got {got:.1}% of it"),
+        )
     }
 }
 
@@ -109,9 +112,9 @@ mod tests {
             r#"{"size": "1MB", "within": "1s", "honestKeep": "90%", "leechersGet": "30%"}"#,
         )
         .unwrap();
-        let holds = |(honest, leechers)| {
+        let is_met = |(honest, leechers)| {
             Download::new(wanted).compare(Speeds { honest, leechers, took_ms: 1 }, Some(100)).0
         };
-        assert_eq!([(90, 27), (89, 0), (90, 28)].map(holds), [true, false, false]);
+        assert_eq!([(90, 27), (89, 0), (90, 28)].map(is_met), [true, false, false]);
     }
 }

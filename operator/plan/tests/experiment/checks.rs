@@ -274,17 +274,17 @@ fn null() -> Answer {
 
 #[test]
 fn a_query_has_its_time_to_become_true() {
-    let holds = "query: {holds: \"get('/')\", within: 3s}";
+    let query = "query: {holds: \"get('/')\", within: 3s}";
     let truth = || Answer::Truth(true);
-    passes(&run(holds, rounds(truth(), |now| Answer::Truth(now > 12_500))), "true on 6 nodes");
+    passes(&run(query, rounds(truth(), |now| Answer::Truth(now > 12_500))), "true on 6 nodes");
     fails(
-        &run(holds, rounds(truth(), |now| Answer::Truth(now > 14_000))),
+        &run(query, rounds(truth(), |now| Answer::Truth(now > 14_000))),
         Reason::QueryFalse,
         "false on validator-3",
     );
-    is_invalid(&run(holds, rounds(truth(), |_| value("1"))), Reason::AnswerUnusable, "not true or false");
+    is_invalid(&run(query, rounds(truth(), |_| value("1"))), Reason::AnswerUnusable, "not true or false");
     is_invalid(
-        &run(holds, rounds(truth(), |_| Answer::Unanswered("late".to_owned()))),
+        &run(query, rounds(truth(), |_| Answer::Unanswered("late".to_owned()))),
         Reason::NodeNotWatched,
         "late",
     );

@@ -247,7 +247,7 @@ fn check_download(
             "needs leechers: add a group with `byzantine: leech` to the testnet",
         ),
     ];
-    for (_, rule) in rules.into_iter().filter(|(holds, _)| !holds) {
+    for (_, rule) in rules.into_iter().filter(|(is_met, _)| !is_met) {
         report.problem(path, rule);
     }
 }

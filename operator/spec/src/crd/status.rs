@@ -31,8 +31,8 @@ pub enum ConditionStatus {
 }
 
 impl From<bool> for ConditionStatus {
-    fn from(holds: bool) -> Self {
-        if holds { Self::True } else { Self::False }
+    fn from(is_true: bool) -> Self {
+        if is_true { Self::True } else { Self::False }
     }
 }
 
@@ -74,11 +74,11 @@ pub fn set_progress(conditions: &mut Vec<Condition>, progress: Progress, why: &C
 /// do not know. An experiment that has ended without passing is stalled.
 pub fn set_progress_of_verdict(conditions: &mut Vec<Condition>) {
     let find = |type_: &str| conditions.iter().find(|condition| condition.type_ == type_).cloned();
-    let holds = |condition: &Condition| condition.status == ConditionStatus::True;
+    let is_true = |condition: &Condition| condition.status == ConditionStatus::True;
     let (Some(complete), passed) = (find("Complete"), find("Passed")) else { return };
-    let progress = if !holds(&complete) {
+    let progress = if !is_true(&complete) {
         Progress::Reconciling
-    } else if passed.is_some_and(|passed| holds(&passed)) {
+    } else if passed.is_some_and(|passed| is_true(&passed)) {
         Progress::Current
     } else {
         Progress::Stalled

@@ -226,7 +226,7 @@ proptest! {
     /// Every suggested value in the message must be accepted.
     #[test]
     fn any_text_is_accepted_or_refused_with_accepted_values(text in "[0-9]{0,4}[0-9.,dhmMsGbitpB%/ -]{0,12}") {
-        fn holds<T>(text: &str, parse: fn(&str) -> Result<T, String>) {
+        fn check<T>(text: &str, parse: fn(&str) -> Result<T, String>) {
             let Err(why) = parse(text) else { return };
             let quoted: Vec<&str> = why.split('`').skip(1).step_by(2).collect();
             assert!(quoted.len() > 1, "{why}");
@@ -234,10 +234,10 @@ proptest! {
                 assert!(parse(instead).is_ok(), "{why}");
             }
         }
-        holds(&text, parse_duration);
-        holds(&text, parse_offset);
-        holds(&text, parse_share);
-        holds(&text, parse_rate);
-        holds(&text, parse_bits);
+        check(&text, parse_duration);
+        check(&text, parse_offset);
+        check(&text, parse_share);
+        check(&text, parse_rate);
+        check(&text, parse_bits);
     }
 }

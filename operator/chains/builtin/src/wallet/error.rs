@@ -42,8 +42,8 @@ impl Error {
         }
     }
 
-    pub(crate) fn unless(holds: bool, why: &str) -> Result<()> {
-        if holds { Ok(()) } else { Err(Self::Refused(why.to_owned())) }
+    pub(crate) fn unless(is_met: bool, why: &str) -> Result<()> {
+        if is_met { Ok(()) } else { Err(Self::Refused(why.to_owned())) }
     }
 }
 

@@ -76,9 +76,9 @@ impl Net {
     }
 }
 
-async fn until(load: &LoadGenerator, what: &str, holds: impl FnMut(&LoadReport) -> bool) {
+async fn until(load: &LoadGenerator, what: &str, condition: impl FnMut(&LoadReport) -> bool) {
     let mut live = load.live();
-    let waited = timeout(Duration::from_mins(1), live.wait_for(holds)).await.is_ok();
+    let waited = timeout(Duration::from_mins(1), live.wait_for(condition)).await.is_ok();
     let report = load.live().borrow().clone();
     assert!(waited, "{what} within a minute: {report:?}");
 }

@@ -72,11 +72,11 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
         minijinja::tests::is_in(state, wanted, list)
     });
     // As in `select('gt', 5)`.
-    let mut add_test = |names: &[&'static str], guard: Guard, holds: fn(&Value, &Value) -> bool| {
+    let mut add_test = |names: &[&'static str], guard: Guard, predicate: fn(&Value, &Value) -> bool| {
         for name in names {
             environment.add_test(*name, move |left: Value, right: Value| {
                 let (left, right) = numbers::align(left, right);
-                guard(&left, &right).map(|()| holds(&left, &right))
+                guard(&left, &right).map(|()| predicate(&left, &right))
             });
         }
     };
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_hold_whatever_the_node_says_is_an_error() {
+    fn what_would_be_true_whatever_the_node_says_is_an_error() {
         for text in [
             "nine > 100",
             "nine != 9",
@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn other_comparisons_keep_their_meaning() {
-        for (text, holds) in [
+        for (text, expected) in [
             ("nine | number < ten | number", true),
             ("one > 1.5", false),
             ("0 < one <= 1", true),
@@ -287,7 +287,7 @@ mod tests {
             ("[{'a': {'b': 1}}, {'a': {'b': 0}}] | selectattr('a.b') | list | length == 1", true),
             ("[map] | selectattr('a', 'defined') | rejectattr('a') | list | length == 0", true),
         ] {
-            assert_eq!(of(text), Some(holds), "{text}");
+            assert_eq!(of(text), Some(expected), "{text}");
         }
     }
 }
