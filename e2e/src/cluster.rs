@@ -26,7 +26,7 @@ const THEIR_IMAGES: &str = "NETSPLIT_IMAGE_REGISTRY";
 const TAG: &str = "NETSPLIT_IMAGE_TAG";
 /// The kubeconfig of the cluster that scripts/test.sh holds for all tests, with the images of the binaries
 /// under test.
-const HELD: &str = "NETSPLIT_HELD_CLUSTER";
+const KEPT: &str = "NETSPLIT_HELD_CLUSTER";
 /// The slot of our own cluster on this machine, 0 (the default) to 15.
 const SLOT: &str = "NETSPLIT_CLUSTER_SLOT";
 /// Set: its pods have addresses of IPv6, too.
@@ -44,7 +44,7 @@ pub struct Cluster {
     /// Which of this machine's clusters it is; `None` for a user's own.
     slot: Option<u8>,
     /// `None` if scripts/test.sh holds it, or a user.
-    holder: Option<Holder>,
+    owner: Option<Owner>,
 }
 
 /// What a pod runs.
@@ -66,7 +66,7 @@ impl Images {
 
 /// The script that keeps our own cluster up until its standard input ends: also when this process is killed.
 #[derive(Debug)]
-struct Holder {
+struct Owner {
     script: Child,
     /// `None` once released.
     stdin: Option<ChildStdin>,
@@ -85,9 +85,9 @@ impl Cluster {
     }
 
     fn find() -> Result<Self, String> {
-        match (their_kubeconfig(), held_kubeconfig()) {
+        match (their_kubeconfig(), kept_kubeconfig()) {
             (Some(kubeconfig), _) => Self::theirs(kubeconfig),
-            (None, Some(kubeconfig)) => Self::held(kubeconfig),
+            (None, Some(kubeconfig)) => Self::kept(kubeconfig),
             (None, None) => Self::up(own_slot()?),
         }
     }
@@ -130,12 +130,12 @@ impl Cluster {
     /// A cluster of our own; each slot from 0 to 15 is one. It ends when this is dropped, unless it was up
     /// before.
     pub fn up(slot: u8) -> Result<Self, String> {
-        Self::hold(slot, Command::new(tool("cluster.sh")).env_remove(IPV6))
+        Self::start_owned(slot, Command::new(tool("cluster.sh")).env_remove(IPV6))
     }
 
     /// The same with pods of both families.
     pub fn dual_stack(slot: u8) -> Result<Self, String> {
-        Self::hold(slot, Command::new(tool("cluster.sh")).env(IPV6, "1"))
+        Self::start_owned(slot, Command::new(tool("cluster.sh")).env(IPV6, "1"))
     }
 
     /// The same with the oldest Kubernetes and Helm that the docs name. None, and the scenario is noted as
@@ -148,10 +148,10 @@ impl Cluster {
             );
             return None;
         }
-        Some(Self::hold(slot, Command::new(tool("cluster.sh")).env_remove(IPV6).envs(OLDEST)))
+        Some(Self::start_owned(slot, Command::new(tool("cluster.sh")).env_remove(IPV6).envs(OLDEST)))
     }
 
-    fn hold(slot: u8, script: &mut Command) -> Result<Self, String> {
+    fn start_owned(slot: u8, script: &mut Command) -> Result<Self, String> {
         let archives = make_images()?;
         let mut script = script
             .arg("hold")
@@ -168,7 +168,7 @@ impl Cluster {
             programs: None,
             images: Images::of("localhost", "Never"),
             slot: Some(slot),
-            holder: Some(Holder { script, stdin }),
+            owner: Some(Owner { script, stdin }),
         };
         for line in answer.lines() {
             let line = line.map_err(|error| format!("cannot read the output of cluster.sh: {error}"))?;
@@ -182,17 +182,17 @@ impl Cluster {
         Err("cluster.sh did not bring the cluster up; its output is above".to_owned())
     }
 
-    fn held(kubeconfig: PathBuf) -> Result<Self, String> {
+    fn kept(kubeconfig: PathBuf) -> Result<Self, String> {
         let beside = kubeconfig.with_file_name("folder-of-programs");
         let programs = std::fs::read_to_string(&beside)
-            .map_err(|error| format!("{HELD}: {}: {error}", beside.display()))?;
+            .map_err(|error| format!("{KEPT}: {}: {error}", beside.display()))?;
         let images = Images::of("localhost", "Never");
         Ok(Self {
             kubeconfig,
             programs: Some(programs.trim().into()),
             images,
             slot: Some(own_slot()?),
-            holder: None,
+            owner: None,
         })
     }
 
@@ -201,7 +201,7 @@ impl Cluster {
             format!("{THEIRS} is set, so {THEIR_IMAGES} must say where that cluster finds the images (registry.example/team)")
         })?;
         let images = Images::of(&registry, "IfNotPresent");
-        let cluster = Self { kubeconfig, programs: None, images, slot: None, holder: None };
+        let cluster = Self { kubeconfig, programs: None, images, slot: None, owner: None };
         let answer = run(&mut cluster.kubectl(&["get", "--raw", "/readyz"]), None);
         if answer.status.success() {
             Ok(cluster)
@@ -334,18 +334,18 @@ impl Cluster {
 
     /// Kills the cluster's holder, as when a test run is killed: the cluster stays up until the next run.
     pub fn abandon(mut self) {
-        let mut holder = self.holder.take().expect("a user's own cluster has no holder");
-        holder.script.kill().expect("the holder runs until its input ends");
-        holder.script.wait().expect("a child can be waited for");
+        let mut owner = self.owner.take().expect("a user's own cluster has no holder");
+        owner.script.kill().expect("the holder runs until its input ends");
+        owner.script.wait().expect("a child can be waited for");
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if let Some(holder) = &mut self.holder {
+        if let Some(owner) = &mut self.owner {
             // The script ends when its input does.
-            drop(holder.stdin.take());
-            if let Err(error) = holder.script.wait() {
+            drop(owner.stdin.take());
+            if let Err(error) = owner.script.wait() {
                 eprintln!("cannot wait for the end of the cluster: {error}");
             }
         }
@@ -358,8 +358,8 @@ fn their_kubeconfig() -> Option<PathBuf> {
 }
 
 /// The kubeconfig of the cluster that is held for all tests, if one is.
-fn held_kubeconfig() -> Option<PathBuf> {
-    env::var_os(HELD).filter(|file| !file.is_empty()).map(PathBuf::from)
+fn kept_kubeconfig() -> Option<PathBuf> {
+    env::var_os(KEPT).filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
 /// The slot of this test run's cluster; a run at the same time needs another one.
@@ -378,7 +378,7 @@ fn tool(name: &str) -> PathBuf {
 /// Archives of the binaries under test, beside them.
 fn make_images() -> Result<PathBuf, String> {
     let folder = programs().join("images");
-    if held_kubeconfig().is_some() {
+    if kept_kubeconfig().is_some() {
         return Ok(folder);
     }
     let made = run(Command::new(tool("images.sh")).arg(programs()).arg(&folder), None);

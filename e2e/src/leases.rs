@@ -29,7 +29,7 @@ struct Trial {
 /// During a cut and a slow link, sends SIGSTOP to everything that netsplit runs but the nodes: the faults
 /// must expire within the `lease` that the lab's testnets have. Then applies the same faults and sends
 /// SIGKILL to all of it: no process may be left. Each at least `times` times; returns what did not hold.
-pub fn held_beyond_their_lease(
+pub fn faults_beyond_their_lease(
     lab: &Lab,
     lease: Duration,
     times: u32,
@@ -97,12 +97,12 @@ fn break_links(lab: &Lab, trials: &[Trial]) {
 fn stop(lab: &Lab, trials: &[Trial], lease: Duration, wrong: &mut Vec<String>) -> Duration {
     signal(lab, Signal::SIGSTOP);
     let began = Instant::now();
-    let mut held: Vec<&Trial> = trials.iter().collect();
-    while !held.is_empty() && began.elapsed() < lease + SLACK {
-        held.retain(|trial| trial.connect_ms().is_none_or(|took| took > FAST));
+    let mut still_faulted: Vec<&Trial> = trials.iter().collect();
+    while !still_faulted.is_empty() && began.elapsed() < lease + SLACK {
+        still_faulted.retain(|trial| trial.connect_ms().is_none_or(|took| took > FAST));
     }
     let freed = began.elapsed();
-    wrong.extend(held.iter().map(|trial| {
+    wrong.extend(still_faulted.iter().map(|trial| {
         format!("links of {} were not free {:.1} s after SIGSTOP", trial.testnet, freed.as_secs_f64())
     }));
     signal(lab, Signal::SIGCONT);

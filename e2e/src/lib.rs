@@ -27,7 +27,7 @@ pub use edit::Edit;
 pub use generous::{PATIENCE, with_generous_limits, without_links};
 pub use http::http_get;
 pub use lab::{Background, Ended, Lab};
-pub use leases::held_beyond_their_lease;
+pub use leases::faults_beyond_their_lease;
 pub use outcome::{
     Expectation, FaultOutcome, Link, LoadStatus, MeasuredLink, NodeOutcome, NodeStatus, Outcome, Status,
     Verdict,

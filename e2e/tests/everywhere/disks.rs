@@ -4,7 +4,7 @@ use netsplit_e2e::exit;
 
 use super::{Place, node_faults::experiment};
 
-pub fn a_slow_disk_and_a_full_one_are_proven_and_hold_up_no_other_validator(place: &impl Place) {
+pub fn a_slow_disk_and_a_full_one_are_proven_and_delay_no_other_validator(place: &impl Place) {
     let lab = place.lab();
     let faults = [
         "{name: slow, at: 2s, for: 5s, disk: [validator-0], delay: 50ms}",

@@ -45,7 +45,7 @@ pub fn nodes_join_leave_and_are_scaled_while_the_others_run_on(place: &impl Plac
     place.nothing_left();
 }
 
-pub fn cheats_hold_up_neither_the_chain_nor_a_newcomer(place: &impl Place, example: &str) {
+pub fn cheats_delay_neither_the_chain_nor_a_newcomer(place: &impl Place, example: &str) {
     let lab = place.lab();
     passes_and_stays_up(lab, example);
     has_logged(lab, "validator-0", "a validator signed twice");

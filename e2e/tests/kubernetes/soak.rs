@@ -50,12 +50,12 @@ fn people_trade_and_call_contracts_beside_a_mixed_load() {
 
 /// Both examples in one testnet, since pods are slow to start. Its attackers have six addresses.
 #[test]
-fn cheats_and_an_eclipse_hold_up_neither_the_chain_nor_their_victim() {
+fn cheats_and_an_eclipse_delay_neither_the_chain_nor_their_victim() {
     let Some(place) = Namespaced::new("attacks") else { return };
     let cheats: Vec<&str> =
         BYZANTINE.lines().filter(|line| line.contains("byzantine: ") && !line.contains("slow")).collect();
     let both = ECLIPSE
         .edited("count: 4}", &format!("count: 3}}\n{}", cheats.join("\n")))
         .edited("outbound: 3", "outbound: 8");
-    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&place, &both);
+    peers::cheats_delay_neither_the_chain_nor_a_newcomer(&place, &both);
 }

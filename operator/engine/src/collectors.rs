@@ -95,7 +95,7 @@ impl Collector for Load {
             latencies: load.latencies.clone(),
             offered: load.offered,
             not_sent: load.not_sent(),
-            held_back: load.held_back(),
+            throttled: load.throttled(),
             waiting: load.waiting.clone(),
             open_calls: load.open_calls.clone(),
             unread_ms: load.unread_ms,

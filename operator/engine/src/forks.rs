@@ -127,9 +127,9 @@ impl Tree {
             .flat_map(|view| &view.consensus.unfinal)
             .filter(|block| Some(block.height) > self.floor)
         {
-            let held = self.blocks.entry((block.height, block.id)).or_insert_with(|| block.clone());
-            if held.miner == UNSEEN {
-                held.clone_from(block);
+            let stored = self.blocks.entry((block.height, block.id)).or_insert_with(|| block.clone());
+            if stored.miner == UNSEEN {
+                stored.clone_from(block);
             }
         }
         self.bridge(finals);

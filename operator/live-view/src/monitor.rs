@@ -12,7 +12,7 @@ use tokio::{
 use crate::{
     events::{EventLog, Look},
     read,
-    snapshot::{Chain, Held, Place, Snapshot, Usage},
+    snapshot::{Chain, HeldFile, Place, Snapshot, Usage},
     usage::{self, Sample},
 };
 
@@ -30,7 +30,7 @@ pub struct Monitor {
     layout: Vec<Place>,
     log: watch::Receiver<EventLog>,
     usage: watch::Receiver<Vec<Option<Usage>>>,
-    files: watch::Receiver<Vec<Held>>,
+    files: watch::Receiver<Vec<HeldFile>>,
     viewed: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
@@ -100,7 +100,7 @@ async fn sample_usage(
     session: Arc<Session>,
     viewed: Arc<Notify>,
     usage: watch::Sender<Vec<Option<Usage>>>,
-    files: watch::Sender<Vec<Held>>,
+    files: watch::Sender<Vec<HeldFile>>,
 ) {
     let pause = SAMPLE_PAUSE.0.max(SAMPLE_PAUSE.1 * session.plan.nodes.len() as u32);
     loop {
@@ -124,8 +124,8 @@ async fn sample_usage(
 }
 
 /// Nothing for a node that does not answer: its state says why.
-async fn held_by(session: &Session, node: usize) -> Vec<Held> {
+async fn held_by(session: &Session, node: usize) -> Vec<HeldFile> {
     let Some(sharing) = &session.extras.sharing else { return Vec::new() };
     let listed = timeout(SAMPLE_PAUSE.0, sharing.files_of(node)).await;
-    listed.into_iter().flatten().flatten().map(|file| Held { node, file }).collect()
+    listed.into_iter().flatten().flatten().map(|file| HeldFile { node, file }).collect()
 }

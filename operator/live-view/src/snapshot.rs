@@ -20,7 +20,7 @@ pub struct Snapshot {
     pub usage: Vec<Option<Usage>>,
     /// The shared files of the nodes that answer.
     #[serde(default)]
-    pub files: Vec<Held>,
+    pub files: Vec<HeldFile>,
     /// The links without faults, from each [zone](Place::zone) to each.
     pub base: Vec<Vec<Quality>>,
     pub links: Links,
@@ -34,7 +34,7 @@ pub struct Snapshot {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Held {
+pub struct HeldFile {
     pub node: NodeIndex,
     #[serde(flatten)]
     pub file: netsplit_chain_api::SharedFile,

@@ -140,7 +140,7 @@ struct Inner {
     /// The height that its stream waits for, and since when.
     awaited: Awaited,
     /// What it holds, as far as it has answered since its stream was opened.
-    holds: Holds,
+    held_chain: HeldChain,
     /// The stream that is open has shown a block.
     has_streamed: bool,
     /// By its last answer. One answer is not enough: a node's status may be a moment behind its stream.
@@ -157,7 +157,7 @@ struct Awaited {
 
 /// Which chain a node holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Holds {
+pub(crate) enum HeldChain {
     /// The one that is followed, or that is not known.
     Followed,
     /// No block.
@@ -259,7 +259,7 @@ impl Node {
                 backlog_height: None,
                 unread: VecDeque::new(),
                 awaited: Awaited::default(),
-                holds: Holds::Followed,
+                held_chain: HeldChain::Followed,
                 has_streamed: false,
                 suspected_fall: None,
                 fall: None,
@@ -307,15 +307,15 @@ impl Node {
         inner.view.error = None;
     }
 
-    pub fn holds(&self) -> Holds {
-        self.inner.lock().holds
+    pub fn held_chain(&self) -> HeldChain {
+        self.inner.lock().held_chain
     }
 
     /// Its blocks so far were of a chain that no node holds any more.
     pub fn forget_blocks(&self) {
         let inner = &mut *self.inner.lock();
         inner.unread.clear();
-        inner.holds = Holds::Followed;
+        inner.held_chain = HeldChain::Followed;
         inner.awaited = Awaited::default();
         inner.view.final_height = 0;
         inner.view.final_id = None;
@@ -324,7 +324,7 @@ impl Node {
 
     pub fn disconnected(&self, reason: &str) {
         let inner = &mut *self.inner.lock();
-        inner.holds = Holds::Followed;
+        inner.held_chain = HeldChain::Followed;
         let view = &mut inner.view;
         view.following = false;
         view.dialled = Arc::default();
@@ -360,12 +360,12 @@ impl Node {
         }
         // An older answer may be from before its newest block.
         if inner.view.following && requested_at_ms > inner.awaited.since_ms {
-            inner.holds = match state.final_height {
-                height if height + 1 < inner.awaited.height => Holds::Less,
-                0 => Holds::Nothing,
-                _ => Holds::Followed,
+            inner.held_chain = match state.final_height {
+                height if height + 1 < inner.awaited.height => HeldChain::Less,
+                0 => HeldChain::Nothing,
+                _ => HeldChain::Followed,
             };
-            inner.view.has_lost_blocks = inner.holds == Holds::Less;
+            inner.view.has_lost_blocks = inner.held_chain == HeldChain::Less;
             inner.see_fall(state.final_height, now_ms);
         }
         let view = &mut inner.view;
@@ -400,7 +400,7 @@ impl Node {
         inner.blocks.push(Final { is_polled, ..Final::of(block, at_ms, claimed_ms.is_none()) });
         inner.unread.retain(|told| told.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
-        inner.holds = Holds::Followed;
+        inner.held_chain = HeldChain::Followed;
         inner.has_streamed = true;
         let view = &mut inner.view;
         // The last status may be older than this block.

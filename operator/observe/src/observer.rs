@@ -15,7 +15,7 @@ use crate::chain::{ChainLog, ChainView};
 use crate::clock;
 use crate::follower::{follow, poll};
 use crate::host::{self, HostCursor, HostSampler};
-use crate::node::{Final, Holds, Node, NodeCursor, NodeView};
+use crate::node::{Final, HeldChain, Node, NodeCursor, NodeView};
 use crate::ring::{Cursor, Ring};
 use crate::timeline::NodeEvent;
 
@@ -148,8 +148,8 @@ impl Observer {
     /// Whether every node has answered that it no longer holds the chain that is followed, as when all have lost
     /// their data.
     pub fn has_lost_its_chain(&self) -> bool {
-        let holds = || self.shared.nodes.iter().map(|node| node.holds());
-        holds().all(|holds| holds != Holds::Followed) && holds().any(|holds| holds == Holds::Less)
+        let chains = || self.shared.nodes.iter().map(|node| node.held_chain());
+        chains().all(|chain| chain != HeldChain::Followed) && chains().any(|chain| chain == HeldChain::Less)
     }
 
     /// Forgets all blocks, and follows each node from its first one.

@@ -52,7 +52,7 @@ pub async fn artifacts(
         let result = config.state_dir.join(RESULT);
         if !result.exists() {
             let unfinished = std::path::absolute(config.state_dir.join(UNFINISHED))?;
-            hold(&ceremony, &nodes, &unfinished, &config.exe).await?;
+            run_ceremony(&ceremony, &nodes, &unfinished, &config.exe).await?;
             fs::rename(&unfinished, &result).with_context(|| format!("cannot make {}", result.display()))?;
         }
         for (node, folder) in nodes.iter_mut().zip(&ceremony.folders) {
@@ -71,7 +71,12 @@ pub async fn artifacts(
     Ok(nodes.into_iter().map(for_backend).collect())
 }
 
-async fn hold(ceremony: &Ceremony, nodes: &[NodeArtifacts], root: &Path, netsplit: &Path) -> Result<()> {
+async fn run_ceremony(
+    ceremony: &Ceremony,
+    nodes: &[NodeArtifacts],
+    root: &Path,
+    netsplit: &Path,
+) -> Result<()> {
     let lay_out = || -> std::io::Result<()> {
         if root.exists() {
             fs::remove_dir_all(root)?;

@@ -147,7 +147,7 @@ impl<'a> Soak<'a> {
             self.recover(&next)?;
             let peace = self.chooser.peace();
             "peace".clone_into(&mut self.doing);
-            self.hold(peace)?;
+            self.watch_for(peace)?;
         }
         self.keep_one_away()?;
         ensure!(matches!(self.absence, Absence::Over { .. }), "{AWAY} has not come back");
@@ -160,7 +160,7 @@ impl<'a> Soak<'a> {
         match next {
             Disturbance::Kill { victims, away } => {
                 self.kill(victims)?;
-                self.hold(*away)?;
+                self.watch_for(*away)?;
                 self.start(victims)
             }
             Disturbance::Split { sides: [left, right], victim, lasts } => {
@@ -168,9 +168,9 @@ impl<'a> Soak<'a> {
                 let (left, right) = (left.join(","), right.join(","));
                 self.fault(&["split", &left, &right])?;
                 let victims: Vec<String> = victim.iter().cloned().collect();
-                self.hold(*lasts / 2)?;
+                self.watch_for(*lasts / 2)?;
                 self.kill(&victims)?;
-                self.hold(*lasts / 2)?;
+                self.watch_for(*lasts / 2)?;
                 self.start(&victims)?;
                 self.heal()
             }
@@ -179,7 +179,7 @@ impl<'a> Soak<'a> {
                 let one_way = one_way.then_some("--one-way");
                 let arguments: Vec<&str> = ["cut", from, to].into_iter().chain(one_way).collect();
                 self.fault(&arguments)?;
-                self.hold(*lasts)?;
+                self.watch_for(*lasts)?;
                 self.heal()
             }
         }
@@ -285,7 +285,7 @@ impl<'a> Soak<'a> {
                 while status(self.lab)?.node(AWAY).state != "exited (0)" {
                     let state = status(self.lab)?.node(AWAY).state.clone();
                     ensure!(Instant::now() < deadline, "{AWAY} does not end in order: it is {state}");
-                    self.hold(POLL)?;
+                    self.watch_for(POLL)?;
                 }
                 self.present.retain(|node| node != AWAY);
                 // Its store is not measured while it is stopped.
@@ -317,7 +317,7 @@ impl<'a> Soak<'a> {
         Ok(())
     }
 
-    fn hold(&mut self, time: Duration) -> Result<()> {
+    fn watch_for(&mut self, time: Duration) -> Result<()> {
         self.wait(time, |_| false).map(drop)
     }
 

@@ -21,7 +21,7 @@ use std::{panic::AssertUnwindSafe, path::PathBuf, process::ExitCode, time::Durat
 
 use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum};
-use netsplit_e2e::{Busy, BusyLoops, Experiment, Lab, Testnet, busy_run, held_beyond_their_lease};
+use netsplit_e2e::{Busy, BusyLoops, Experiment, Lab, Testnet, busy_run, faults_beyond_their_lease};
 
 use crate::{
     progress::Progress,
@@ -201,7 +201,7 @@ fn again_and_again(
 fn leases(times: u32) -> Check {
     let lab = Lab::on_the_real_host();
     let progress = Progress::new();
-    let wrong = held_beyond_their_lease(&lab, LEASE, times, |line| progress.say(line));
+    let wrong = faults_beyond_their_lease(&lab, LEASE, times, |line| progress.say(line));
     let detail = if wrong.is_empty() { format!("{times} times each") } else { wrong.join("; ") };
     Check {
         name: "no fault outlives its lease, though all of netsplit hangs or dies",

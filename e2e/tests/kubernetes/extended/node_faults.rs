@@ -12,7 +12,7 @@ fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted() {
 }
 
 #[test]
-fn a_slow_disk_and_a_full_one_are_proven_and_hold_up_no_other_validator() {
+fn a_slow_disk_and_a_full_one_are_proven_and_delay_no_other_validator() {
     let Some(place) = Namespaced::new("disks") else { return };
-    disks::a_slow_disk_and_a_full_one_are_proven_and_hold_up_no_other_validator(&place);
+    disks::a_slow_disk_and_a_full_one_are_proven_and_delay_no_other_validator(&place);
 }

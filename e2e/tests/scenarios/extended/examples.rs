@@ -94,8 +94,8 @@ fn the_example_with_crashes_passes() {
 }
 
 #[test]
-fn cheats_hold_up_neither_the_chain_nor_a_newcomer() {
+fn cheats_delay_neither_the_chain_nor_a_newcomer() {
     // On a busy machine the newcomer needs more than three seconds to shut down.
     let example = BYZANTINE.edited("for: 3s, join", "for: 8s, join");
-    peers::cheats_hold_up_neither_the_chain_nor_a_newcomer(&Here::new(), &example);
+    peers::cheats_delay_neither_the_chain_nor_a_newcomer(&Here::new(), &example);
 }

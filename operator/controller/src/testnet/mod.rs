@@ -94,8 +94,8 @@ async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result
     let refusal = match newest {
         Ok(newest) => {
             // A new leader follows what runs, which a paused testnet's newest spec may not be.
-            let is_held_back = newest.is_paused && followed(context, &object).is_none();
-            let earlier = if is_held_back { accepted_before(context, &object).await? } else { None };
+            let is_deferred = newest.is_paused && followed(context, &object).is_none();
+            let earlier = if is_deferred { accepted_before(context, &object).await? } else { None };
             match Box::pin(attempt(context, &object, &earlier.unwrap_or(newest))).await? {
                 Attempt::Applied(action) => return Ok(action),
                 Attempt::Refused(refusal) => refusal,

@@ -304,8 +304,9 @@ impl Stall {
     fn went_on(&self, fault: &FaultState) -> Option<Offence> {
         let seen = self.seen.as_ref()?;
         let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
-        let held_back = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
-        seen.highest.filter(|highest| highest.height > held_back && highest.at_ms > from_ms + REPORT_GRACE_MS)
+        let highest_in_flight = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
+        seen.highest
+            .filter(|highest| highest.height > highest_in_flight && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
 
     /// A silence proves nothing if the chain is as silent without this fault. `silent_ms` is the part of `silence` that counts.

@@ -123,7 +123,7 @@ pub(crate) struct Window {
     pub blamed_on_load: u64,
     most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
-    held_back: u64,
+    throttled: u64,
     /// See [`Unsent`].
     unsent: LatencyHistogram,
     /// See [`LoadObserved::due_in_hangs`].
@@ -291,7 +291,7 @@ impl LoadSeen {
             unread_ms: self.stragglers.as_ref().map_or(last.unread_ms, |left| left.unread_ms),
             blamed_on_load: self.send_errors.unexplained.blamed_on_load,
             most_frequent_error: last.most_frequent_error.clone(),
-            held_back: last.held_back.saturating_sub(first.held_back),
+            throttled: last.throttled.saturating_sub(first.throttled),
             unsent: self.unsent.by_pause(),
             due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
             undated: self.stragglers.as_ref().map(|left| left.undated.clone()).unwrap_or_default(),
@@ -358,7 +358,7 @@ impl Window {
         } else {
             self.stragglers.total() - self.waiting
         };
-        late + self.held_back
+        late + self.throttled
     }
 
     /// The transfers that may have become final within the window without being counted, because their call gave no id by
@@ -376,7 +376,7 @@ impl Window {
 
     /// Transfers that were not sent when they may have taken so long: behind a backlog, or in such a pause.
     pub fn avoided(&self, slow_ms: u64) -> u64 {
-        self.held_back + self.unsent.at_least_ms(slow_ms).total()
+        self.throttled + self.unsent.at_least_ms(slow_ms).total()
     }
 
     /// Transfers that fell due at a node that had hung for so long. Some of them may be [`Self::avoided`], too.
@@ -425,10 +425,10 @@ mod tests {
 
     #[test]
     fn transfers_that_a_backlog_or_a_stall_kept_from_being_sent_may_all_be_slow() {
-        let seen = |quick, not_sent, held_back| {
+        let seen = |quick, not_sent, throttled| {
             let mut latencies = LatencyHistogram::default();
             latencies.record(10_000, quick);
-            LoadObserved { latencies, not_sent, held_back, ..LoadObserved::default() }
+            LoadObserved { latencies, not_sent, throttled, ..LoadObserved::default() }
         };
         let mut load = LoadSeen::default();
         for (silent_ms, not_sent) in [(0, 0), (200, 500), (0, 500), (900, 520), (0, 520), (2_000, 523)] {

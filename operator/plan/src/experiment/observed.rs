@@ -333,8 +333,8 @@ pub struct LoadObserved {
     #[serde(default, skip_serializing_if = "is_default")]
     pub not_sent: u64,
     /// Those that were never sent because too many earlier ones were not final.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub held_back: u64,
+    #[serde(rename = "held_back", default, skip_serializing_if = "is_default")]
+    pub throttled: u64,
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: LatencyHistogram,

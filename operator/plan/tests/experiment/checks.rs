@@ -393,8 +393,8 @@ fn durability_needs_transactions_and_their_blocks() {
 }
 
 #[test]
-fn a_metric_does_not_pass_over_a_time_in_which_netsplit_was_held_up() {
-    let held_up = |until_ms: u64| {
+fn a_metric_does_not_pass_over_a_time_in_which_netsplit_was_delayed() {
+    let delayed = |until_ms: u64| {
         let mut world = World {
             asleep: Box::new(move |now| (6_000..until_ms).contains(&now)),
             edit: Box::new(|now, observed| {
@@ -407,6 +407,6 @@ fn a_metric_does_not_pass_over_a_time_in_which_netsplit_was_held_up() {
             &|_| false,
         )
     };
-    passes(&held_up(9_000), "0 on 6 nodes");
-    is_invalid(&held_up(13_000), Reason::NodeNotWatched, "was not sampled for 7.10s");
+    passes(&delayed(9_000), "0 on 6 nodes");
+    is_invalid(&delayed(13_000), Reason::NodeNotWatched, "was not sampled for 7.10s");
 }

@@ -20,7 +20,7 @@ fn a_slow_disk_is_proven_and_healed_and_its_node_is_expected_to_go_on() {
 }
 
 #[test]
-fn the_exit_of_a_node_whose_disk_is_full_is_not_held_against_it() {
+fn the_exit_of_a_node_whose_disk_is_full_does_not_count_against_it() {
     let valid = experiment(&format!(
         "faults: [{{name: full, at: 5s, for: 5s, disk: [validator-1], full: true}}]\n  {EXPECT}"
     ));

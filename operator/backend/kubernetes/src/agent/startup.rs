@@ -30,7 +30,7 @@ use super::PodAgentError;
 /// earlier releases accept only these exact bytes.
 pub(in super::super) const LEADER_REQUEST: &[u8] = b"POST /leader HTTP/1.0\r\n\r\n";
 /// Less than the kubelet's timeout.
-const HELD_BACK: Duration = Duration::from_secs(8);
+const READINESS_TIMEOUT: Duration = Duration::from_secs(8);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for `GET /startup` and a kubelet's headers.
 const MAX_REQUEST: usize = 4096;
@@ -96,7 +96,8 @@ async fn record_leader(State(connection): State<Connection>) -> StatusCode {
 
 async fn answer_probe(State(connection): State<Connection>) -> (StatusCode, &'static str) {
     let mut readiness = connection.readiness;
-    let ready = timeout(HELD_BACK, readiness.wait_for(|ready| *ready)).await.is_ok_and(|ready| ready.is_ok());
+    let ready =
+        timeout(READINESS_TIMEOUT, readiness.wait_for(|ready| *ready)).await.is_ok_and(|ready| ready.is_ok());
     if ready {
         (StatusCode::OK, "the node may start\n")
     } else {

@@ -131,11 +131,11 @@ impl LoadReport {
 
     /// What was never sent for a reason that is not the chain's backlog.
     pub fn not_sent(&self) -> u64 {
-        self.dropped_total() - self.held_back() + self.failed_calls
+        self.dropped_total() - self.throttled() + self.failed_calls
     }
 
     /// What was never sent because too many earlier transfers were not final.
-    pub fn held_back(&self) -> u64 {
+    pub fn throttled(&self) -> u64 {
         self.dropped.get(Dropped::InFlight.label()).copied().unwrap_or(0)
     }
 }

@@ -12,7 +12,7 @@ use netsplit_builtin::files::{CHUNK_BYTES, File, Files};
 use tokio::{io::AsyncReadExt as _, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{Held, explained, is_standard, progress::Progress};
+use super::{HeldFile, explained, is_standard, progress::Progress};
 use crate::problem::Usage;
 
 /// What is added.
@@ -42,11 +42,11 @@ impl Source {
     }
 
     /// Copies it to each of the nodes.
-    pub async fn add<'a>(&self, nodes: &'a [Files]) -> Result<Vec<Held<'a>>> {
+    pub async fn add<'a>(&self, nodes: &'a [Files]) -> Result<Vec<HeldFile<'a>>> {
         let mut held = Vec::new();
         let mut progress = Progress::new();
         for node in nodes {
-            held.push(Held { node: &node.node, file: self.add_to(node, &mut progress).await? });
+            held.push(HeldFile { node: &node.node, file: self.add_to(node, &mut progress).await? });
         }
         Ok(held)
     }

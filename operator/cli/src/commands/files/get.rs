@@ -16,7 +16,7 @@ use netsplit_builtin::files::{File, Files, ask_all};
 use netsplit_chain_api::ClientError;
 use netsplit_spec::format_duration;
 
-use super::{Held, explained, is_standard, progress::Progress, state};
+use super::{HeldFile, explained, is_standard, progress::Progress, state};
 use crate::{
     output::Verbatim,
     problem::Usage,
@@ -63,7 +63,7 @@ impl Report<'_> {
 
 impl<'a> Download<'a> {
     /// Returns the nodes that have it whole, when `output` has it, too.
-    pub async fn run(&self, output: Option<&Path>) -> Result<Vec<Held<'a>>> {
+    pub async fn run(&self, output: Option<&Path>) -> Result<Vec<HeldFile<'a>>> {
         if let Some(path) = output {
             check_output(path)?;
         }
@@ -91,7 +91,7 @@ impl<'a> Download<'a> {
         Ok(held)
     }
 
-    async fn wait(&self, progress: &mut Progress) -> Result<Vec<Held<'a>>> {
+    async fn wait(&self, progress: &mut Progress) -> Result<Vec<HeldFile<'a>>> {
         let mut moved = Instant::now();
         let mut reports: Vec<_> = self
             .nodes
@@ -138,11 +138,14 @@ impl<'a> Download<'a> {
         for report in reports.extract_if(.., |report| !report.is_whole()) {
             progress.warn(&format!("{}, and is left out", report.text()));
         }
-        Ok(reports.into_iter().map(|report| Held { node: &report.node.node, file: report.file }).collect())
+        Ok(reports
+            .into_iter()
+            .map(|report| HeldFile { node: &report.node.node, file: report.file })
+            .collect())
     }
 
     /// The file appears whole and verified, or not at all.
-    async fn save(&self, held: &[Held<'a>], path: &Path, progress: &mut Progress) -> Result<()> {
+    async fn save(&self, held: &[HeldFile<'a>], path: &Path, progress: &mut Progress) -> Result<()> {
         // Caught first, so that Ctrl-C leaves no partial copy.
         let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
         let mut copy = beside(path)?;
@@ -151,7 +154,7 @@ impl<'a> Download<'a> {
         Ok(())
     }
 
-    async fn copy(&self, held: &[Held<'a>], to: &mut fs::File, progress: &mut Progress) -> Result<()> {
+    async fn copy(&self, held: &[HeldFile<'a>], to: &mut fs::File, progress: &mut Progress) -> Result<()> {
         let mut holder = held.last().map(|held| held.node);
         let mut tried = 0;
         loop {

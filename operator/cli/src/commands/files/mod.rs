@@ -26,7 +26,7 @@ use crate::{
 
 /// The keys are those of `--json`: add, never rename.
 #[derive(Serialize)]
-struct Held<'a> {
+struct HeldFile<'a> {
     node: &'a str,
     #[serde(flatten)]
     file: File,
@@ -110,11 +110,11 @@ async fn first_that_answers(nodes: &[Files]) -> Result<&[Files]> {
 }
 
 /// Names the nodes that do not answer, and leaves them out.
-async fn list(nodes: &[Files]) -> Vec<Held<'_>> {
+async fn list(nodes: &[Files]) -> Vec<HeldFile<'_>> {
     let mut all = Vec::new();
     for (client, listed) in nodes.iter().zip(ask_all(nodes, Files::list).await) {
         match listed {
-            Ok(files) => all.extend(files.into_iter().map(|file| Held { node: &client.node, file })),
+            Ok(files) => all.extend(files.into_iter().map(|file| HeldFile { node: &client.node, file })),
             Err(error) => eprintln!("warning: {error}"),
         }
     }
@@ -137,7 +137,7 @@ async fn complete(start: &str, nodes: &[Files]) -> Result<String> {
     }
 }
 
-async fn remove<'a>(nodes: &'a [Files], id: &str) -> Result<Vec<Held<'a>>> {
+async fn remove<'a>(nodes: &'a [Files], id: &str) -> Result<Vec<HeldFile<'a>>> {
     let mut held = list(nodes).await;
     held.retain(|held| held.file.id == id);
     ensure!(!held.is_empty(), Usage(format!("none of the nodes that answer has file {id}")));
@@ -146,7 +146,7 @@ async fn remove<'a>(nodes: &'a [Files], id: &str) -> Result<Vec<Held<'a>>> {
     Ok(held)
 }
 
-fn row(Held { node, file }: &Held<'_>) -> Vec<String> {
+fn row(HeldFile { node, file }: &HeldFile<'_>) -> Vec<String> {
     let size = file.size.map_or("-".to_owned(), |size| DecimalBytes(size).to_string());
     vec![
         format!("{:.12}", file.id),

@@ -10,10 +10,10 @@ use tokio::time::{Instant, interval};
 use crate::targets::{LogEntry, Updates};
 
 /// How long a new line waits for earlier ones of other logs.
-const HOLD: Duration = Duration::from_millis(500);
+const REORDER_DELAY: Duration = Duration::from_millis(500);
 const RELEASE_EVERY: Duration = Duration::from_millis(100);
 /// With more lines waiting, all are released at once.
-const MAX_HELD: usize = 10_000;
+const MAX_BUFFERED: usize = 10_000;
 
 /// Takes what is merged. Logs are named by their index.
 pub trait Sink {
@@ -39,7 +39,7 @@ struct Line {
     text: String,
 }
 
-struct Held {
+struct BufferedLine {
     line: Line,
     since: Instant,
 }
@@ -86,7 +86,7 @@ impl Merge {
         Ok(None)
     }
 
-    /// What is added, until `end` or the end of all logs. A line that is later than [`HOLD`] is out of order.
+    /// What is added, until `end` or the end of all logs. A line that is later than [`REORDER_DELAY`] is out of order.
     pub async fn follow(
         self,
         sink: &mut impl Sink,
@@ -100,19 +100,19 @@ impl Merge {
         let mut added = pin!(added.fuse());
         let mut end = pin!(end);
         let mut ticks = interval(RELEASE_EVERY);
-        let mut held = Vec::new();
+        let mut buffered = Vec::new();
         loop {
             tokio::select! {
                 entry = entries.next() => match entry {
                     Some((log, Ok(LogEntry::Line { at, text }))) => {
-                        held.push(Held { line: Line { at, log, text }, since: Instant::now() });
-                        if held.len() >= MAX_HELD {
-                            release(&mut held, Duration::ZERO, sink)?;
+                        buffered.push(BufferedLine { line: Line { at, log, text }, since: Instant::now() });
+                        if buffered.len() >= MAX_BUFFERED {
+                            release(&mut buffered, Duration::ZERO, sink)?;
                         }
                     }
                     Some((_, Ok(LogEntry::UpToDate))) => {}
                     Some((log, Err(error))) => {
-                        release(&mut held, Duration::ZERO, sink)?;
+                        release(&mut buffered, Duration::ZERO, sink)?;
                         sink.failure(log, error)?;
                     }
                     None => break,
@@ -122,11 +122,11 @@ impl Merge {
                     entries.push(numbered((count, log)));
                     count += 1;
                 }
-                _ = ticks.tick() => release(&mut held, HOLD, sink)?,
+                _ = ticks.tick() => release(&mut buffered, REORDER_DELAY, sink)?,
                 _ = &mut end => break,
             }
         }
-        release(&mut held, Duration::ZERO, sink)
+        release(&mut buffered, Duration::ZERO, sink)
     }
 }
 
@@ -135,11 +135,11 @@ async fn read(log: &mut Option<Updates<LogEntry>>) -> Option<Result<LogEntry>> {
 }
 
 /// Passes on the lines that have waited so long, and all that were written before them.
-fn release(held: &mut Vec<Held>, waited: Duration, sink: &mut impl Sink) -> Result<()> {
+fn release(buffered: &mut Vec<BufferedLine>, waited: Duration, sink: &mut impl Sink) -> Result<()> {
     // Stable: lines of one time stay as they came.
-    held.sort_by_key(|one| (one.line.at, one.line.log));
-    let due = held.iter().rposition(|one| one.since.elapsed() >= waited).map_or(0, |last| last + 1);
-    for Held { line, .. } in held.drain(..due) {
+    buffered.sort_by_key(|one| (one.line.at, one.line.log));
+    let due = buffered.iter().rposition(|one| one.since.elapsed() >= waited).map_or(0, |last| last + 1);
+    for BufferedLine { line, .. } in buffered.drain(..due) {
         sink.line(line.log, &line.text)?;
     }
     sink.flush()
@@ -186,13 +186,18 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn late_lines_are_put_in_order_and_a_broken_log_stops_no_other() {
         let broken = stream::iter([Err(anyhow::anyhow!("gone"))]).boxed();
-        let logs = vec![log(2, Duration::ZERO, 4), log(1, HOLD / 2, 3), broken, log(0, HOLD * 2, 0)];
+        let logs = vec![
+            log(2, Duration::ZERO, 4),
+            log(1, REORDER_DELAY / 2, 3),
+            broken,
+            log(0, REORDER_DELAY * 2, 0),
+        ];
         let mut merge = Merge::new(logs);
         let mut printed = Vec::new();
         merge.past(&mut printed).await.unwrap();
         assert_eq!(printed, ["log 2: gone", "0", "1", "2"]);
         printed.clear();
-        merge.follow(&mut printed, stream::empty(), sleep(HOLD * 5 / 2)).await.unwrap();
+        merge.follow(&mut printed, stream::empty(), sleep(REORDER_DELAY * 5 / 2)).await.unwrap();
         assert_eq!(printed, ["3", "4", "0"], "no line waits for ever, and the end loses none");
     }
 }

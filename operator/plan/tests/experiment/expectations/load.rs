@@ -67,7 +67,7 @@ fn latency_says_what_it_could_not_measure() {
         said(anew, LATENCY).starts_with("Invalid LoadReplaced"),
         "though the first had finalized nothing"
     );
-    let backlog = loaded(|_, due, load| load.held_back = due / 2);
+    let backlog = loaded(|_, due, load| load.throttled = due / 2);
     assert!(
         said(backlog, LATENCY).ends_with("but 72 more were not sent, behind a backlog or during a stall")
     );
@@ -82,7 +82,7 @@ fn latency_counts_transfers_that_never_become_final() {
     assert!(few.starts_with("Passed") && few.ends_with("3 still wait and count with their age"), "{few}");
     let both = loaded(|now, due, load| {
         load.waiting.record(now.saturating_sub(12_000).max(1) * 1_000, 10);
-        load.held_back = due / 14;
+        load.throttled = due / 14;
     });
     assert!(said(both, LATENCY).starts_with("Invalid LoadNotSent"), "neither kind alone is a tenth");
     assert!(said(stuck(30), LATENCY).starts_with("Failed LatencyTooHigh"));
@@ -116,14 +116,14 @@ fn latency_leaves_out_transfers_from_before_the_baselines_end() {
 #[test]
 fn latency_makes_the_baseline_wait_for_transfers_of_an_earlier_run() {
     // Until the lost one is final at 9 s, others wait behind it.
-    let held_up = loaded(|now, _, load| {
+    let delayed = loaded(|now, _, load| {
         if now < 9_000 {
             load.waiting.record((now + 4_000) * 1_000, 1);
         } else {
             load.latencies.record(3_000_000, 100);
         }
     });
-    assert!(said(held_up, LATENCY).starts_with("Passed"));
+    assert!(said(delayed, LATENCY).starts_with("Passed"));
     let lost_for_good = loaded(|now, _, load| load.waiting.record((now + 4_000) * 1_000, 1));
     assert!(said(lost_for_good, LATENCY).starts_with("Passed"), "the wait has an end");
 }

@@ -273,11 +273,11 @@ fn an_agent_with_a_wrong_pod_address_or_leader_does_not_join() {
 fn a_restarted_leader_continues_after_the_sequence_of_its_agents() {
     let now = Instant::now();
     let (mut state, _tables) = three(now);
-    let held = Version { term: 7, sequence: 900 };
-    let again = Newcomer { applied: Some(held), ..newcomer("b", "ub", 2) };
+    let applied = Version { term: 7, sequence: 900 };
+    let again = Newcomer { applied: Some(applied), ..newcomer("b", "ub", 2) };
     let (_, tables) = state.join("b", again, now).unwrap();
     state.set_cuts(Vec::new(), now).unwrap();
-    assert!(read(&tables).version > held);
+    assert!(read(&tables).version > applied);
 }
 
 #[test]

@@ -127,12 +127,15 @@ fn a_change_waits_only_for_its_agents_and_a_renewal_is_sent_only_to_leased_ones(
     all_report(&mut state, &tables, now);
     assert!(state.unconfirmed(&awaited, now).is_empty());
     let version = |tables: &Tables| read(tables).version;
-    let held: Vec<_> = tables.iter().map(version).collect();
+    let initial: Vec<_> = tables.iter().map(version).collect();
     let epoch = read(&tables[1]).shaping.epoch;
     let later = now + Duration::from_secs(10);
     assert!(state.renew(later).is_empty());
     let renewed: Vec<_> = tables.iter().map(version).collect();
-    assert!(renewed[1] > held[1] && renewed[0] == held[0] && renewed[2] == held[2], "only b has a lease");
+    assert!(
+        renewed[1] > initial[1] && renewed[0] == initial[0] && renewed[2] == initial[2],
+        "only b has a lease"
+    );
     assert_eq!((read(&tables[1]).shaping.epoch, read(&tables[1]).shaping.lease), (epoch, LEASE));
 }
 
