@@ -1,9 +1,11 @@
-//! The link agent: one process, one thread, one loop.
+//! The link agent on one machine: a process with a single event loop.
 //!
-//! It runs in the hub namespace with a [`crate::frame`] socket to its supervisor, and answers requests in
-//! their order. It renews no lease by itself, so that a cut expires when the supervisor no longer renews it,
-//! and it ends with its socket. A new agent gets the nodes and the desired cuts again; its first transaction
-//! replaces the table that an earlier agent left in the kernel.
+//! The agent runs in the hub namespace. It receives requests from its supervisor over a [`crate::frame`]
+//! socket, answers them in order, and exits when that socket is closed. It never renews a lease by itself, so
+//! a cut expires when the supervisor stops renewing it.
+//!
+//! If the agent is restarted, the supervisor sends the nodes and the desired cuts again. The new agent's
+//! first transaction replaces the table that the earlier agent left in the kernel.
 
 use std::{
     io,
@@ -31,22 +33,22 @@ use crate::{
     tracker::Tracker,
 };
 
-/// A request of the supervisor.
+/// A request from the supervisor.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
-    /// The nodes to probe from; their network namespaces come as descriptors, in this order.
+    /// Adds nodes to probe from. Their network namespaces are attached as descriptors, in the same order.
     AddNodes {
         addresses: Vec<IpAddr>,
     },
-    /// The whole desired state. Named cuts are renewed.
+    /// Replaces the set of desired cuts. The lease of each listed cut is renewed.
     SetCuts {
         cuts: Vec<Cut>,
     },
-    /// The desired state of shaped links.
+    /// Sets the desired state of the shaped links.
     SetLinks {
         update: LinkUpdate,
     },
-    /// Renews the faulted links for this long from now on.
+    /// Renews the lease of the faulted links, counted from now.
     RenewLinks {
         lease: Duration,
     },
@@ -60,7 +62,7 @@ pub enum Response {
     Done,
     Evidence(Vec<CutEvidence>),
     Links(LinksEvidence),
-    /// Nothing was changed; the text says why.
+    /// The request failed and nothing was changed. The text gives the reason.
     Failed(String),
 }
 
@@ -78,21 +80,22 @@ pub enum AgentError {
     Shape(#[from] ShapeError),
 }
 
-/// How the agent is run.
+/// The agent's configuration.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Options {
     pub ports: PeerPorts,
     pub family: Family,
-    /// Overrides what was detected of the kernel.
+    /// The renewal method to use instead of the detected one.
     pub renewal: Option<Renewal>,
 }
 
-/// How often the rules are inspected without a request.
+/// The interval at which the agent inspects the kernel's rules without being asked.
 pub(crate) const INSPECTION: Duration = Duration::from_millis(500);
 
 /// Serves requests until the other end of `control` is closed.
 pub fn run(control: &OwnedFd, options: Options) -> Result<(), AgentError> {
-    // This thread probes N * N links just when N nodes reconnect, and the share of one node is too small for that.
+    // This thread probes N * N links at the very time when N nodes reconnect. The CPU share of a single node
+    // is too small for that.
     if let Err(error) = system::raise_share() {
         tracing::debug!(%error, "the agent keeps the priority of the nodes");
     }
@@ -114,8 +117,8 @@ pub fn run(control: &OwnedFd, options: Options) -> Result<(), AgentError> {
         let has_request = Agent::wait(control, wait).map_err(AgentError::Socket)?;
         agent.prober.receive()?;
         agent.emulator.receive().map_err(ProbeError::Readable)?;
-        // Before any request: after this process was stopped, a waiting request must not renew leases that
-        // have expired.
+        // Expire leases before handling a request. If this process was stopped for a while, a pending request
+        // must not renew leases that have expired meanwhile.
         agent.tracker.expire(&mut agent.prober, Instant::now());
         agent.emulator.expire(Instant::now())?;
         if has_request {
@@ -145,8 +148,10 @@ struct Agent {
 }
 
 impl Agent {
-    /// Waits for a request or the time; `true` when there is a request. Probes do not wake it: they are only
-    /// counted, or carry the kernel's time of arrival, so they can be read later together.
+    /// Waits for a request or the timeout, and returns whether there is a request.
+    ///
+    /// Probes do not wake the agent. They are either only counted or carry the kernel's arrival timestamp, so
+    /// they can be read later in a batch.
     fn wait(control: &OwnedFd, wait: Duration) -> io::Result<bool> {
         let mut fds = [PollFd::new(control.as_fd(), PollFlags::POLLIN)];
         let timeout = PollTimeout::try_from(wait).unwrap_or(PollTimeout::MAX);
@@ -200,7 +205,7 @@ impl Agent {
         self.inspect();
         let changed = self.table.set(cuts).map_err(|error| error_chain(&error))?;
         self.tracker.changed(&mut self.prober, cuts, &changed, Instant::now());
-        // After the kernel's cuts: held packets may still leave, but no new ones arrive.
+        // This follows the kernel's cuts: queued packets may still leave, but no new ones arrive.
         self.emulator.cut(cuts, Instant::now()).map_err(|error| error_chain(&error))
     }
 

@@ -1,10 +1,10 @@
-//! The desired cuts, and the transactions that make the kernel agree with them.
+//! The desired cuts, and the transactions that apply them to the kernel.
 //!
-//! A cut is, per rectangle, two sets of addresses with a timeout (its lease) and one rule over them. Every
-//! change is one transaction. A renewal adds the same elements again with an explicit expiration, which newer
-//! kernels refresh in place. Older ones accept the addition but refresh nothing. [`CutTable::open`] tries
-//! which kind this kernel is. On an older one a renewal adds new sets and rules, removes the old ones in the
-//! same transaction, and carries their counts over.
+//! Each [`LinkSet`] of a cut becomes two sets of addresses with a timeout (the lease), and one rule that
+//! matches them. Every change is a single transaction. A renewal adds the same elements again with an
+//! explicit expiration, which newer kernels refresh in place. Older kernels accept this but refresh nothing,
+//! so there a renewal replaces the sets and rules in one transaction, and carries their counters over.
+//! [`CutTable::open`] detects which kind of kernel it runs on.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +22,7 @@ use crate::{
     nft::{self, ListedRule, RuleKey},
 };
 
-/// Addresses in all cuts together: a transaction of this size still fits a rootless send buffer.
+/// The address limit for all cuts together. A transaction of this size still fits a rootless send buffer.
 pub const MAX_ADDRESSES: usize = 4_000;
 pub const MAX_CUTS: usize = 64;
 
@@ -43,22 +43,22 @@ pub enum CutError {
 /// How leases are renewed on this kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Renewal {
-    /// Adding an element again refreshes it.
+    /// Adding an element again refreshes its timeout.
     InPlace,
-    /// It does not, so sets and rules are replaced.
+    /// The kernel does not refresh timeouts, so the sets and rules are replaced.
     Replace,
 }
 
 /// The effects of a change.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changed {
-    /// New cuts.
+    /// The ids of the new cuts.
     pub started: Vec<String>,
-    /// Cuts that are no longer desired.
+    /// The ids of the cuts that are no longer desired.
     pub ended: Vec<String>,
-    /// Cuts that had expired before they were renewed, and for how long the links were open.
+    /// The cuts that had expired before they were renewed, each with the time for which its links were open.
     pub lapsed: Vec<(String, Duration)>,
-    /// Another program had removed the table, and it was made again.
+    /// Whether the table was recreated because another program had removed it.
     pub rebuilt: bool,
 }
 
@@ -67,7 +67,7 @@ pub struct Changed {
 pub struct Observed {
     pub id: String,
     pub drops: u64,
-    /// The kernel lacks a rule of the cut, or one that all cuts need.
+    /// Whether the kernel is missing a rule of this cut, or a rule that all cuts need.
     pub rule_missing: bool,
     pub deadline: Instant,
 }
@@ -76,9 +76,9 @@ pub struct Observed {
 struct Active {
     cut: Cut,
     generation: u32,
-    /// Counted by rules that a renewal has replaced.
+    /// The packets dropped by rules that a renewal has since replaced.
     earlier_drops: u64,
-    /// When the kernel ends the cut, computed before the transaction: never later than by the kernel's clock.
+    /// The end of the lease. It is computed before the transaction, so it is never later than the kernel's.
     deadline: Instant,
 }
 
@@ -90,17 +90,17 @@ pub struct CutTable {
     family: Family,
     renewal: Renewal,
     active: Vec<Active>,
-    /// The cuts of [`CutTable::prepare`], each with its generation.
+    /// The cuts added by [`CutTable::prepare`], each with its generation.
     prepared: Vec<(Cut, u32)>,
     guard: Option<ActiveGuard>,
     next_generation: u32,
-    /// Whether this process made the table in the kernel. The first transaction replaces the table of an
-    /// agent that died, and has the desired cuts, so that a restart opens no link.
+    /// Whether this process created the table in the kernel. The first transaction replaces the table of an
+    /// agent that died and also contains the desired cuts, so a restart opens no link.
     installed: bool,
 }
 
 impl CutTable {
-    /// Connects to nf_tables and finds out how leases are renewed; `renewal` overrides that. Changes no cut.
+    /// Connects to nf_tables and detects how to renew leases, unless `renewal` is set. Changes no cut.
     pub fn open(ports: PeerPorts, family: Family, renewal: Option<Renewal>) -> Result<Self, CutError> {
         let kernel = |what| move |source| CutError::Kernel { what, source };
         let mut socket = Socket::open().map_err(kernel("reach nf_tables"))?;
@@ -122,10 +122,12 @@ impl CutTable {
         self.renewal
     }
 
-    /// Adds those of these cuts that are not active, with rules that match from `at` on by the kernel's wall
-    /// clock (Unix time): so many tables begin at once, whenever their processes are scheduled.
-    /// [`set`](Self::set) must follow soon after that time: it replaces them by cuts without a time, or ends
-    /// them. Without it they expire with their lease.
+    /// Adds the cuts that are not active yet, with rules that start to match at `at` (Unix time) by the
+    /// kernel's clock. This lets the cuts of many agents begin at once, however their processes are
+    /// scheduled.
+    ///
+    /// Call [`set`](Self::set) soon after that time. It replaces the prepared cuts with ordinary ones, or
+    /// removes them. Otherwise they expire with their lease.
     pub fn prepare(&mut self, cuts: &[Cut], at: Duration) -> Result<(), CutError> {
         if !self.installed {
             return Ok(());
@@ -172,13 +174,13 @@ impl CutTable {
         }
     }
 
-    /// Makes exactly these cuts active, each for its lease from now on. One transaction; on an error nothing
-    /// has changed.
+    /// Makes exactly these cuts active, and restarts their leases. This is a single transaction, so nothing
+    /// has changed if it fails.
     pub fn set(&mut self, cuts: &[Cut]) -> Result<Changed, CutError> {
         self.set_guarded(cuts, None)
     }
 
-    /// As [`set`](Self::set), and makes exactly this guard active in the same transaction.
+    /// Works like [`set`](Self::set), and also replaces the guard in the same transaction.
     pub fn set_guarded(&mut self, cuts: &[Cut], guard: Option<&Guard>) -> Result<Changed, CutError> {
         let wanted = normalize(cuts, self.family)?;
         let guard = guard.map(|guard| guard.normalized(self.family)).transpose()?;
@@ -246,7 +248,7 @@ impl CutTable {
         {
             old.remove(&mut batch, &listed);
         }
-        // New rules come before the removal of old ones; the transaction applies both at once.
+        // The new rules are added before the old ones are removed. The transaction applies both at once.
         for old in &self.active {
             if self.installed && !next.iter().any(|active| active.generation == old.generation) {
                 remove(&mut batch, old, &listed);
@@ -279,7 +281,7 @@ impl CutTable {
         Ok(())
     }
 
-    /// Reads the counters, and whether the rules are still there.
+    /// Reads each active cut's drop counter, and checks that its rules are still in the kernel.
     pub fn observe(&mut self) -> Result<Vec<Observed>, CutError> {
         if self.active.is_empty() {
             return Ok(Vec::new());
@@ -317,13 +319,13 @@ pub(crate) fn set_names(generation: u32, index: usize) -> (String, String) {
     (format!("c{generation}.{index}.from"), format!("c{generation}.{index}.to"))
 }
 
-/// The number of a set in its transaction. Unique there: a cut has far fewer sets than the distance between
-/// two generations.
+/// Returns the id of a set within its transaction. The id is unique there, because a cut has far fewer sets
+/// than the ids reserved for one generation.
 pub(crate) fn set_id(generation: u32, place: usize) -> u32 {
     generation.wrapping_mul(MAX_ADDRESSES as u32).wrapping_add(place as u32)
 }
 
-/// Adds a cut's sets and rules. With `from_time` the rules match from then on.
+/// Adds a cut's sets and rules. If `from_time` is set, the rules match only from that time on.
 fn create(batch: &mut Batch, family: Family, cut: &Cut, generation: u32, from_time: Option<Duration>) {
     for index in 0..cut.link_sets.len() {
         let (from, to) = set_names(generation, index);
@@ -346,7 +348,7 @@ fn remove(batch: &mut Batch, old: &Active, listed: &[ListedRule]) {
     remove_generation(batch, nft::CUTS_CHAIN, old.generation, old.cut.link_sets.len(), listed);
 }
 
-/// Removes the rules of a generation and their sets, two each.
+/// Removes the rules of a generation, and the two sets of each rule.
 pub(crate) fn remove_generation(
     batch: &mut Batch,
     chain: &str,
@@ -365,7 +367,7 @@ pub(crate) fn remove_generation(
     }
 }
 
-/// Checks cuts and brings their addresses into one order, so that equal cuts compare equal.
+/// Validates the cuts and sorts their addresses, so that equal cuts compare equal.
 fn normalize(cuts: &[Cut], family: Family) -> Result<Vec<Cut>, CutError> {
     let invalid = |id: &str, problem: String| CutError::Invalid { id: id.to_owned(), problem };
     let mut seen = BTreeMap::new();
@@ -419,12 +421,12 @@ pub(crate) fn sorted(addresses: &[IpAddr]) -> Vec<IpAddr> {
     addresses.iter().copied().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Tries on a table without hooks whether adding an element again extends its timeout.
+/// Tests, on a table without hooks, whether adding an element again extends its timeout.
 fn try_renewal(socket: &mut Socket, family: Family) -> Result<Renewal, NetlinkError> {
     const SET: &str = "s";
     const SHORT: Duration = Duration::from_secs(30);
     const LONG: Duration = Duration::from_mins(1);
-    // A unique name: another process may try the same in this namespace at the same time.
+    // The name is unique, because another process may run the same test in this namespace concurrently.
     let scratch = format!("netsplit-try-{}", socket.port()?);
     let element = [match family {
         Family::V4 => IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -21,12 +21,12 @@ use crate::{
 /// The evidence of one shaped link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkEvidence {
-    /// As configured at the agent, which may differ from the spec by mistake.
+    /// The link as configured at the agent. Because of an error, this may differ from the spec.
     pub configured: LinkEntry,
     pub measure: LinkMeasure,
     pub counters: Counters,
-    /// How late the agent released the probes, in microseconds: this part of the measured latency is not the
-    /// link's.
+    /// How late the agent released the probes, in microseconds. This part of the measured latency is caused
+    /// by the agent rather than by the link.
     pub late_us: i64,
 }
 
@@ -35,9 +35,9 @@ pub struct LinkEvidence {
 #[serde(rename_all = "camelCase")]
 pub struct LinksEvidence {
     pub links: Vec<LinkEvidence>,
-    /// Problems of the emulation itself, as sentences.
+    /// The problems of the emulation itself, one sentence each.
     pub faults: Vec<String>,
-    /// The faults were not renewed in time: the links are at their base.
+    /// Whether the faults were not renewed in time, so that the links are back in their base state.
     pub lease_ended: bool,
 }
 
@@ -45,16 +45,16 @@ pub struct LinksEvidence {
 pub struct Emulator {
     options: ShapeOptions,
     measurer: Measurer,
-    /// Started for the first shaped link, so that a testnet without any has no cost.
+    /// The shaper. It is started for the first shaped link, so a testnet without one pays nothing for it.
     shaper: Option<Shaper>,
     table: LinkTable,
-    /// The measurer's table, if it is older than `table`: it is updated after the request for the new one was
-    /// answered.
+    /// The table that the measurer still uses, if that is older than `table`. The measurer is updated only
+    /// after the request with the new table has been answered.
     measured: Option<LinkTable>,
     cuts: CutsInForce,
 }
 
-/// The cuts that links are under, each until its lease ends, as the kernel ends it.
+/// The link sets that are currently cut, each with the time at which the kernel ends its lease.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CutsInForce(Vec<(LinkSet, Instant)>);
 
@@ -67,7 +67,7 @@ impl CutsInForce {
         Self(cuts.iter().flat_map(until).collect())
     }
 
-    /// Those that have not expired; `None` if that is all of them.
+    /// Returns the cuts that are still in force at `now`, or `None` if none of the cuts has expired.
     pub(crate) fn after(&self, now: Instant) -> Option<Self> {
         let goes_on = |(_, until): &&(LinkSet, Instant)| *until > now;
         (!self.0.iter().all(|cut| goes_on(&cut)))
@@ -84,7 +84,7 @@ impl CutsInForce {
 }
 
 impl Emulator {
-    /// `session` distinguishes the probes of this agent from those of an earlier one.
+    /// Creates an emulator. `session` distinguishes this agent's probes from those of an earlier agent.
     pub fn new(options: ShapeOptions, session: u32) -> io::Result<Self> {
         Ok(Self {
             options,
@@ -100,12 +100,12 @@ impl Emulator {
         self.measurer.add_node(address, Some(namespace))
     }
 
-    /// As [`set`](Self::set), with the changes only.
+    /// Works like [`set`](Self::set), but takes an update to the current table.
     pub fn update(&mut self, update: LinkUpdate) -> Result<(), ShapeError> {
         self.set(update.onto(&self.table))
     }
 
-    /// Makes exactly these links shaped, the faulted ones until their lease ends.
+    /// Shapes exactly the links of this table. A faulted link keeps its fault until the lease ends.
     pub fn set(&mut self, table: LinkTable) -> Result<(), ShapeError> {
         if self.shaper.is_none() && table.is_empty() {
             return Ok(());
@@ -138,12 +138,13 @@ impl Emulator {
         }
     }
 
-    /// Renews the faults for `lease` from now on; expired ones stay expired.
+    /// Renews the faults for `lease`, counted from now. Faults that have expired stay expired.
     pub fn renew(&self, lease: Duration) -> Result<(), ShapeError> {
         self.shaper.as_ref().map_or(Ok(()), |shaper| shaper.renew(lease))
     }
 
-    /// Follows the cuts, so that held packets of a link that is cut are dropped. The kernel cuts by itself.
+    /// Records the current cuts, so that the queued packets of a cut link are dropped. The kernel applies the
+    /// cuts themselves.
     pub fn cut(&mut self, cuts: &[Cut], now: Instant) -> Result<(), ShapeError> {
         self.replace_cuts(CutsInForce::new(cuts, now))
     }
@@ -188,7 +189,7 @@ impl Emulator {
         }
     }
 
-    /// When [`Self::send_due`] has something to do again; `None` when no link is shaped.
+    /// Returns the time until [`Self::send_due`] has more to do, or `None` if no link is shaped.
     pub fn wake_after(&self) -> Option<Duration> {
         self.measurer.wake_after()
     }

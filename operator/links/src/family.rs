@@ -1,4 +1,4 @@
-//! The family of a testnet's addresses, and its form in packets and nf_tables.
+//! The address family of a testnet, and its representation in packets and in nf_tables.
 
 use std::{
     fmt,
@@ -7,8 +7,8 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// A testnet has addresses of one family. Peer traffic of the other one would bypass every cut, so it is
-/// dropped.
+/// The address family that all nodes of a testnet use. Peer traffic of the other family would bypass every
+/// cut, so it is dropped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Family {
@@ -31,7 +31,7 @@ impl Family {
         if address.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 
-    /// The address to listen on for all of these families: `::` serves both.
+    /// Returns the wildcard address on which to listen for all of these families. `::` serves both.
     pub fn anywhere(families: impl IntoIterator<Item = Self>) -> IpAddr {
         if families.into_iter().any(|family| family == Self::V6) {
             IpAddr::V6(Ipv6Addr::UNSPECIFIED)
@@ -40,12 +40,12 @@ impl Family {
         }
     }
 
-    /// The first of these addresses that is of the other family.
+    /// Returns the first of these addresses that belongs to the other family.
     pub(crate) fn stranger<'a>(self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> Option<IpAddr> {
         addresses.into_iter().copied().find(|address| Self::of(*address) != self)
     }
 
-    /// `NFPROTO_*`
+    /// Returns the family's `NFPROTO_*` number.
     pub(crate) fn protocol(self) -> u8 {
         match self {
             Self::V4 => 2,
@@ -53,7 +53,7 @@ impl Family {
         }
     }
 
-    /// The protocol number of ICMP.
+    /// Returns the protocol number of ICMP.
     pub(crate) fn icmp(self) -> u8 {
         match self {
             Self::V4 => 1,
@@ -61,7 +61,7 @@ impl Family {
         }
     }
 
-    /// The type by which `nft list` shows the addresses of a set.
+    /// Returns the key type that `nft list` uses to display the addresses of a set.
     pub(crate) fn key_type(self) -> u32 {
         match self {
             Self::V4 => 7,
@@ -76,7 +76,7 @@ impl Family {
         }
     }
 
-    /// The offset of the source address in the header; the destination's follows it.
+    /// Returns the offset of the source address in the IP header. The destination address follows it.
     pub(crate) fn source_offset(self) -> u32 {
         match self {
             Self::V4 => 12,
@@ -88,7 +88,7 @@ impl Family {
         self.source_offset() + self.address_length()
     }
 
-    /// Bytes of the IP header, without options.
+    /// Returns the length of the IP header in bytes, without options.
     pub(crate) fn header_length(self) -> usize {
         match self {
             Self::V4 => 20,
@@ -97,7 +97,7 @@ impl Family {
     }
 }
 
-/// An address as it is in a packet.
+/// Returns an address as it is encoded in a packet.
 pub(crate) fn bytes(address: IpAddr) -> Vec<u8> {
     match address {
         IpAddr::V4(address) => address.octets().to_vec(),
@@ -109,7 +109,7 @@ pub(crate) fn bytes(address: IpAddr) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// The offsets are those of RFC 791 and RFC 8200: both addresses end the header that every packet has.
+    /// The offsets come from RFC 791 and RFC 8200, where the two addresses end the fixed header.
     #[test]
     fn addresses_are_where_the_header_has_them() {
         for family in [Family::V4, Family::V6] {

@@ -1,9 +1,9 @@
-//! Messages over a Unix `SEQPACKET` socket: values of the same program at both ends, with file descriptors
-//! beside them.
+//! Messages over a Unix `SEQPACKET` socket, optionally with file descriptors attached. Both ends run the same
+//! program.
 //!
-//! A packet is one byte, [`MORE`] or [`LAST`], and a piece of the message. The socket keeps packets apart, so
-//! no length is needed, and a message may be larger than a socket buffer. The last packet carries the
-//! descriptors. Every size is bounded, although both ends are our own processes.
+//! A packet consists of one byte, `MORE` or `LAST`, followed by a piece of the message. The socket preserves
+//! packet boundaries, so no length prefix is needed, and a message may be larger than a socket buffer. The
+//! last packet carries the descriptors. Every size is bounded, although both ends are our own processes.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -19,14 +19,14 @@ use serde::{Serialize, de::DeserializeOwned};
 
 const MORE: u8 = 1;
 const LAST: u8 = 0;
-/// Bytes of a message in one packet: well below the smallest socket buffer.
+/// The number of message bytes in one packet, which is well below the smallest socket buffer.
 const PIECE: usize = 48 * 1024;
-/// Largest message.
+/// The maximum size of a message, in bytes.
 pub const MAX_MESSAGE: usize = 8 << 20;
-/// Most descriptors in one message; the kernel's own limit is 253.
+/// The maximum number of descriptors in one message. The kernel's own limit is 253.
 pub const MAX_FDS: usize = 128;
 
-/// A connected pair for messages, both ends closed on exec.
+/// Creates a pair of connected sockets for messages. Both are closed on exec.
 pub fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC)?)
 }
@@ -41,14 +41,14 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     postcard::from_bytes(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// One message as it is received.
+/// A received message and its descriptors.
 #[derive(Debug, Default)]
 pub struct Frame {
     pub bytes: Vec<u8>,
     pub fds: Vec<OwnedFd>,
 }
 
-/// A message cut into packets, to be sent one by one.
+/// A message that is split into packets, which are sent one by one.
 #[derive(Debug)]
 pub struct Packets {
     packets: Vec<Vec<u8>>,
@@ -77,7 +77,8 @@ impl Packets {
         Ok(Self { packets, next: 0 })
     }
 
-    /// Sends the next packet; `true` when it was the last one. After `WouldBlock` the same packet is next.
+    /// Sends the next packet, and returns whether it was the last one. After `WouldBlock`, the next call
+    /// sends the same packet again.
     pub fn send_next(&mut self, socket: BorrowedFd<'_>, fds: &[BorrowedFd<'_>]) -> io::Result<bool> {
         if fds.len() > MAX_FDS {
             return Err(io::Error::other(format!(
@@ -96,7 +97,7 @@ impl Packets {
     }
 }
 
-/// Joins packets to a message.
+/// Reassembles a message from its packets.
 #[derive(Debug, Default)]
 pub struct Assembly {
     frame: Frame,
@@ -162,7 +163,7 @@ pub fn send(socket: BorrowedFd<'_>, message: &[u8], fds: &[BorrowedFd<'_>]) -> i
     Ok(())
 }
 
-/// Receives a whole message from a blocking socket; `None` when the other end is closed.
+/// Receives a whole message from a blocking socket. Returns `None` if the other end is closed.
 pub fn receive(socket: &impl AsFd) -> io::Result<Option<Frame>> {
     let mut assembly = Assembly::default();
     loop {

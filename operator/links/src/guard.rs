@@ -13,17 +13,17 @@ use crate::{
     nft::{self, ListedRule, RuleKey},
 };
 
-/// Drops peer traffic from all addresses but `known`.
+/// A rule that drops peer traffic from all addresses except `known`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guard {
     pub known: Vec<IpAddr>,
-    /// The addresses that are guarded.
+    /// The destination addresses that the guard protects.
     pub to: Vec<IpAddr>,
     pub lease: Duration,
 }
 
 impl Guard {
-    /// Sorts the addresses, so that equal guards compare equal.
+    /// Checks the family of the addresses and sorts them, so that equal guards compare equal.
     pub(crate) fn normalized(&self, family: Family) -> Result<Self, CutError> {
         if let Some(address) = family.stranger(self.known.iter().chain(&self.to)) {
             return Err(CutError::Guard { address, family });
@@ -50,7 +50,7 @@ impl ActiveGuard {
         active.renew(batch, active.guard.lease)
     }
 
-    /// Whether only the lease differs.
+    /// Returns whether `guard` differs from this guard in nothing but its lease.
     pub(crate) fn is_renewed_by(&self, guard: &Guard) -> bool {
         self.guard.known == guard.known && self.guard.to == guard.to
     }

@@ -1,6 +1,7 @@
-//! Detects features of the kernel, and chooses by them. All faults work from Linux 5.10 on.
+//! Detects the kernel's features, and chooses the methods that suit them. All faults work on Linux 5.10 and
+//! later.
 //!
-//! The version does not count, since distributions backport features to older kernels.
+//! The kernel's version number is ignored, because distributions backport features to older kernels.
 
 use std::os::fd::AsRawFd as _;
 
@@ -21,28 +22,31 @@ use crate::{
     nft,
 };
 
-/// The most bytes of TCP segments that stay one packet, which saves work in the kernel and in the link agent.
-/// Kernels without this feature keep their limit of 64 KiB.
+/// The maximum size in bytes of a burst, which is a run of TCP segments that is handled as one packet. Long
+/// bursts save work in the kernel and in the link agent. Kernels without this feature keep their limit of 64
+/// KiB.
 const LONG_BURST: u32 = 192 << 10;
 
 const GET_LINK: u16 = 18;
 const NEW_LINK: u16 = 16;
 /// The index of the first device in every network namespace.
 const LOOPBACK: i32 = 1;
-/// `struct ifinfomsg`
+/// The size of `struct ifinfomsg`.
 const LINK_HEADER: usize = 16;
-/// Attributes of a link on kernels with limits for long bursts: of any packet, and of those of IPv4.
+/// The link attribute with the burst limit. Only kernels that support long bursts report it.
 const LONGEST_BURST: u16 = 59;
+/// The link attribute with the separate burst limit for IPv4.
 const LONGEST_BURST_V4: u16 = 63;
 
-/// The detected features. Tests use those of old kernels.
+/// The detected features of the kernel. Tests override them to simulate old kernels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Answers {
-    /// Tables that are removed with the socket that made them (Linux 5.12).
+    /// Whether a table can be tied to the socket that created it, and is removed with it (Linux 5.12).
     pub owned_tables: bool,
-    /// Bursts of IPv6 may be longer than 64 KiB (5.19).
+    /// Whether IPv6 bursts may be longer than 64 KiB (Linux 5.19).
     pub long_bursts_v6: bool,
-    /// So may those of IPv4 (6.3). Kernels before 5.17 accept the limit and send packets with a wrong length.
+    /// Whether IPv4 bursts may be longer than 64 KiB (Linux 6.3). Kernels before 5.17 accept the limit, but
+    /// then send packets with a wrong length.
     pub long_bursts_v4: bool,
 }
 
@@ -50,22 +54,23 @@ pub struct Answers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Means {
     pub tables: Tables,
-    /// The limit of bursts to set on a device, in bytes; `None` keeps the default of 64 KiB.
+    /// The burst limit to set on a device, in bytes. `None` keeps the default of 64 KiB.
     pub burst: Option<u32>,
 }
 
-/// What removes the rules that lead packets into queues.
+/// How the rules that send packets to the queues are removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tables {
-    /// The kernel, however the process that made them ends. No other process can change them.
+    /// The kernel removes the rules, however the process that created them exits. No other process can change
+    /// them.
     Owned,
-    /// The process that made them. If it was killed, its rules soon let all packets pass. The next process
-    /// replaces them, and they end with the network namespace.
+    /// The process that created the rules removes them. If it is killed, its rules soon let all packets pass.
+    /// They remain until the next process replaces them or the network namespace is deleted.
     Swept,
 }
 
 impl Answers {
-    /// Detects the features in the network namespace of the calling thread, and leaves nothing there.
+    /// Detects the features in the network namespace of the calling thread, and leaves nothing behind.
     pub fn ask() -> Result<Self, NetlinkError> {
         let attributes = loopback_attributes()?;
         Ok(Self {
@@ -75,7 +80,7 @@ impl Answers {
         })
     }
 
-    /// The methods for a kernel with these features.
+    /// Returns the methods to use on a kernel with these features.
     pub fn means(self, family: Family) -> Means {
         let has_long_bursts = match family {
             Family::V4 => self.long_bursts_v4,
@@ -90,7 +95,7 @@ impl Answers {
 
 fn takes_owned_tables() -> Result<bool, NetlinkError> {
     let mut socket = Socket::open()?;
-    // A unique name: another process may do the same in this namespace at the same time.
+    // The name is unique, because another process may run the same test in this namespace concurrently.
     let scratch = format!("netsplit-ask-{}", socket.port()?);
     let mut batch = Batch::new();
     nft::owned_table(&mut batch, &scratch);
@@ -103,7 +108,7 @@ fn takes_owned_tables() -> Result<bool, NetlinkError> {
     }
 }
 
-/// The kinds of attributes that the kernel reports of the loopback device.
+/// Returns the types of the attributes that the kernel reports for the loopback device.
 fn loopback_attributes() -> Result<Vec<u16>, NetlinkError> {
     let failed = |what| move |errno: nix::Error| NetlinkError::Socket { what, source: errno.into() };
     let fd =
@@ -117,7 +122,7 @@ fn loopback_attributes() -> Result<Vec<u16>, NetlinkError> {
     request.extend(((HEADER + LINK_HEADER) as u32).to_ne_bytes());
     request.extend(GET_LINK.to_ne_bytes());
     request.extend(NLM_F_REQUEST.to_ne_bytes());
-    // Sequence and port: not needed for a single request.
+    // The sequence number and the port are not needed for a single request.
     request.extend([0; 8]);
     request.extend([0; 4]);
     request.extend(LOOPBACK.to_ne_bytes());
@@ -174,7 +179,7 @@ mod tests {
             answer
         };
         assert_eq!(link_attributes(&answer(NEW_LINK, &[3, 41, 59])).unwrap(), [3, 41, 59]);
-        // An error instead of an answer, and a truncated answer.
+        // Both an error message and a truncated answer are rejected.
         link_attributes(&answer(2, &[])).unwrap_err();
         link_attributes(&answer(NEW_LINK, &[])[..20]).unwrap_err();
     }

@@ -1,13 +1,15 @@
 //! Link faults on Linux: cuts in nf_tables that expire, and probes that prove them.
 //!
-//! The agent ([`agent::run`]) lives in the *hub* network namespace, through which every packet between two
-//! nodes is routed. A cut is a rule over two sets of addresses whose elements carry a kernel timeout (its
-//! lease), so the cut ends even if every process dies or hangs. Its effect is tested: probes sent from the
-//! nodes' own addresses must not arrive, while control probes, on a port that is never cut, must ([`proof`]).
+//! The agent ([`agent::run`]) runs in the *hub* network namespace, through which every packet between two
+//! nodes is routed. A cut is a rule over two sets of addresses whose elements carry a kernel timeout (the
+//! cut's lease), so the cut ends even if every process dies or hangs. The agent also tests each cut's effect
+//! ([`proof`]). Probes sent from the nodes' own addresses must not arrive, while control probes, on a port
+//! that is never cut, must arrive.
 //!
-//! All traffic between two nodes is cut, but for a few [ports](PeerPorts::spared). Of ICMPv6 only the messages of
-//! `ping` are cut, since the others find neighbours. API, metrics and control probes pass. A testnet has
-//! addresses of one [`Family`]; peer traffic of the other one is dropped, so that none bypasses a cut.
+//! A cut drops all traffic between two nodes, except on a few [ports](PeerPorts::spared), so API, metrics and
+//! control probes pass. The only ICMPv6 messages that are cut are those of `ping`, because neighbour
+//! discovery needs the others. A testnet's addresses all belong to one [`Family`]. Peer traffic of the other
+//! family is dropped, so that it cannot bypass a cut.
 //!
 //! # Where to change what
 //!

@@ -4,8 +4,8 @@ use std::{net::IpAddr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-/// Every directed link from an address in `from` to an address in `to`. The same address on both sides is no
-/// link.
+/// The set of all directed links from an address in `from` to an address in `to`. An address that is on both
+/// sides has no link to itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkSet {
     pub from: Vec<IpAddr>,
@@ -13,7 +13,7 @@ pub struct LinkSet {
 }
 
 impl LinkSet {
-    /// Whether packets from `from` to `to` are cut by this rectangle.
+    /// Returns whether this set contains the link from `from` to `to`.
     pub fn covers(&self, from: IpAddr, to: IpAddr) -> bool {
         from != to && self.from.contains(&from) && self.to.contains(&to)
     }
@@ -22,38 +22,38 @@ impl LinkSet {
 /// A set of directed links that carries no peer traffic for as long as its lease is renewed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
-    /// Names the fault; at most [`Cut::MAX_ID`] bytes.
+    /// The name of the fault, at most [`Cut::MAX_ID`] bytes long.
     pub id: String,
-    /// At least one; all of them start and end in one transaction.
+    /// The links to cut. There is at least one set, and all sets start and end in the same transaction.
     pub link_sets: Vec<LinkSet>,
-    /// The kernel ends the cut this long after the last renewal. At least [`Cut::MIN_LEASE`].
+    /// The time after the last renewal at which the kernel ends the cut. It is at least [`Cut::MIN_LEASE`].
     pub lease: Duration,
 }
 
 impl Cut {
     pub const MAX_ID: usize = 128;
-    /// Shorter leases would expire between two renewals on a loaded machine.
+    /// The shortest lease. A shorter one would expire between two renewals on a loaded machine.
     pub const MIN_LEASE: Duration = Duration::from_millis(500);
     /// The longest time for which a cut may remain when no process renews it.
     pub const MAX_LEASE: Duration = Duration::from_hours(1);
 
-    /// Whether packets from `from` to `to` are cut.
+    /// Returns whether packets from `from` to `to` are cut.
     pub fn covers(&self, from: IpAddr, to: IpAddr) -> bool {
         self.link_sets.iter().any(|link_set| link_set.covers(from, to))
     }
 }
 
-/// The ports that faults treat specially. They take all traffic between two nodes but for the ports that are
-/// [spared](Self::spared).
+/// The ports that faults treat specially. A fault affects all traffic between two nodes, except on the ports
+/// that are [spared](Self::spared).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerPorts {
-    /// TCP and UDP port of the nodes' peer protocol, which during a cut no unknown address reaches.
+    /// The TCP and UDP port of the nodes' peer protocol. During a cut, unknown addresses cannot reach it.
     pub peer: u16,
-    /// UDP port of the probes that must not arrive; cut, and never shaped.
+    /// The UDP port of the probes that must not arrive. It is cut, but never shaped.
     pub probe: u16,
-    /// UDP port of the control probes that must arrive.
+    /// The UDP port of the control probes, which must arrive.
     pub control: u16,
-    /// UDP port that the probes of shaped links are sent to; shaped, and never cut.
+    /// The UDP port to which the probes of shaped links are sent. It is shaped, but never cut.
     pub timed: u16,
     /// Whether the ports of the built-in node's API are spared. Another chain might send its blocks there.
     pub spares_api: bool,
@@ -66,16 +66,19 @@ impl Default for PeerPorts {
 }
 
 impl PeerPorts {
-    /// The nodes' API, their metrics, and the seeds' DNS, which stands in for a cluster's.
+    /// The ports of the nodes' API, of their metrics, and of the seeds' DNS, which stands in for a cluster's
+    /// DNS.
     const OF_NODES: [u16; 3] = [26601, 26602, 26653];
 
-    /// The TCP and UDP ports whose traffic is neither cut nor shaped, as source and as destination.
+    /// Returns the TCP and UDP ports whose traffic is neither cut nor shaped, whether they are its source or
+    /// its destination.
     pub fn spared(self) -> [u16; 4] {
         let [api, metrics, dns] = if self.spares_api { Self::OF_NODES } else { [self.control; 3] };
         [api, metrics, dns, self.control]
     }
 
-    /// What to check when no probe at all arrives over a link. Only the peer port differs between chains.
+    /// Returns the advice to show if no probe at all arrives over a link. It can use the default ports,
+    /// because only the peer port differs between chains.
     pub fn firewall_advice() -> String {
         let Self { probe, control, timed, .. } = Self::default();
         format!("any firewall between the nodes has to let UDP pass to ports {probe}, {control} and {timed}")
@@ -86,24 +89,24 @@ impl PeerPorts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CutState {
-    /// In the kernel, with a lease that has not expired.
+    /// The cut is in the kernel, and its lease has not expired.
     Active,
-    /// Not renewed in time: the kernel has ended it, and the links are open.
+    /// The cut was not renewed in time, so the kernel has ended it and the links are open.
     LeaseEnded,
-    /// Removed on request; probes have not arrived on every link yet.
+    /// The cut was removed on request, but probes have not arrived on every link yet.
     Healing,
-    /// Removed on request, and probes have arrived on every link that no other cut covers.
+    /// The cut was removed on request, and probes have arrived on every link that no other cut covers.
     Open,
 }
 
-/// The result of the evidence. A verdict may only rest on `Proven`.
+/// The conclusion drawn from the evidence. A verdict may only rely on `Proven`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Proof {
     Proven,
-    /// Neither proven nor refuted; the sentence says what is missing.
+    /// The cut is neither proven nor refuted. The text says which evidence is missing.
     Unproven(String),
-    /// The cut did not hold; the sentence says where it leaked.
+    /// The cut leaked. The text says where.
     Violated(String),
 }
 
@@ -113,24 +116,24 @@ impl Proof {
     }
 }
 
-/// Probes over one directed link since the cut began.
+/// The probe counters of one directed link since the cut began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairEvidence {
     pub from: IpAddr,
     pub to: IpAddr,
-    /// Probes on the cut port; none may arrive. Those in flight are not counted.
+    /// The number of probes sent to the cut port, without those still in flight. None of them may arrive.
     pub probes_sent: u64,
     pub probes_received: u64,
-    /// Control probes on the port that is never cut; they must arrive.
+    /// The number of control probes sent to the port that is never cut. They must arrive.
     pub controls_sent: u64,
     pub controls_received: u64,
 }
 
-/// Probes over all directed links of one cut together.
+/// The sum of the probe counters over all directed links of one cut.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProbeTotals {
-    /// The probed links.
+    /// The number of probed links.
     pub links: u64,
     pub probes_sent: u64,
     pub probes_received: u64,
@@ -156,12 +159,12 @@ impl ProbeTotals {
 pub struct CutEvidence {
     pub id: String,
     pub state: CutState,
-    /// Packets dropped by the cut's rules since the agent has had the cut.
+    /// The number of packets that the cut's rules have dropped since the agent received the cut.
     pub drops: u64,
-    /// Milliseconds until the kernel ends the cut; 0 when it is not active.
+    /// The milliseconds until the kernel ends the cut, or 0 if the cut is not active.
     pub lease_left_ms: u64,
     pub probes: ProbeTotals,
     pub proof: Proof,
-    /// Further sentences: interruptions, send errors, a slow heal.
+    /// Descriptions of problems such as interruptions, send errors or a slow heal.
     pub problems: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! Netlink framing and one socket to nf_tables: messages and attributes, without their meaning.
+//! Netlink framing, and a socket to nf_tables. This module encodes messages and attributes without
+//! interpreting them.
 
 use std::{
     io,
@@ -30,14 +31,14 @@ const BATCH_END: u16 = 0x11;
 const NLA_F_NESTED: u16 = 0x8000;
 const NLA_TYPE_MASK: u16 = 0x3fff;
 const SUBSYSTEM_NFTABLES: u16 = 10;
-/// Both families.
+/// The table family that covers both IPv4 and IPv6.
 pub(crate) const NFPROTO_INET: u8 = 1;
 
 pub(crate) const HEADER: usize = 16;
 const GENERIC_HEADER: usize = 4;
-/// Requested socket buffers; a rootless process gets what `net.core.{w,r}mem_max` allows.
+/// The requested size of the socket buffers. A rootless process gets what `net.core.{w,r}mem_max` allows.
 const BUFFER: usize = 4 << 20;
-/// The kernel answers at once; no answer for this long is an error.
+/// The time limit for an answer. The kernel normally answers at once.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +62,7 @@ pub enum NetlinkError {
 }
 
 impl NetlinkError {
-    /// The kernel's error number, when it is the kernel that refused.
+    /// Returns the kernel's error number if the kernel refused the request.
     pub fn errno(&self) -> Option<i32> {
         match self {
             Self::Refused(source) => source.raw_os_error(),
@@ -99,7 +100,7 @@ impl Attributes {
 
     pub(crate) fn nest(&mut self, kind: u16, fill: impl FnOnce(&mut Self)) -> &mut Self {
         let start = self.0.len();
-        // The length is set when the content is complete, and so padded.
+        // The length is filled in once the content is complete, so it includes the content's padding.
         self.bytes(kind | NLA_F_NESTED, &[]);
         fill(self);
         let length = attribute_length(self.0.len() - start);
@@ -120,7 +121,7 @@ fn attribute_length(bytes: usize) -> u16 {
     u16::try_from(bytes).expect("attributes are built from bounded pieces")
 }
 
-/// Attributes of a received message.
+/// Iterates over the attributes of a received message.
 pub(crate) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = usize::from(u16::from_ne_bytes([*bytes.first()?, *bytes.get(1)?]));
@@ -140,19 +141,19 @@ pub(crate) fn attribute(bytes: &[u8], kind: u16) -> Option<&[u8]> {
 pub(crate) struct Batch {
     bytes: Vec<u8>,
     messages: u32,
-    /// The offset of the last message's flags: only that message requests an acknowledgement.
+    /// The offset of the last message's flags. Only that message requests an acknowledgement.
     last_flags: usize,
-    /// The family of its tables.
+    /// The family of the tables that the transaction changes.
     family: u8,
 }
 
 impl Batch {
-    /// For tables of both families.
+    /// Starts a transaction on tables that cover both IPv4 and IPv6.
     pub(crate) fn new() -> Self {
         Self::about(NFPROTO_INET)
     }
 
-    /// For tables of an `NFPROTO_*`.
+    /// Starts a transaction on tables of this `NFPROTO_*` family.
     pub(crate) fn about(family: u8) -> Self {
         let mut batch = Self { bytes: Vec::new(), messages: 0, last_flags: 0, family };
         batch.frame(BATCH_BEGIN, 0, 0, SUBSYSTEM_NFTABLES, &[]);
@@ -205,7 +206,7 @@ impl Socket {
                 SockProtocol::NetlinkNetFilter,
             )?;
             bind(fd.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
-            // The forced options need a privilege over the host; without it the others are limited by its
+            // The forced options need privileges on the host. The ordinary options are capped by the host's
             // settings.
             if setsockopt(&fd, sockopt::SndBufForce, &BUFFER).is_err() {
                 setsockopt(&fd, sockopt::SndBuf, &BUFFER)?;
@@ -224,7 +225,7 @@ impl Socket {
         Ok(Self { fd, buffer: vec![0; 256 * 1024] })
     }
 
-    /// Its number, unique among the netfilter sockets of this network namespace.
+    /// Returns the socket's port id, which is unique among the netfilter sockets of this network namespace.
     pub(crate) fn port(&self) -> Result<u32, NetlinkError> {
         let address = getsockname::<NetlinkAddr>(self.fd.as_raw_fd());
         let address = address.map_err(|errno| NetlinkError::Socket { what: "name", source: errno.into() })?;
@@ -242,8 +243,8 @@ impl Socket {
         batch.frame(BATCH_END, 0, 0, SUBSYSTEM_NFTABLES, &[]);
         self.drain()?;
         self.transmit(&batch.bytes)?;
-        // The kernel answers refused messages in their order, and the last one in any case. It reports a
-        // failure of the whole transaction under the first number.
+        // The kernel answers each refused message in order, and always answers the last message. It reports a
+        // failure of the whole transaction under the first sequence number.
         loop {
             let mut done = false;
             let mut refused = None;
@@ -266,7 +267,8 @@ impl Socket {
         }
     }
 
-    /// Lists objects of tables of a family (`NFPROTO_*`): `each` gets the attributes of every answer.
+    /// Lists the objects in tables of an `NFPROTO_*` family, and calls `each` with the attributes of each
+    /// one.
     pub(crate) fn dump(
         &mut self,
         family: u8,
@@ -308,7 +310,7 @@ impl Socket {
         }
     }
 
-    /// Reads one datagram and passes on its messages: kind, sequence number, payload.
+    /// Reads one datagram, and calls `each` with the type, sequence number and payload of each message in it.
     fn receive(
         &mut self,
         mut each: impl FnMut(u16, u32, &[u8]) -> Result<(), NetlinkError>,
@@ -333,7 +335,8 @@ impl Socket {
         Ok(())
     }
 
-    /// Drops late answers to an earlier request, so that they are not taken for this one's.
+    /// Discards late answers to an earlier request, so that they are not mistaken for answers to the next
+    /// one.
     fn drain(&mut self) -> Result<(), NetlinkError> {
         loop {
             match recv(self.fd.as_raw_fd(), &mut self.buffer, MsgFlags::MSG_DONTWAIT) {

@@ -14,13 +14,13 @@ use crate::{
 };
 
 pub(crate) const TABLE: &str = "netsplit";
-/// Holds the rules of the cuts.
+/// The chain with the rules of the cuts.
 pub(crate) const CUTS_CHAIN: &str = "cuts";
-/// Traffic of the peer port is also sent here; it holds the rule of the guard.
+/// The chain with the guard's rule. Traffic of the peer port also passes through it.
 pub(crate) const PEERS_CHAIN: &str = "peers";
-/// Filters what leaves the hub through the uplink.
+/// The chain that filters what leaves the hub through the uplink.
 const FORWARD_CHAIN: &str = "forward";
-/// Every cut that covers a packet sets this mark, so that overlapping cuts all count it; the last rule drops
+/// The mark that each matching cut sets, so that overlapping cuts all count a packet. The last rule drops
 /// marked packets. A packet loses its mark when it enters another namespace, so none arrives with one.
 const MARK: u32 = 0x6e73_0001;
 
@@ -42,7 +42,7 @@ pub(crate) const HOOK_PREROUTING: u32 = 0;
 const HOOK_FORWARD: u32 = 2;
 pub(crate) const ACCEPT: u32 = 1;
 const SET_WITH_TIMEOUT: u32 = 0x10;
-/// Elements in one message: its size is a 16-bit number.
+/// The limit for the elements in one message, whose size must fit into 16 bits.
 const ELEMENTS_PER_MESSAGE: usize = 1_000;
 
 /// Operations of `cmp` and flags of `lookup`.
@@ -64,7 +64,7 @@ pub(crate) const DESTINATION_PORT: u32 = 2;
 const TCP_FLAGS: u32 = 13;
 const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
-/// Bytes of an interface's name as the kernel compares it, zeros at the end.
+/// The length of an interface name as the kernel compares it, padded with zeros.
 const INTERFACE_NAME: usize = 16;
 const VERDICT_REGISTER: u32 = 0;
 const REGISTER: u32 = 1;
@@ -73,8 +73,8 @@ pub(crate) const JUMP: i32 = -3;
 pub(crate) const TCP: u8 = 6;
 pub(crate) const UDP: u8 = 17;
 
-/// Identifies a rule of this crate in the kernel (its user data): the generation and rectangle of a cut, or a
-/// fixed rule.
+/// The identifier that this crate stores in a rule's user data. It names either the generation and link set
+/// of a cut, or a fixed rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RuleKey {
     pub(crate) generation: u32,
@@ -82,7 +82,7 @@ pub(crate) struct RuleKey {
 }
 
 impl RuleKey {
-    /// Generation 0 are the fixed rules; cuts count from 1.
+    /// The generation of the fixed rules. The generations of cuts start at 1.
     pub(crate) const FIXED: u32 = 0;
 
     fn to_bytes(self) -> [u8; 8] {
@@ -123,7 +123,7 @@ pub(crate) fn hook_chain(batch: &mut Batch, table: &str, chain: &str, hook: u32,
     });
 }
 
-/// Makes a table that only this socket can change, and that is removed with it.
+/// Creates a table that only this socket can change, and that is removed when the socket is closed.
 pub(crate) fn owned_table(batch: &mut Batch, table: &str) {
     batch.push(NEW_TABLE, NLM_F_CREATE, |a| {
         a.text(KEY_NAME, table).u32(TABLE_FLAGS, OWNED);
@@ -136,7 +136,7 @@ fn new_table(batch: &mut Batch, table: &str) {
     });
 }
 
-/// Replaces the table. Forwards only answers out of `link`: no TCP packet that begins a connection, no UDP.
+/// Replaces the uplink table. It forwards only replies out of `link`: no UDP, and no new TCP connection.
 pub(crate) fn uplink_table(batch: &mut Batch, table: &str, link: &str, family: Family) {
     recreate_table(batch, table);
     hook_chain(batch, table, FORWARD_CHAIN, HOOK_FORWARD, 0);
@@ -169,7 +169,7 @@ pub(crate) fn uplink_table(batch: &mut Batch, table: &str, link: &str, family: F
     forward(&|e| verdict(e, DROP, None));
 }
 
-/// Makes an empty table, and removes an existing one first.
+/// Creates an empty table, replacing any existing table of that name.
 pub(crate) fn recreate_table(batch: &mut Batch, table: &str) {
     clear_table(batch, table);
     new_table(batch, table);
@@ -188,8 +188,8 @@ pub(crate) fn delete_table(batch: &mut Batch, table: &str) {
     });
 }
 
-/// Adds a rule that marks and counts packets from one set to the other; with `from_time` only from that
-/// wall-clock time on (Unix time).
+/// Adds a rule that marks and counts packets from one set to the other. If `from_time` (Unix time) is set,
+/// the rule matches only from that time on.
 pub(crate) fn cut_rule(
     batch: &mut Batch,
     table: &str,
@@ -210,7 +210,7 @@ pub(crate) fn cut_rule(
     });
 }
 
-/// Adds a rule that marks packets of the peer port from outside one set to another.
+/// Adds a rule that marks peer packets whose source is not in `known` and whose destination is in `to`.
 pub(crate) fn guard_rule(
     batch: &mut Batch,
     table: &str,
@@ -241,12 +241,12 @@ pub(crate) fn destination(list: &mut Attributes, family: Family) {
     payload(list, NETWORK, family.destination_offset(), family.address_length());
 }
 
-/// Makes a set of addresses whose elements expire. `id` is unique in the batch.
+/// Creates a set of addresses whose elements expire. `id` must be unique in the batch.
 pub(crate) fn new_set(batch: &mut Batch, table: &str, family: Family, name: &str, id: u32) {
     add_set(batch, table, family, (name, id), SET_WITH_TIMEOUT);
 }
 
-/// Makes a set of exactly these addresses, which do not expire. `id` is unique in the batch.
+/// Creates a set of exactly these addresses, which do not expire. `id` must be unique in the batch.
 pub(crate) fn lasting_set(
     batch: &mut Batch,
     table: &str,
@@ -271,7 +271,7 @@ pub(crate) fn delete_set(batch: &mut Batch, table: &str, name: &str) {
     });
 }
 
-/// Adds elements that expire after `lease`; so do existing ones if the kernel can refresh in place.
+/// Adds elements that expire after `lease`. Existing ones are renewed if the kernel can refresh in place.
 pub(crate) fn put_elements(batch: &mut Batch, table: &str, set: &str, addresses: &[IpAddr], lease: Duration) {
     add_elements(batch, table, set, addresses, Some(lease));
 }
@@ -296,12 +296,12 @@ fn add_elements(batch: &mut Batch, table: &str, set: &str, addresses: &[IpAddr],
     }
 }
 
-/// Lists this crate's rules in the kernel; none if there is no table.
+/// Lists this crate's rules in the kernel. The list is empty if the table does not exist.
 pub(crate) fn list_rules(socket: &mut Socket, table: &str) -> Result<Vec<ListedRule>, NetlinkError> {
     list_rules_of(socket, NFPROTO_INET, table)
 }
 
-/// As [`list_rules`], for a table of one family.
+/// Works like [`list_rules`], for a table of the given `NFPROTO_*` family.
 pub(crate) fn list_rules_of(
     socket: &mut Socket,
     family: u8,
@@ -362,7 +362,7 @@ pub(crate) fn list_expirations(
     Ok(found)
 }
 
-/// Makes a table with one timed set and no hook, to try features of the kernel.
+/// Creates a table with one timed set and no hook, on which to test features of the kernel.
 pub(crate) fn scratch_table(batch: &mut Batch, table: &str, family: Family, set: &str) {
     new_table(batch, table);
     new_set(batch, table, family, set, 1);

@@ -10,30 +10,30 @@ use crate::{
 pub(crate) struct OwnTable {
     socket: Socket,
     name: &'static str,
-    /// `NFPROTO_*` of its packets.
+    /// The table's `NFPROTO_*` family.
     protocol: u8,
     tables: Tables,
 }
 
 impl OwnTable {
-    /// Makes no table yet.
+    /// Opens the netlink socket, but does not create the table yet.
     pub(crate) fn open(name: &'static str, protocol: u8, tables: Tables) -> Result<Self, NetlinkError> {
         Ok(Self { socket: Socket::open()?, name, protocol, tables })
     }
 
-    /// Makes the table with the content of `fill`.
+    /// Creates the table, with the content that `fill` adds.
     pub(crate) fn make(&mut self, fill: impl FnOnce(&mut Batch)) -> Result<(), NetlinkError> {
         let mut batch = self.batch();
         match self.tables {
             Tables::Owned => nft::owned_table(&mut batch, self.name),
-            // A killed process has left its table.
+            // A process that was killed may have left its table behind.
             Tables::Swept => nft::recreate_table(&mut batch, self.name),
         }
         fill(&mut batch);
         self.commit(batch)
     }
 
-    /// A transaction on this table.
+    /// Starts a transaction on this table.
     pub(crate) fn batch(&self) -> Batch {
         Batch::about(self.protocol)
     }
@@ -42,7 +42,7 @@ impl OwnTable {
         self.socket.commit(batch)
     }
 
-    /// How many rules it has; 0 if it is gone.
+    /// Returns the number of rules in the table, or 0 if the table is gone.
     pub(crate) fn rules(&mut self) -> Result<usize, NetlinkError> {
         Ok(nft::list_rules_of(&mut self.socket, self.protocol, self.name)?.len())
     }
@@ -53,7 +53,7 @@ impl Drop for OwnTable {
         if self.tables == Tables::Swept {
             let mut batch = self.batch();
             nft::delete_table(&mut batch, self.name);
-            // It may not exist. One that remains is as harmless as that of a killed process.
+            // The table may not exist. If it remains, it is as harmless as the table of a killed process.
             self.commit(batch).ok();
         }
     }

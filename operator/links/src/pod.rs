@@ -1,14 +1,14 @@
-//! The link agent in a pod: it handles one node's traffic, and a table says what must not arrive there.
+//! The link agent in a pod. It handles one node's traffic, and a table lists what must not reach that node.
 //!
-//! The receiving pod's agent applies a cut between two pods. Two agents probe a link: one counts sent probes,
-//! the other arrived ones. The receiving agent also holds the packets of a shaped link, and reports how long
-//! it held the probes. The sender of the tables combines the reports of both ends.
+//! A cut between two pods is applied by the agent of the receiving pod. Both agents probe a link: one counts
+//! the probes that it sends, and the other those that arrive. The receiving agent also delays the packets of
+//! a shaped link, and reports how long it delayed the probes. The sender of the tables combines both reports.
 //!
-//! A table is the whole desired state. The agent refuses tables older than the one in force, so that a late
-//! table of a former leader changes nothing. It renews no lease by itself.
+//! A table is the whole desired state. The agent refuses a table that is not newer than the one in force, so
+//! a late table from a former leader changes nothing. The agent never renews a lease by itself.
 //!
-//! A table with an activation time waits for it. Its new cuts are in the kernel before, which begins them by
-//! its own clock.
+//! A table with an activation time is applied at that time. Its new cuts are installed in advance, and the
+//! kernel starts them by its own clock.
 
 mod ends;
 mod inward;
@@ -48,7 +48,7 @@ use crate::{
     shape::{ShapeOptions, system},
 };
 
-/// Orders tables: first by the leader's term, then by that leader's count.
+/// The version of a table. Versions are ordered by the leader's term, and then by its sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version {
     pub term: u64,
@@ -65,7 +65,7 @@ impl fmt::Display for Version {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Table {
     pub version: Version,
-    /// Part of every probe: those of another session are not counted.
+    /// The session number that every probe carries. Probes of another session are not counted.
     pub session: u32,
     /// The addresses of all nodes. While there is a cut, peer traffic from any other is dropped.
     pub known: Vec<IpAddr>,
@@ -73,29 +73,29 @@ pub struct Table {
     pub probes: Vec<Outgoing>,
     pub expected: Vec<Incoming>,
     pub shaping: Shaping,
-    /// When it takes effect; absent: at once.
+    /// The table's activation time, or `None` to apply it at once.
     pub moment: Option<Moment>,
 }
 
-/// When a table takes effect, so that many agents apply it at once although they receive it one after
-/// another. They differ by no more than their clocks do, and never by more than `within`.
+/// The time at which a table takes effect, so that many agents apply it at once although they receive it one
+/// after another. The agents differ by no more than their clocks do, and never by more than `within`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// By the wall clock.
+    /// The time by the wall clock, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
     /// The longest wait, whatever the clock shows.
     pub within: Duration,
 }
 
 impl Moment {
-    /// How long to wait for it when the wall clock shows `now`, Unix time.
+    /// Returns how long to wait for this moment if the wall clock shows `now` (Unix time).
     fn after(self, now: Duration) -> Duration {
         Duration::from_millis(self.unix_ms).saturating_sub(now).min(self.within)
     }
 }
 
 impl Table {
-    /// All addresses in the table.
+    /// Returns all addresses in the table.
     fn addresses(&self) -> Vec<IpAddr> {
         let Self { version: _, session: _, known, cuts, probes, expected, shaping, moment: _ } = self;
         let cut = cuts.iter().flat_map(|cut| &cut.from);
@@ -109,9 +109,9 @@ impl Table {
 /// A cut of this pod's incoming traffic, for as long as its lease is renewed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inbound {
-    /// Unique for each cut, also among cuts of the same name.
+    /// An id that is unique for each cut, even among cuts of the same name.
     pub id: u64,
-    /// Empty while no node on the other side has an address.
+    /// The source addresses to cut off. The list is empty while no node on the other side has an address.
     pub from: Vec<IpAddr>,
     pub lease: Duration,
 }
@@ -121,17 +121,17 @@ pub struct Inbound {
 pub enum Request {
     Apply(Box<Table>),
     Report {
-        /// Includes shaped links, which takes longer.
+        /// Whether to include the shaped links, which takes longer.
         shaped: bool,
     },
 }
 
 impl Request {
-    /// How long it has to wait from now on.
+    /// Returns how long the agent has to wait before it handles this request.
     fn wait(&self) -> Duration {
         let Self::Apply(table) = self else { return Duration::ZERO };
         let Some(moment) = table.moment else { return Duration::ZERO };
-        // With a clock before 1970 it waits for the longest time.
+        // If the clock is set before 1970, the request waits for the longest time allowed.
         moment.after(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 }
@@ -140,7 +140,7 @@ impl Request {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Response {
     Report(Report),
-    /// Nothing was changed; the text says why.
+    /// The request was refused and nothing was changed. The text gives the reason.
     Refused(String),
 }
 
@@ -151,7 +151,7 @@ pub struct Report {
     pub cuts: Vec<CutReport>,
     pub sent: Vec<Sent>,
     pub received: Vec<Received>,
-    /// Absent unless requested.
+    /// The report on the shaped links, if it was requested.
     pub shaped: Option<ShapedReport>,
 }
 
@@ -159,23 +159,23 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CutReport {
     pub id: u64,
-    /// Packets dropped since the agent has had the cut.
+    /// The number of packets dropped since the agent received the cut.
     pub drops: u64,
-    /// Milliseconds until the kernel ends it; 0 when it has.
+    /// The milliseconds until the kernel ends the cut, or 0 if it has done so.
     pub lease_left_ms: u64,
-    /// A rule was seen to be missing at any time.
+    /// Whether a rule of the cut was ever found to be missing.
     pub rule_missing: bool,
-    /// The first reason why it was not in force all the time.
+    /// The reason for the cut's first interruption, if it was not in force all the time.
     pub interrupted: Option<String>,
 }
 
-/// How the agent is run.
+/// The agent's configuration.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// The pod's own, of the testnet's family.
+    /// The pod's own address, in the testnet's address family.
     pub address: IpAddr,
     pub ports: PeerPorts,
-    /// Overrides what was detected of the kernel.
+    /// The renewal method to use instead of the detected one.
     pub renewal: Option<Renewal>,
 }
 
@@ -183,7 +183,7 @@ pub struct Options {
 #[derive(Debug)]
 struct ActiveCut {
     id: u64,
-    /// Counted before the cut's addresses changed.
+    /// The packets dropped before the cut's addresses changed.
     earlier_drops: u64,
     drops: u64,
     rule_missing: bool,
@@ -194,7 +194,7 @@ struct ActiveCut {
 
 impl ActiveCut {
     fn interrupt(&mut self, sentence: String) {
-        // The first interruption is the one to explain.
+        // Only the first interruption is reported.
         self.interrupted.get_or_insert(sentence);
     }
 }
@@ -206,7 +206,7 @@ pub struct PodAgent {
     table: CutTable,
     ends: Ends,
     shaped: Shaped,
-    /// Why links cannot be shaped here, as a sentence.
+    /// The reason why links cannot be shaped in this pod, if there is one.
     cannot_shape: Option<String>,
     applied: Option<Version>,
     cuts: BTreeMap<String, ActiveCut>,
@@ -229,26 +229,26 @@ impl PodAgent {
         })
     }
 
-    /// Why this kernel or container can cut links but not shape them, as a sentence.
+    /// Returns the reason why this kernel or container can cut links but not shape them, if there is one.
     pub fn cannot_shape(&self) -> Option<&str> {
         self.cannot_shape.as_deref()
     }
 
     /// Serves requests until the other end of `control` is closed.
     pub fn run(mut self, control: &OwnedFd) -> Result<(), AgentError> {
-        // Agents that share a processor wake at the same time, as do the nodes. Without the permission they
-        // start later.
+        // Agents that share a processor wake at the same time as each other and as the nodes. If this call is
+        // not permitted, they only start a little later.
         system::run_soon().ok();
         let mut inspected = Instant::now();
-        // One request at a time: the client waits for the answer.
+        // At most one request is pending, because the client waits for each answer.
         let mut waiting: Option<(Instant, Request)> = None;
         loop {
             let turn = waiting.as_ref().map(|(at, _)| at.saturating_duration_since(Instant::now()));
             let wakes = [self.ends.wake_after(), self.shaped.wake_after(), Some(INSPECTION), turn];
             let wait = wakes.into_iter().flatten().min().unwrap_or(INSPECTION);
             let has_request = self.wait(control, wait).map_err(AgentError::Socket)?;
-            // Before any request: after this process was stopped, a waiting request must not renew leases
-            // that have expired.
+            // Expire leases before handling a request. If this process was stopped for a while, a pending
+            // request must not renew leases that have expired meanwhile.
             self.ends.receive();
             self.shaped.receive();
             self.expire(Instant::now());
@@ -280,7 +280,7 @@ impl PodAgent {
         }
     }
 
-    /// Waits for a request, a probe or the time; `true` when there is a request.
+    /// Waits for a request, a probe or the timeout, and returns whether there is a request.
     fn wait(&self, control: &OwnedFd, wait: Duration) -> io::Result<bool> {
         let mut fds = vec![PollFd::new(control.as_fd(), PollFlags::POLLIN)];
         fds.extend(self.ends.sockets().map(|socket| PollFd::new(socket, PollFlags::POLLIN)));
@@ -306,8 +306,8 @@ impl PodAgent {
         }
     }
 
-    /// Gives the kernel new cuts that begin at the activation time: agents that share a processor run one
-    /// after another.
+    /// Installs new cuts that the kernel starts at the activation time. The agents cannot all start them at
+    /// once themselves, because those that share a processor run one after another.
     fn prepare(&mut self, table: &Table, wait: Duration) {
         // `apply` reports what is wrong with the table.
         if self.check(table).is_err() {
@@ -315,17 +315,17 @@ impl PodAgent {
         }
         let cuts: Vec<Cut> = table.cuts.iter().filter_map(|cut| self.cut(cut)).collect();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        // If the kernel cannot begin them by itself, `apply` does.
+        // If the kernel cannot start the cuts by itself, `apply` starts them.
         self.table.prepare(&cuts, now + wait).ok();
     }
 
-    /// Applies the table. When it is refused, none of its cuts is in force, but its shaped links may be.
+    /// Applies the table. If it is refused, none of its cuts is in force, but its shaped links may be.
     fn apply(&mut self, table: &Table) -> Result<(), String> {
         self.check(table)?;
         // Reads the counters of cuts that are about to end or to change.
         self.inspect();
         let cuts: Vec<Cut> = table.cuts.iter().filter_map(|cut| self.cut(cut)).collect();
-        // Also for a cut whose nodes have no address now: their next address is not known yet.
+        // A cut needs the guard even if its nodes have no address now, since their next address is unknown.
         let guard = table.cuts.iter().map(|cut| cut.lease).max().map(|lease| Guard {
             known: table.known.iter().copied().chain([self.address]).collect(),
             to: vec![self.address],
@@ -336,14 +336,14 @@ impl PodAgent {
         let changed = self.table.set_guarded(&cuts, guard.as_ref()).map_err(|error| error_chain(&error))?;
         self.note(table, &changed, now);
         self.ends.update(table);
-        // After the kernel's cuts: held packets may still leave, but no new ones arrive.
+        // This follows the kernel's cuts: queued packets may still leave, but no new ones arrive.
         self.shaped.cut(&cuts, now).map_err(|error| error_chain(&error))?;
         self.applied = Some(table.version);
         Ok(())
     }
 
-    /// Removes the prepared cuts of a refused table. Returns why it was refused, with the error of the
-    /// removal if there is one.
+    /// Removes the prepared cuts of a refused table. Returns the reason for the refusal, followed by the
+    /// error of the removal if that fails.
     fn withdraw(&mut self, sentence: String) -> String {
         match self.table.withdraw() {
             Ok(()) => sentence,
@@ -366,7 +366,8 @@ impl PodAgent {
         Ok(())
     }
 
-    /// The cut for the kernel, without the pod's own address; none if no address is left.
+    /// Converts a cut for the kernel, leaving out the pod's own address. Returns `None` if no address is
+    /// left.
     fn cut(&self, cut: &Inbound) -> Option<Cut> {
         let from: Vec<IpAddr> = cut.from.iter().copied().filter(|from| *from != self.address).collect();
         let link_sets = vec![LinkSet { from, to: vec![self.address] }];
@@ -389,7 +390,7 @@ impl PodAgent {
             });
             active.deadline = deadline;
             active.lapsed = false;
-            // With other addresses the cut has new rules, whose counters start at 0.
+            // A cut whose addresses have changed gets new rules, whose counters start at 0.
             if changed.ended.contains(&id) {
                 active.earlier_drops += std::mem::take(&mut active.drops);
             }

@@ -1,9 +1,11 @@
-//! Probes from the nodes' own addresses: those on the cut port must not arrive, and the control probes must.
+//! Sends probes from the nodes' own addresses. Probes to the cut port must not arrive, and control probes
+//! must.
 //!
-//! The prober has two UDP sockets in each node's namespace. A *watch* is a set of directed links. One round
-//! sends a probe and a control probe over each link with too few counts, at up to [`NEW_PACKETS_PER_SECOND`]
-//! while the watch is new, and over a part of the others in turn; all watches together send at most
-//! [`PACKETS_PER_SECOND`]. A packet names its watch and pair, so a late one does not count for another watch.
+//! The prober has two UDP sockets in each node's namespace. A *watch* is a set of directed links. In each
+//! round, the prober sends a probe and a control probe over every link that has too few results, and over a
+//! rotating part of the other links. All watches together send at most [`PACKETS_PER_SECOND`], or
+//! `NEW_PACKETS_PER_SECOND` while a watch is new. A packet names its watch and its pair of nodes, so a late
+//! packet is never counted for another watch.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,20 +24,23 @@ use crate::{
     track::{LEASE_MARGIN, PACKET, Sockets, Track, decode, encode, random},
 };
 
-/// The most probes of both kinds that are sent in a second.
+/// The maximum number of probes and control probes that are sent per second.
 pub const PACKETS_PER_SECOND: u32 = 2_000;
-/// The same while a watch is new and some of its links have too few counts.
+/// The maximum rate while a watch is new and some of its links have too few results.
 const NEW_PACKETS_PER_SECOND: u32 = 60_000;
-/// A watch is new for this time, and for so many rounds: on a busy machine the time can pass without one.
+/// The minimum time for which a watch counts as new.
 const NEW: Duration = Duration::from_secs(2);
+/// The minimum number of rounds for which a watch counts as new. On a busy machine, the time can pass without
+/// a single round.
 const NEW_ROUNDS: usize = 2 * MIN_CONTROLS as usize;
-/// Pairs of one watch that are probed in one round, in addition to new ones.
+/// The number of a watch's pairs that are probed in one round, in addition to those with too few results.
 const PAIRS_PER_ROUND: usize = 256;
-/// Pairs of all watches together; beyond this limit a new watch still gets [`PAIRS_PER_ROUND`].
+/// The limit for the pairs of all watches together. A new watch gets `PAIRS_PER_ROUND` even beyond it.
 pub const PAIRS: usize = 10_000;
 /// The shortest time between two probes on one pair.
 pub(crate) const ROUND: Duration = Duration::from_millis(50);
-/// Packets are sent in small bursts, so that the thread need not wake for each.
+/// The interval between two bursts. Packets are sent in small bursts, so that the thread need not wake for
+/// each one.
 pub(crate) const BURST: Duration = Duration::from_millis(20);
 
 #[derive(Debug, thiserror::Error)]
@@ -56,19 +61,19 @@ pub enum ProbeError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WatchId(pub u32);
 
-/// Probes directed links: a process with sockets in every node's namespace, or one that controls the agents
-/// of many pods.
+/// Something that probes directed links. It is either a process with sockets in every node's namespace, or a
+/// process that controls the agents of many pods.
 pub trait Probes {
-    /// Starts probing these pairs, until a time or until the watch ends. Leaves out pairs with an unknown
-    /// node, and those beyond the limit of [`PAIRS`].
+    /// Starts probing these pairs, until the given time or until the watch ends. Pairs with an unknown node,
+    /// and pairs beyond the limit of [`PAIRS`], are left out.
     fn watch(&mut self, pairs: Vec<(IpAddr, IpAddr)>, until: Option<Instant>) -> WatchId;
 
-    /// Sets a new end of a watch after its lease was renewed.
+    /// Moves the end of a watch after its lease was renewed.
     fn extend(&mut self, id: WatchId, until: Instant);
 
     fn end(&mut self, id: WatchId);
 
-    /// The counters of a watch's pairs, and how many sends failed.
+    /// Returns the counters of a watch's pairs, and the number of sends that failed.
     fn evidence(&self, id: WatchId, now: Instant) -> (Vec<PairEvidence>, u64);
 }
 
@@ -82,7 +87,7 @@ struct Pair {
 }
 
 impl Pair {
-    /// Whether it has too few control probes for its silence to prove a cut.
+    /// Returns whether too few control probes have arrived for the absence of probes to prove a cut.
     fn has_too_few(&self) -> bool {
         self.control.received < MIN_CONTROLS.max(self.control.sent.div_ceil(2))
     }
@@ -92,7 +97,7 @@ impl Pair {
 struct Watch {
     pairs: Vec<Pair>,
     began: Instant,
-    /// Probes are sent until then; `None`: until the watch ends.
+    /// The time until which probes are sent. `None` means until the watch ends.
     until: Option<Instant>,
     next_pair: usize,
     round: usize,
@@ -105,14 +110,15 @@ impl Watch {
         is_young && self.pairs.iter().any(Pair::has_too_few)
     }
 
-    /// The next pair of this round.
+    /// Returns the index of the next pair that is due in this round.
     fn turn(&self) -> Option<usize> {
         let parts = self.pairs.len().div_ceil(PAIRS_PER_ROUND);
         let is_due = |index: &usize| index % parts == self.round % parts || self.pairs[*index].has_too_few();
         (self.next_pair..self.pairs.len()).find(is_due)
     }
 
-    /// The next pair, of the next round if this one is over; `None` until that may begin.
+    /// Advances to the next pair, and starts a new round if this one is over. Returns `None` if it is too
+    /// early for a new round.
     fn next(&mut self, now: Instant) -> Option<usize> {
         let index = match self.turn() {
             Some(index) => index,
@@ -136,11 +142,11 @@ impl Watch {
 pub struct Prober {
     ports: PeerPorts,
     nodes: BTreeMap<IpAddr, Sockets>,
-    /// Two sockets a node: for probes (`true`) and for control probes.
+    /// The two sockets of each node. The flag is `true` for probes and `false` for control probes.
     readable: Readable<(IpAddr, bool)>,
     watches: BTreeMap<WatchId, Watch>,
     next_watch: u32,
-    /// Distinguishes this prober's packets from those of an earlier one.
+    /// The random number that distinguishes this prober's packets from those of an earlier prober.
     session: u32,
     turn: usize,
     credit_since: Instant,
@@ -187,7 +193,7 @@ impl Prober {
         self.nodes.contains_key(&address)
     }
 
-    /// When [`Self::send_due`] has to be called again; `None` when nothing is watched.
+    /// Returns the time until [`Self::send_due`] has to be called again, or `None` if nothing is watched.
     pub fn wake_after(&self) -> Option<Duration> {
         self.watches.values().any(|watch| !watch.pairs.is_empty()).then_some(BURST)
     }
@@ -215,7 +221,7 @@ impl Prober {
         }
     }
 
-    /// Sends both probes of the watch's next pair, unless its round must wait.
+    /// Sends both probes of the watch's next pair, if one is due. Returns whether one was due.
     fn send_one(&mut self, id: WatchId) -> bool {
         let now = Instant::now();
         let Some(watch) = self.watches.get_mut(&id) else { return false };
@@ -256,7 +262,7 @@ impl Prober {
             } else {
                 (&sockets.control, self.ports.control)
             };
-            // Bounded, so that a flood from a node cannot block the thread; the rest is read next time.
+            // The loop is bounded, so that a flood cannot block the thread. The rest is read next time.
             for _ in 0..1_024 {
                 let Ok((length, source)) = socket.recv_from(&mut buffer) else { break };
                 let Some((number, sequence)) = decode(self.session, &buffer[..length]) else { continue };
@@ -324,7 +330,7 @@ impl Probes for Prober {
     }
 }
 
-/// The most pairs of a new watch when other watches have `others`.
+/// Returns how many pairs a new watch may have if the other watches have `others` pairs in total.
 pub fn room(others: usize) -> usize {
     PAIRS.saturating_sub(others).max(PAIRS_PER_ROUND)
 }
@@ -333,13 +339,14 @@ fn pair_number(watch: WatchId, index: usize) -> u64 {
     u64::from(watch.0) << 32 | index as u64
 }
 
-/// A sample of at most `limit` links of the cut, with every address on each of its sides.
+/// Returns a sample of at most `limit` links of the cut, which includes every address on each of its sides if
+/// the limit allows.
 pub fn sample(cut: &Cut, limit: usize) -> Vec<(IpAddr, IpAddr)> {
     let mut pairs = Vec::new();
     let mut seen = BTreeSet::new();
     let longest =
         cut.link_sets.iter().map(|link_set| link_set.from.len().max(link_set.to.len())).max().unwrap_or(0);
-    // By diagonals: the first ones already have every address.
+    // Walk the matrix of links by its diagonals, because the first ones already cover every address.
     for shift in 0..longest {
         for link_set in &cut.link_sets {
             for step in 0..link_set.from.len().max(link_set.to.len()) {
@@ -385,7 +392,7 @@ mod tests {
         assert_eq!((from.len(), to.len()), (100, 100));
     }
 
-    /// On loopback, where every probe arrives.
+    /// The test uses the loopback device, where every probe arrives.
     #[test]
     fn new_links_are_probed_at_once_and_others_in_turn() {
         let mut prober = Prober::new(PeerPorts::default()).unwrap();

@@ -1,24 +1,25 @@
-//! Judges a cut by counters and probes. Pure: the same facts give the same proof.
+//! Judges a cut by its counters and probes. This module is pure: the same facts always give the same proof.
 
 use crate::model::{CutState, PairEvidence, PeerPorts, Proof};
 
-/// Control probes that must have arrived on a pair before its silence proves anything.
+/// The number of control probes that must arrive on a pair before the absence of probes proves anything.
 pub const MIN_CONTROLS: u64 = 3;
 
 /// The observations of an active cut.
 #[derive(Debug, Clone, Copy)]
 pub struct Facts<'a> {
     pub state: CutState,
-    /// A rule was seen to be missing at any time.
+    /// Whether a rule of the cut was ever found to be missing.
     pub rule_missing: bool,
-    /// The cut was not in force all the time; the sentence says since when.
+    /// A description of the interruption, if the cut was not in force all the time.
     pub interrupted: Option<&'a str>,
     pub drops: u64,
-    /// The probed pairs; probes in flight are not counted as sent.
+    /// The probed pairs. Probes in flight are not counted as sent.
     pub pairs: &'a [PairEvidence],
 }
 
-/// Judges a cut. A single arrived probe refutes it; without control probes silence proves nothing.
+/// Judges a cut. A single probe that arrives refutes it. If no probe arrives, that proves the cut only if
+/// control probes do arrive.
 pub fn judge(facts: &Facts<'_>) -> Proof {
     if let Some(pair) = facts.pairs.iter().find(|pair| pair.probes_received > 0) {
         return Proof::Violated(format!(
@@ -54,7 +55,7 @@ pub fn judge(facts: &Facts<'_>) -> Proof {
         return Proof::Unproven(counts + &advice);
     }
     let sent: u64 = facts.pairs.iter().map(|pair| pair.probes_sent).sum();
-    // The rest may be lost on a loaded machine before the rule sees them.
+    // Half is enough, because a loaded machine may lose probes before they reach the rule.
     if facts.drops * 2 < sent {
         return Proof::Unproven(format!(
             "the cut dropped {} packets, fewer than half of the {sent} probes",

@@ -1,4 +1,4 @@
-//! Finds those of many nodes' sockets that have something to read.
+//! Finds the sockets that have data to read, among those of many nodes.
 
 use std::{io, net::UdpSocket};
 
@@ -7,12 +7,13 @@ use nix::{
     sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout},
 };
 
-/// Sockets with their names. One call checks them all: trying each socket would be most of an agent's work.
+/// A set of named sockets that one system call can check. Trying to read each socket in turn would be most of
+/// an agent's work.
 #[derive(Debug)]
 pub(crate) struct Readable<K> {
     epoll: Epoll,
-    /// By the number in a socket's events. Names of closed sockets stay: only a replaced node gets a new
-    /// socket, which is rare.
+    /// The names, indexed by the number in each socket's epoll events. The names of closed sockets are never
+    /// removed, because a node only gets a new socket when it is replaced, which is rare.
     names: Vec<K>,
     events: Vec<EpollEvent>,
 }
@@ -30,7 +31,7 @@ impl<K: Copy> Readable<K> {
         Ok(())
     }
 
-    /// The names of sockets with something to read now.
+    /// Returns the names of the sockets that have data to read now.
     pub(crate) fn now(&mut self) -> io::Result<Vec<K>> {
         if self.events.is_empty() {
             return Ok(Vec::new());

@@ -9,9 +9,10 @@ use std::{
 
 use crate::model::PeerPorts;
 
-/// A probe that has not arrived after this time is lost: its path has no packet queue.
+/// The time after which a probe that has not arrived counts as lost. There is no packet queue on its path.
 const SETTLED: Duration = Duration::from_millis(200);
-/// A probe sent this shortly before the end of a lease, or later, is not counted: the clocks differ by less.
+/// The safety margin before the end of a lease. A probe sent within it, or later, is not counted. The margin
+/// is larger than the difference between the clocks.
 pub(crate) const LEASE_MARGIN: Duration = Duration::from_millis(150);
 const MAGIC: u32 = 0x6e73_7072;
 pub(crate) const PACKET: usize = 24;
@@ -24,7 +25,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// Opens them in the network namespace of the calling thread.
+    /// Opens the sockets in the network namespace of the calling thread.
     pub(crate) fn open(address: IpAddr, ports: PeerPorts) -> io::Result<Self> {
         let open = |port| -> io::Result<UdpSocket> {
             let socket = UdpSocket::bind((address, port))?;
@@ -35,15 +36,16 @@ impl Sockets {
     }
 }
 
-/// One kind of probe on one pair.
+/// The counters for one kind of probe on one pair of nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Track {
     pub(crate) sent: u64,
     pub(crate) received: u64,
     highest: u64,
-    /// How many had been sent at which time, for the last ones.
+    /// The time of each recent send, with the number of probes that had been sent by then.
     history: VecDeque<(Instant, u64)>,
-    /// Probes from this one on do not count: they were sent too close to the end of the lease.
+    /// The number of the first probe that does not count, because it was sent too close to the end of the
+    /// lease. Later probes do not count either.
     pub(crate) void_from: Option<u64>,
 }
 
@@ -58,7 +60,7 @@ impl Track {
         self.history.push_back((at, self.sent));
     }
 
-    /// Sent probes that are no longer in flight.
+    /// Returns the number of sent probes that are no longer in flight.
     pub(crate) fn settled(&self, now: Instant) -> u64 {
         let settled = self.history.iter().rev().find(|(at, _)| now.duration_since(*at) >= SETTLED);
         settled.map_or(0, |(_, sent)| *sent)
@@ -73,7 +75,7 @@ impl Track {
     }
 }
 
-/// A random number from the system.
+/// Returns a random number from the operating system.
 pub(crate) fn random() -> io::Result<u32> {
     let mut random = [0; 4];
     io::Read::read_exact(&mut std::fs::File::open("/dev/urandom")?, &mut random)?;
@@ -89,7 +91,7 @@ pub(crate) fn encode(session: u32, pair: u64, sequence: u64) -> [u8; PACKET] {
     packet
 }
 
-/// Pair and sequence number of a packet of this session.
+/// Returns the pair and the sequence number in a packet, if the packet belongs to this session.
 pub(crate) fn decode(session: u32, packet: &[u8]) -> Option<(u64, u64)> {
     let word = |at: usize| Some(u32::from_be_bytes(packet.get(at..at + 4)?.try_into().ok()?));
     let long = |at: usize| Some(u64::from_be_bytes(packet.get(at..at + 8)?.try_into().ok()?));

@@ -13,13 +13,13 @@ use crate::{
     proof::{Facts, judge},
 };
 
-/// Ended cuts that are kept for late requests.
+/// The number of ended cuts that are remembered for late requests.
 const HISTORY: usize = 64;
-/// Probes that must arrive on a pair before its link counts as open again.
+/// The number of probes that must arrive on a pair before its link counts as open again.
 const OPEN_AFTER: u64 = 2;
-/// A heal that takes longer is reported as a problem.
+/// The time after which an unfinished heal is reported as a problem.
 const HEAL_DEADLINE: Duration = Duration::from_secs(5);
-/// Problems kept for each cut.
+/// The maximum number of problems that are recorded for each cut.
 const PROBLEMS: usize = 8;
 
 #[derive(Debug)]
@@ -38,7 +38,7 @@ struct Tracked {
 #[derive(Debug)]
 struct Ended {
     evidence: CutEvidence,
-    /// The watch of its links, until their probes arrive.
+    /// The watch of the cut's links and the time of the heal. It is set until their probes arrive.
     healing: Option<(WatchId, Instant)>,
     cut: Cut,
 }
@@ -132,8 +132,8 @@ impl Tracker {
         }
     }
 
-    /// Records that a cut has other addresses, because a node has moved. Returns the watch that has to
-    /// follow.
+    /// Records that a cut's addresses have changed because a node has moved. Returns the watch that the
+    /// caller has to update.
     pub fn moved(&mut self, cut: &Cut) -> Option<WatchId> {
         let tracked = self.active.iter_mut().find(|tracked| tracked.cut.id == cut.id)?;
         tracked.cut.link_sets.clone_from(&cut.link_sets);
@@ -147,7 +147,7 @@ impl Tracker {
         }
     }
 
-    /// Whether healed links are still being probed.
+    /// Returns whether healed links are still being probed.
     pub fn is_healing(&self) -> bool {
         self.ended.iter().any(|ended| ended.healing.is_some())
     }
@@ -201,7 +201,7 @@ impl Tracker {
         }
     }
 
-    /// One entry per active cut and per cut that ended recently, these first.
+    /// Returns the evidence of the cuts that ended recently, followed by that of the active cuts.
     pub fn evidence(&self, prober: &impl Probes, now: Instant) -> Vec<CutEvidence> {
         let ended = self.ended.iter().map(|ended| ended.evidence.clone());
         ended.chain(self.active.iter().map(|tracked| tracked.evidence(prober, now))).collect()
@@ -246,7 +246,7 @@ impl Tracked {
 
     fn interrupt(&mut self, sentence: String) {
         self.problem(sentence.clone());
-        // The first interruption is the one to explain.
+        // Only the first interruption is used in the proof.
         self.interrupted.get_or_insert(sentence);
     }
 
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
     use crate::model::LinkSet;
 
-    /// Reports every link but one as silent.
+    /// A fake prober that reports probes arriving on exactly one link.
     #[derive(Default)]
     struct Leaky(Vec<PairEvidence>);
 

@@ -7,16 +7,16 @@ use crate::{
     nft,
 };
 
-/// A table of its own: each new agent replaces the agent's table.
+/// The name of the uplink's table. It is separate, because each new agent replaces the agent's table.
 const TABLE: &str = "netsplit-uplink";
 
-/// Why the rules could not be made.
+/// The error returned if the uplink's rules cannot be created.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot filter traffic from the nodes to this machine")]
 pub struct UplinkError(#[source] NetlinkError);
 
-/// Drops what nodes of this namespace send through `link`, except answers: ICMP, and TCP packets that do not
-/// begin a connection.
+/// Drops what the nodes of this namespace send through `link`, except for replies: ICMP, and TCP packets that
+/// do not open a connection.
 pub fn guard(link: &str, family: Family) -> Result<(), UplinkError> {
     let mut batch = Batch::new();
     nft::uplink_table(&mut batch, TABLE, link, family);

@@ -1,4 +1,4 @@
-//! Which packets faults take: the rules that every table begins with.
+//! The fixed rules at the start of every table, which select the packets that faults affect.
 
 use super::{
     ACCEPT, CUTS_CHAIN, DESTINATION_PORT, DROP, HOOK_PREROUTING, JUMP, MARK, META_L4PROTO, META_MARK,
@@ -11,10 +11,10 @@ use crate::{
     netlink::{Attributes, Batch, NLM_F_CREATE},
 };
 
-/// Hooked at PREROUTING before the later queue at -250: a cut packet is never held first.
+/// The chain at PREROUTING. It runs before the queue at priority -250, so a cut packet is never queued first.
 const HOOK_CHAIN: &str = "prerouting";
 const HOOK_PRIORITY: i32 = -300;
-/// The ICMPv6 types of `ping`, 128 and 129: the first byte without its last bit.
+/// The offset of the ICMPv6 type. `ping` uses the types 128 and 129, which differ only in their last bit.
 const ICMP_TYPE: u32 = 0;
 const ECHO: u8 = 0x80;
 const ECHO_MASK: u8 = 0xfe;
@@ -24,7 +24,7 @@ pub(crate) const SPARING_RULES: usize = 4 * 4 + 1;
 /// The number of rules that do not belong to a cut.
 pub(crate) const FIXED_RULES: usize = SPARING_RULES + 10;
 
-/// What a rule matches, and then does.
+/// A function that writes a rule's matches and its action.
 type Fill<'a> = &'a dyn Fn(&mut Attributes);
 
 /// Replaces the table in one transaction, so that there is always the old or the new one.
@@ -41,7 +41,8 @@ pub(crate) fn replace_table(batch: &mut Batch, table: &str, ports: PeerPorts, fa
         rule(batch, table, chain, fixed(count), fill);
         count += 1;
     };
-    // Before the guard, which would read addresses at the wrong offset in packets of the other family.
+    // This rule precedes the guard, which would read addresses at the wrong offset in packets of the other
+    // family.
     add(PEERS_CHAIN, &|e| {
         meta(e, META_NFPROTO);
         compare(e, NOT_EQUAL, &[family.protocol()]);
@@ -71,8 +72,8 @@ pub(crate) fn replace_table(batch: &mut Batch, table: &str, ports: PeerPorts, fa
     });
 }
 
-/// Adds the rules that accept what no fault touches: the spared ports, and of ICMPv6 all but `ping`, since nodes
-/// need the other messages to find their neighbours.
+/// Adds the rules that accept the traffic that no fault affects: the spared ports, and all ICMPv6 messages
+/// except `ping`, which nodes need for neighbour discovery.
 pub(crate) fn spare(ports: PeerPorts, add: &mut dyn FnMut(Fill<'_>)) {
     for port in ports.spared() {
         for protocol in [TCP, UDP] {

@@ -17,40 +17,40 @@ use crate::{
     track::{LEASE_MARGIN, PACKET, Sockets, Track, decode, encode},
 };
 
-/// A packet may pass the rules before they change and arrive afterwards, so arrivals this soon after a pair
-/// is new do not count.
+/// The time for which a new pair ignores arrivals. A packet may pass the rules just before they change, and
+/// arrive afterwards.
 const QUIET: Duration = Duration::from_millis(20);
-/// Packets read from one socket at a time, so that a flood cannot block the thread; the rest is read next
-/// time.
+/// The maximum number of packets read from one socket at a time, so that a flood cannot block the thread. The
+/// rest is read next time.
 const TAKEN_AT_ONCE: usize = 1_024;
 
-/// Probes of a link that are sent in every round: enough for a proof even if the other agent begins to count
-/// after half of them.
+/// The number of initial probes that a link sends at the full rate of one per round. They are enough for a
+/// proof even if the other agent starts to count only after half of them.
 const FIRST: u64 = 4 * MIN_CONTROLS;
-/// Afterwards a link's interval is this long for each link that is probed from here: many links cost no more
-/// than a few.
+/// After the initial probes, a link's probe interval is this time multiplied by the number of links probed
+/// from this pod. Many links therefore cost no more than a few.
 const TURN: Duration = Duration::from_millis(20);
 
-/// A link to probe from here.
+/// A link that this pod probes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outgoing {
-    /// The same number at both ends; it changes when one of the agents does.
+    /// The number that identifies the link at both ends. It changes when one of the agents is replaced.
     pub pair: u64,
     pub to: IpAddr,
-    /// Probes are sent for so long from now on; `None`: until the next table.
+    /// How long to send probes, counted from now. `None` means until the next table.
     pub lasts: Option<Duration>,
 }
 
-/// A link whose probes arrive here.
+/// A link whose probes arrive at this pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incoming {
     pub pair: u64,
     pub from: IpAddr,
-    /// Probes are counted for so long from now on; `None`: until the next table.
+    /// How long to count probes, starting now. `None` means until the next table.
     pub lasts: Option<Duration>,
 }
 
-/// Probes that were sent over one link, without those that may still be in flight.
+/// The numbers of probes sent over one link, without those that may still be in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
     pub pair: u64,
@@ -59,7 +59,7 @@ pub struct Sent {
     pub errors: u64,
 }
 
-/// Probes that arrived over one link.
+/// The numbers of probes that arrived over one link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Received {
     pub pair: u64,
@@ -117,7 +117,8 @@ impl Ends {
         [self.sockets.probe.as_fd(), self.sockets.control.as_fd()].into_iter()
     }
 
-    /// Probes the links of a table, whose cuts are in force already. Unchanged pairs keep their counters.
+    /// Starts probing the links of a table whose cuts are already in force. Unchanged pairs keep their
+    /// counters.
     pub(super) fn update(&mut self, table: &Table) {
         // Packets that have arrived belong to the old table.
         self.receive();
@@ -160,7 +161,7 @@ impl Ends {
         self.next = 0;
     }
 
-    /// When [`Self::send_due`] has to be called again; `None` when nothing is probed.
+    /// Returns the time until [`Self::send_due`] has to be called again, or `None` if nothing is probed.
     pub(super) fn wake_after(&self) -> Option<Duration> {
         let due = self.outgoing.iter().map(|out| out.due).min()?;
         Some(due.max(self.burst_at).saturating_duration_since(Instant::now()))
@@ -223,8 +224,8 @@ impl Ends {
                 if (source.ip(), source.port()) != (end.from, port) {
                     continue;
                 }
-                // The clock is read after the packet, and this agent's lease ends no later than the kernel's:
-                // packets that arrive after the lease has expired are never counted.
+                // The clock is read after the packet, and this agent's lease ends no later than the kernel's.
+                // A packet that arrives after the lease has expired is therefore never counted.
                 let now = Instant::now();
                 if now < end.counted_from || end.until.is_some_and(|until| now >= until) {
                     continue;

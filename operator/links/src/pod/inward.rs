@@ -1,8 +1,8 @@
-//! Measures the links into this pod: how long each held its probes, and how many of them arrived.
+//! Measures the links into this pod: how long each one delayed its probes, and how many probes arrived.
 //!
-//! Only a part of the losses is known here: numbers that are missing between two arrived probes. The sender
-//! counts the probes after the last arrived one ([`super::outward`]), and the receiver of both reports
-//! combines them.
+//! This end sees only some of the losses, namely the numbers that are missing between two probes that
+//! arrived. The sender counts the probes after the last one that arrived ([`super::outward`]), and the
+//! recipient of both reports combines them.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,26 +16,28 @@ use crate::shape::{
     train::{Arrivals, Train},
 };
 
-/// How much later than by its jitter an overtaken probe may arrive before it counts as lost.
+/// The time, in addition to the jitter, for which an overtaken probe is awaited before it counts as lost.
 const OVERTAKEN: Duration = Duration::from_millis(100);
 
 /// The measurements of one link since its state last changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) link: u32,
-    /// The counted probes have numbers above `first` and up to `last`; both are 0 when none has arrived.
+    /// The start of the counted range. The counted probes have numbers above `first`, up to and including
+    /// `last`. Both are 0 if no probe has arrived.
     pub(super) first: u64,
     pub(super) last: u64,
     pub(super) received: u64,
-    /// Of the received probes: those that arrived twice, and those that were not held.
+    /// The number of received probes that arrived twice.
     pub(super) duplicated: u64,
+    /// The number of received probes that skipped the delay.
     pub(super) reordered: u64,
-    /// The lower quartile of the last ones, without their jitter, in microseconds.
+    /// The lower quartile of the latest probes' delays, without their jitter, in microseconds.
     pub(super) latency_us: Option<i64>,
     pub(super) samples: usize,
-    /// Their median distance from the median latency, with their jitter, in microseconds.
+    /// The median deviation of those delays from their median, jitter included, in microseconds.
     pub(super) spread_us: Option<i64>,
-    /// Bits a second.
+    /// The measured rate in bits per second.
     pub(super) rate: Option<u64>,
 }
 
@@ -43,19 +45,20 @@ pub(super) struct Seen {
 struct Link {
     entry: LinkEntry,
     stream: Stream,
-    /// Probes that entered the queue before this time had another state.
+    /// The time of the link's last change. Probes that entered the queue earlier saw another state.
     since: u64,
     first: Option<u64>,
-    /// The numbers after `first`, without a gap.
+    /// One entry for each probe number after `first`, without gaps.
     flights: VecDeque<Flight>,
-    /// How long the last probes were held.
+    /// The delays of the latest probes.
     samples: Samples,
     trains: Arrivals,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Flight {
-    /// When it arrived, or a later one did instead: milliseconds since this agent's start.
+    /// The arrival time of this probe, or of the later probe that showed it to be missing, in milliseconds
+    /// since this agent started.
     at_ms: u32,
     came: bool,
     again: bool,
@@ -66,10 +69,10 @@ struct Flight {
 #[derive(Debug, PartialEq, Eq)]
 enum Arrival {
     First,
-    /// The second of two copies, which may be the one that was held: a copy enters the namespace again, where
-    /// its time restarts, and may leave first.
+    /// The second of two copies. This may be the one whose delay was measured: a copy re-enters the
+    /// namespace, which restarts its timestamp, and it may leave first.
     Again,
-    /// Too late or too early to be matched.
+    /// A probe that is too late or too early to be matched.
     Stray,
 }
 
@@ -85,8 +88,8 @@ impl Inward {
         Self { started: Instant::now(), session: 0, links: BTreeMap::new() }
     }
 
-    /// Measures exactly these links, whose state is from `now` on the kernel's clock. Unchanged links keep
-    /// their measurements.
+    /// Measures exactly these links. Their states apply from `now`, by the kernel's clock. Unchanged links
+    /// keep their measurements.
     pub(super) fn set(&mut self, session: u32, seed: u64, links: &[LinkEntry], now: u64) {
         let mut before = std::mem::take(&mut self.links);
         let same_session = std::mem::replace(&mut self.session, session) == session;
@@ -98,7 +101,7 @@ impl Inward {
         }
     }
 
-    /// Drops the measurements of some links.
+    /// Discards the measurements of the links that `which` selects.
     pub(super) fn forget(&mut self, which: impl Fn(IpAddr, IpAddr) -> bool, now: u64) {
         for link in self.links.values_mut().filter(|link| which(link.entry.from, link.entry.to)) {
             *link = Link::new(link.entry, link.stream, now);
@@ -150,8 +153,8 @@ impl Link {
 
     fn count(&mut self, number: u64, at_ms: u32, overtook: bool) -> Arrival {
         let Some(first) = self.first.filter(|first| is_of_one_sender(*first, number)) else {
-            // The first probe to arrive cannot be a lost one, which would bias the loss: counting begins with
-            // the next.
+            // Counting starts with the next probe. The first one to arrive is never a lost one, so counting
+            // it would bias the loss.
             self.first = Some(number);
             self.flights.clear();
             return Arrival::First;
@@ -171,7 +174,7 @@ impl Link {
         *flight = Flight {
             came: true,
             again: flight.came,
-            // If one of the copies was held, the probe was.
+            // The probe counts as delayed if either of its copies was delayed.
             overtook: overtook && (!flight.came || flight.overtook),
             ..*flight
         };
@@ -202,7 +205,7 @@ impl Link {
     }
 }
 
-/// The upper half of a probe's number is random for each sender.
+/// Returns whether two probe numbers come from the same sender. Each sender picks a random upper half.
 fn is_of_one_sender(one: u64, other: u64) -> bool {
     one >> 32 == other >> 32
 }
@@ -265,12 +268,12 @@ mod tests {
         let all = link.seen(later);
         assert_eq!((all.first, all.last, all.received), (10, 13, 2));
         assert_eq!((all.duplicated, all.reordered), (1, 1), "twice, and not held");
-        // The numbers of another sender.
+        // These numbers come from another sender.
         assert_eq!(link.count(1 << 32 | 4, 900, false), Arrival::First);
         assert_eq!((link.seen(5_000).first, link.seen(5_000).received), (1 << 32 | 4, 0));
     }
 
-    /// The second copy enters again, so it seems not to have been held, and leaves first.
+    /// The second copy re-enters the namespace, so it appears not to have been delayed, and leaves first.
     #[test]
     fn of_a_probe_and_its_copy_the_one_that_was_delayed_counts() {
         let mut inward = Inward::new();

@@ -17,12 +17,12 @@ use crate::{
     },
 };
 
-/// Probes sent in a second over all links of this pod.
+/// The number of probes sent per second over all links of this pod.
 const PROBES_PER_SECOND: u32 = 250;
-/// The same while some links have too few measurements: only those are probed, since a fault waits for its
-/// proof.
+/// The probe rate while some links have too few measurements. Only those links are then probed, because a
+/// fault is waiting for its proof.
 const NEW_PROBES_PER_SECOND: u32 = 2_000;
-/// Trains that a new or changed link sends early.
+/// The number of trains that a new or changed link sends at short intervals.
 const SOON: u32 = 6;
 
 /// A link whose timed probes are sent from here.
@@ -30,23 +30,23 @@ const SOON: u32 = 6;
 pub struct Probed {
     pub link: u32,
     pub to: IpAddr,
-    /// A probe that has not arrived this long after it was sent is lost.
+    /// The time after which a probe that has not arrived counts as lost.
     pub patience: Duration,
-    /// How many probes a new or changed link needs at once.
+    /// The number of probes that a new or changed link needs right away.
     pub wanted: usize,
-    /// Bits a second; trains are only sent for a link with a rate.
+    /// The link's rate in bits per second. Trains are sent only over a link with a rate.
     pub rate: Option<u64>,
 }
 
 #[derive(Debug)]
 struct Out {
     probed: Probed,
-    /// Probes sent since its last change.
+    /// The number of probes sent since the link last changed.
     sent: usize,
     last: u64,
-    /// When the last ones were sent, up to `last`: milliseconds since this agent's start.
+    /// The send times of the latest probes, up to number `last`, in milliseconds since this agent started.
     times: VecDeque<u32>,
-    /// Trains sent since its last change.
+    /// The number of trains sent since the link last changed.
     trains: u32,
 }
 
@@ -55,8 +55,8 @@ pub(super) struct Outward {
     socket: UdpSocket,
     port: u16,
     session: u32,
-    /// The upper half of every number, so that an earlier agent has other numbers. Below 2^63: the rest is
-    /// for trains.
+    /// The base of this agent's probe numbers. Its upper half is random, so an earlier agent used other
+    /// numbers. It is below 2^63, because the higher numbers are reserved for trains.
     origin: u64,
     started: Instant,
     links: Vec<Out>,
@@ -95,7 +95,7 @@ impl Outward {
         self.pace.restart();
     }
 
-    /// When [`Self::send_due`] has to be called again; `None` when nothing is probed.
+    /// Returns the time until [`Self::send_due`] has to be called again, or `None` if nothing is probed.
     pub(super) fn wake_after(&self) -> Option<Duration> {
         (!self.links.is_empty()).then_some(BURST)
     }
@@ -125,7 +125,7 @@ impl Outward {
         for place in 0..train.packets {
             let (link, place) = (out.probed.link, (number, place));
             let packet = TimedProbe::of_train(family, self.session, link, place, train.length);
-            // Without this packet the receiver ignores the train.
+            // A packet that cannot be sent is like a lost one: at worst, the receiver ignores the train.
             self.socket.send_to(&packet, (out.probed.to, self.port)).ok();
         }
     }
@@ -134,9 +134,9 @@ impl Outward {
         let out = &mut self.links[place];
         out.last += 1;
         out.sent += 1;
-        // The receiver measures how long it was held on its own clock, so `sent` is not needed.
+        // The receiver measures the probe's delay on its own clock, so `sent` is not needed.
         let probe = TimedProbe { session: self.session, link: out.probed.link, number: out.last, sent: 0 };
-        // One that cannot be sent counts as lost.
+        // A probe that cannot be sent counts as lost.
         self.socket.send_to(&probe.encode(), (out.probed.to, self.port)).ok();
         out.times.push_back(self.started.elapsed().as_millis() as u32);
         if out.times.len() > FLIGHTS {
@@ -144,8 +144,8 @@ impl Outward {
         }
     }
 
-    /// For each link the number of the last probe that has arrived by now unless it was lost; 0 if there is
-    /// none.
+    /// Returns, for each link, the number of the latest probe that has either arrived or been lost by now.
+    /// The number is 0 if there is no such probe.
     pub(super) fn settled(&self) -> impl Iterator<Item = (u32, u64)> {
         let now_ms = self.started.elapsed().as_millis() as u32;
         self.links.iter().map(move |out| (out.probed.link, out.settled(now_ms)))

@@ -1,4 +1,5 @@
-//! The links of a pod: this agent shapes and measures those into it, and probes those out of it.
+//! The shaped links of a pod. The agent shapes and measures the incoming links, and sends probes over the
+//! outgoing ones.
 
 use std::{
     io,
@@ -24,22 +25,22 @@ use crate::{
     track::random,
 };
 
-/// Probes that wait to be counted: two seconds at the highest rate.
+/// The maximum number of probes that wait to be counted, which is two seconds' worth at the highest rate.
 const MAX_DELAYED_PROBES: usize = 8_192;
 
 /// The desired state of shaped links.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shaping {
-    /// Identifies a set of faults: once expired, it does not begin again.
+    /// The identifier of this set of faults. Once the set has expired, it does not start again.
     pub epoch: u64,
     pub seed: u64,
-    /// In force for as long as the agent runs.
+    /// The base state of the links, which is in force for as long as the agent runs.
     pub base: Vec<ShapedLink>,
-    /// Replaces the `base` of the same link until the lease expires.
+    /// The faulted links. Each replaces the `base` entry of the same link until the lease expires.
     pub faulted: Vec<ShapedLink>,
-    /// From now on.
+    /// The lease of the faulted links, counted from now.
     pub lease: Duration,
-    /// Links out of this pod.
+    /// The links out of this pod.
     pub probed: Vec<Probed>,
 }
 
@@ -47,7 +48,7 @@ pub struct Shaping {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShapedLink {
     pub from: IpAddr,
-    /// Identifies the link in its testnet; its random decisions follow from it.
+    /// The link's number in its testnet, from which its random decisions are derived.
     pub number: u32,
     pub state: LinkState,
 }
@@ -57,9 +58,9 @@ pub struct ShapedLink {
 pub struct ShapedReport {
     pub received: Vec<LinkReceived>,
     pub sent: Vec<LinkSent>,
-    /// Problems of the emulation itself, as sentences.
+    /// The problems of the emulation itself, one sentence each.
     pub faults: Vec<String>,
-    /// The faulted links' lease has expired: they are at their base.
+    /// Whether the lease of the faulted links has expired, so that they are back in their base state.
     pub lease_ended: bool,
 }
 
@@ -67,24 +68,27 @@ pub struct ShapedReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkReceived {
     pub link: u32,
-    /// The counted probes have numbers above `first` and up to `last`; both are 0 when none has arrived.
+    /// The start of the counted range. The counted probes have numbers above `first`, up to and including
+    /// `last`. Both are 0 if no probe has arrived.
     pub first: u64,
     pub last: u64,
     pub received: u64,
-    /// Of the received probes: those that arrived twice, and those that were not held.
+    /// The number of received probes that arrived twice.
     pub duplicated: u64,
+    /// The number of received probes that skipped the delay.
     pub reordered: u64,
-    /// How long it held them, without jitter: the lower quartile of the last ones, in microseconds.
+    /// The lower quartile of the latest probes' delays, without their jitter, in microseconds.
     pub latency_us: Option<i64>,
-    /// The number of probes for `latency_us`.
+    /// The number of probes on which `latency_us` is based.
     pub samples: usize,
-    /// Their median distance from the median latency, with their jitter, in microseconds; absent with too
-    /// few.
+    /// The median deviation of those delays from their median, jitter included, in microseconds. It is `None`
+    /// if there are too few probes.
     pub spread_us: Option<i64>,
-    /// The measured rate in bits a second; absent without a rate that can be measured, or with too few
-    /// measurements.
+    /// The measured rate in bits per second. It is `None` if the link has no measurable rate, or if there are
+    /// too few measurements.
     pub rate: Option<u64>,
-    /// How late the agent released the probes: this part of `latency_us` is not the link's.
+    /// How late the agent released the probes, in microseconds. This part of `latency_us` is caused by the
+    /// agent rather than by the link.
     pub late_us: i64,
     pub counters: Counters,
 }
@@ -93,7 +97,7 @@ pub struct LinkReceived {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkSent {
     pub link: u32,
-    /// The number of the last probe that has arrived by now unless it was lost; 0 if there is none.
+    /// The number of the latest probe that has either arrived or been lost by now, or 0 if there is none.
     pub last: u64,
 }
 
@@ -102,7 +106,7 @@ pub(super) struct Shaped {
     address: IpAddr,
     options: ShapeOptions,
     socket: UdpSocket,
-    /// Started for the first shaped link.
+    /// The shaper, which is started for the first shaped link.
     shaper: Option<Shaper>,
     delayed: (SyncSender<DelayedProbe>, Receiver<DelayedProbe>),
     inward: Inward,
@@ -116,7 +120,7 @@ pub(super) struct Shaped {
 }
 
 impl Shaped {
-    /// Opens the probes' socket. Shapes nothing.
+    /// Opens the probe socket, but does not shape anything yet.
     pub(super) fn open(address: IpAddr, options: ShapeOptions) -> io::Result<Self> {
         let socket = arrival::open(address, options.ports.timed)?;
         let outward = Outward::new(socket.try_clone()?, options.ports.timed, random()?);
@@ -136,7 +140,8 @@ impl Shaped {
         })
     }
 
-    /// Tries to shape, and leaves nothing. Returns what the kernel or the container lacks, as a sentence.
+    /// Tests whether links can be shaped here, and leaves nothing behind. If they cannot, returns a
+    /// description of what the kernel or the container is missing.
     pub(super) fn unable(options: ShapeOptions) -> Option<String> {
         Shaper::start(options).err().map(|error| error_chain(&error))
     }
@@ -211,7 +216,8 @@ impl Shaped {
         Ok(Some(report))
     }
 
-    /// Follows the cuts, so that held packets of a link that is cut are dropped. The kernel cuts by itself.
+    /// Records the current cuts, so that the queued packets of a cut link are dropped. The kernel applies the
+    /// cuts themselves.
     pub(super) fn cut(&mut self, cuts: &[Cut], now: Instant) -> Result<(), ShapeError> {
         self.replace_cuts(CutsInForce::new(cuts, now))
     }
@@ -237,7 +243,7 @@ impl Shaped {
         }
     }
 
-    /// When [`Self::send_due`] has to be called again; `None` when nothing is probed.
+    /// Returns the time until [`Self::send_due`] has to be called again, or `None` if nothing is probed.
     pub(super) fn wake_after(&self) -> Option<Duration> {
         self.outward.wake_after()
     }
@@ -255,7 +261,7 @@ impl Shaped {
         if self.shaper.is_some() && faults.is_empty() {
             faults = report.faults();
         }
-        // The last one: earlier ones are of a node's former addresses.
+        // Use the last match, because earlier ones belong to a node's former addresses.
         let shaped = |number: u32| report.links.iter().rfind(|link| link.number == number);
         let received = self.inward.seen().map(|seen| LinkReceived {
             link: seen.link,
@@ -280,7 +286,7 @@ impl Shaped {
     }
 }
 
-/// The kernel's clock. If it cannot be read, all probes count as too old.
+/// Reads the kernel's clock. If that fails, the result makes all probes count as too old.
 fn now() -> u64 {
     arrival::clock().unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! Receives probes with the kernel's time of their arrival.
+//! Receives probes together with the kernel's timestamp of their arrival.
 
 use std::{
     io::{self, IoSliceMut},
@@ -22,7 +22,7 @@ pub(crate) fn open(address: IpAddr, port: u16) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// The clock of the kernel's packet timestamps, in nanoseconds.
+/// Reads the clock that the kernel uses for packet timestamps, in nanoseconds.
 pub(crate) fn clock() -> nix::Result<u64> {
     clock_gettime(ClockId::CLOCK_REALTIME).map(nanoseconds)
 }
@@ -31,8 +31,8 @@ fn nanoseconds(time: TimeSpec) -> u64 {
     time.tv_sec() as u64 * 1_000_000_000 + time.tv_nsec() as u64
 }
 
-/// Receives a probe, its source address, and when the kernel first saw it in the socket's namespace; `None`
-/// if there is none.
+/// Receives a probe, its source address, and the time at which the kernel first saw it in the socket's
+/// namespace. Returns `None` if there is nothing to read.
 pub(crate) fn receive(socket: &UdpSocket) -> Option<(TimedProbe, IpAddr, u64)> {
     let mut buffer = [0; LENGTH + 1];
     let mut slices = [IoSliceMut::new(&mut buffer)];
@@ -47,7 +47,7 @@ pub(crate) fn receive(socket: &UdpSocket) -> Option<(TimedProbe, IpAddr, u64)> {
         });
         (message.bytes, ip(message.address?)?, came?)
     };
-    // A datagram that is no probe gets a link number that does not exist, and is ignored.
+    // A datagram that is not a probe gets a link number that does not exist, so it is ignored.
     let probe = TimedProbe::decode(&buffer[..length]);
     Some((probe.unwrap_or(TimedProbe { session: 0, link: u32::MAX, number: 0, sent: 0 }), from, came))
 }

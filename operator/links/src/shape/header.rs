@@ -9,23 +9,23 @@ use super::{
 
 const UDP: u8 = 17;
 const DO_NOT_FRAGMENT: u16 = 0x4000;
-/// Numbers of the IPv6 extension headers.
+/// The protocol numbers of the IPv6 extension headers.
 const HOP_BY_HOP: u8 = 0;
 const ROUTING: u8 = 43;
 const FRAGMENT: u8 = 44;
 const DESTINATION: u8 = 60;
-/// The unit of their lengths, and the shortest one.
+/// The unit in which the length of an extension header is given, which is also its minimum length.
 const EXTENSION: usize = 8;
-/// The bits of a fragment's offset, and whether more fragments follow.
+/// The mask for a fragment's offset and its "more fragments" flag.
 const FRAGMENT_BITS: u16 = 0xfff9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) from: IpAddr,
     pub(super) to: IpAddr,
-    /// The length of the IP header with its extensions, as far as the packet has them.
+    /// The length of the IP header, including the extension headers that the packet contains.
     pub(super) length: usize,
-    /// Only a packet to the probes' port can be a probe.
+    /// The kind of packet. Only a packet to the port of the timed probes can be a probe.
     pub(super) arrival: Arrival,
 }
 
@@ -34,11 +34,12 @@ struct Network {
     from: IpAddr,
     to: IpAddr,
     length: usize,
-    /// A fragment has no port of its own.
+    /// Whether this is an unfragmented UDP packet. A fragment has no port of its own.
     is_whole_udp: bool,
 }
 
-/// Reads a packet; `None` if it is malformed. Only a whole packet to `port` can be a probe.
+/// Parses a packet, or returns `None` if it is malformed. Only an unfragmented packet to `port` can be a
+/// probe.
 pub(super) fn read(packet: &[u8], port: u16) -> Option<Header> {
     let Network { from, to, length, is_whole_udp } = match packet.first()? >> 4 {
         4 => v4(packet)?,
@@ -79,7 +80,7 @@ fn v6(packet: &[u8]) -> Option<Network> {
     while is_whole && matches!(next, HOP_BY_HOP | ROUTING | DESTINATION | FRAGMENT) {
         let extension = packet.get(length..).and_then(|rest| rest.first_chunk::<EXTENSION>());
         let Some(extension) = extension else {
-            // Truncated, by its sender or because only its beginning was requested.
+            // The packet was truncated, either by its sender or because only its start was copied.
             return Some(Network { from, to, length: packet.len(), is_whole_udp: false });
         };
         if next == FRAGMENT {
@@ -118,7 +119,8 @@ mod tests {
         packet
     }
 
-    /// With these extension headers: number and content behind the byte that names the next one.
+    /// Builds an IPv6 packet with these extension headers. Each is given as its protocol number and the bytes
+    /// that follow its "next header" field.
     fn packet_v6(extensions: &[(u8, Vec<u8>)], port: u16) -> Vec<u8> {
         let mut packet = vec![0; 40];
         packet[0] = 0x60;

@@ -1,28 +1,28 @@
-//! Measures where probes arrive how long their link held them, by one clock.
+//! Measures at the receiving end how long a link delayed each probe, using a single clock.
 //!
-//! The kernel stamps a packet when it enters the namespace, before any rule, and the stamp stays with it
-//! through the queue. When the probe is read from its socket, the same clock is read. The difference is the
-//! link's delay, on whichever machine the sender is. It does not depend on the configured latency: a probe
-//! that was released too early, or that passed no queue, arrives early.
+//! The kernel timestamps a packet when it enters the namespace, before any rule, and the packet keeps that
+//! timestamp in the queue. The same clock is read again when the probe is read from its socket. The
+//! difference is the link's delay, whichever machine the sender is on. The measurement does not rely on the
+//! configured latency: a probe that was released too early, or that passed no queue, arrives early.
 //!
-//! The shaping thread reads the socket right after it has released packets: another thread would add its time
-//! to wake up.
+//! The shaping thread reads the socket right after it has released packets. Another thread would add its own
+//! wake-up time to the measurement.
 
 use std::{net::IpAddr, net::UdpSocket, os::fd::AsFd, os::fd::BorrowedFd, sync::mpsc::SyncSender};
 
 use super::{arrival, timed::TimedProbe};
 
-/// Probes read at a time, so that a flood cannot block the thread.
+/// The maximum number of probes read at a time, so that a flood cannot block the thread.
 const TAKEN_AT_ONCE: usize = 256;
 
-/// A probe that has passed its link. Both times are of one clock, in nanoseconds.
+/// A probe that has passed its link. Both times come from the same clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelayedProbe {
     pub probe: TimedProbe,
     pub from: IpAddr,
-    /// When it entered the namespace.
+    /// The time at which the probe entered the namespace.
     pub came: u64,
-    /// When it had left the queue.
+    /// The time at which the probe was read, after it had left the queue.
     pub left: u64,
 }
 
@@ -31,12 +31,12 @@ pub struct DelayedProbe {
 pub struct Inlet {
     socket: UdpSocket,
     delayed: SyncSender<DelayedProbe>,
-    /// Probes for which `delayed` had no room.
+    /// The number of probes that were discarded because the `delayed` channel was full.
     missed: u64,
 }
 
 impl Inlet {
-    /// `socket` is one of [`arrival::open`] that nothing else reads.
+    /// Creates an inlet. `socket` must come from [`arrival::open`], and nothing else may read from it.
     pub(crate) fn new(socket: UdpSocket, delayed: SyncSender<DelayedProbe>) -> Self {
         Self { socket, delayed, missed: 0 }
     }

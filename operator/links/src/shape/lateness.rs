@@ -1,13 +1,14 @@
-//! How late the shaping thread released the last probes of a link: the delay that a busy machine adds to the
-//! configured one.
+//! Tracks how late the shaping thread released a link's latest probes. This is the delay that a busy machine
+//! adds to the configured one.
 //!
-//! The nodes' packets wait for the same thread, so they are as late.
+//! The nodes' packets wait for the same thread, so they are just as late.
 
 use std::collections::VecDeque;
 
 use super::samples::{keep, quartile};
 
-/// In nanoseconds, of as many probes as the link's latency is measured by.
+/// The lateness of each of the latest probes, in nanoseconds. The window is the same as for the link's
+/// latency.
 #[derive(Debug, Default)]
 pub(super) struct Lateness(VecDeque<i64>);
 
@@ -16,8 +17,8 @@ impl Lateness {
         keep(&mut self.0, late as i64);
     }
 
-    /// Its part of the link's measured latency, in microseconds. Both are lower quartiles, and the link's own
-    /// latency is the same for every probe.
+    /// Returns the part of the link's measured latency that is due to lateness, in microseconds. Both values
+    /// are lower quartiles, and the link's own latency is the same for every probe.
     pub(super) fn late_us(&self) -> i64 {
         quartile(1, self.0.iter().copied()).unwrap_or_default() / 1_000
     }

@@ -1,7 +1,8 @@
-//! The model of one directed link. Pure: times are arguments, and random decisions come from the link's
-//! [`Stream`].
+//! The model of one directed link. It is pure: times are passed as arguments, and random decisions come from
+//! the link's [`Stream`].
 //!
-//! Order on a packet: cut, loss, rate, latency and jitter, reorder, duplicate, corrupt.
+//! The effects are applied to a packet in this order: cut, loss, rate, latency and jitter, reorder,
+//! duplicate, corrupt.
 
 use std::time::Duration;
 
@@ -12,24 +13,25 @@ use super::{
     state::LinkState,
 };
 
-/// The most packets that one link holds at a time; more are dropped and counted. On a link with a rate they
-/// exceed the rate.
+/// The maximum number of packets that one link queues at a time. Further packets are dropped and counted. On
+/// a link with a rate, they count as exceeding the rate.
 pub const MAX_QUEUED: usize = 8_192;
-/// A packet that would wait longer than this for the link's rate is dropped and counted: a longer queue only
-/// turns a slow link into a late one.
+/// The longest time, in nanoseconds, that a packet may wait because of the link's rate. A packet that would
+/// wait longer is dropped and counted, since a longer queue would only add latency to a slow link.
 const MAX_BACKLOG: u64 = 100_000_000;
-/// The jitter stays the same for a slot of this many times its size, so that packets in close succession keep
-/// their order without raising the mean: drawn for each packet, 20 +- 10 ms became 27 at 1,000 packets/s.
+/// The length of a jitter slot, as a multiple of the jitter. All packets in a slot get the same jitter, so
+/// they keep their order without raising the mean latency. If the jitter were drawn for each packet, 20 +- 10
+/// ms would average 27 ms at 1,000 packets per second.
 const SLOT_FACTOR: u64 = 4;
-/// The shortest slot.
+/// The minimum length of a slot, in nanoseconds.
 const MIN_SLOT: u64 = 1_000_000;
 
 /// The kind of an arriving packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arrival {
     Traffic,
-    /// A probe with this number, which alone decides its loss, jitter and so on. It does not wait for the
-    /// rate, so that it measures the link and not its load.
+    /// A probe with this number. The number alone decides its loss, jitter and so on. A probe is exempt from
+    /// the rate limit, so that it measures the link rather than the link's load.
     Probe(u64),
     /// A packet of a train: only the rate and the latency apply to it.
     Train,
@@ -42,16 +44,17 @@ pub enum Dropped {
     Loss,
     /// More packets arrived than the link's rate allows.
     Overflow,
-    /// A link without a rate had too many held packets: a limit of the emulation, not of the link.
+    /// A link without a rate had too many queued packets. This is a limit of the emulation, not of the link.
     Excess,
 }
 
-/// The decision on a packet.
+/// The decision about what happens to a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub enum Fate {
     Drop(Dropped),
-    /// It leaves at `at` (nanoseconds), twice if `duplicate`, with a bit flipped that `corrupt` chooses.
+    /// The packet leaves at `at` (in nanoseconds), and is sent twice if `duplicate` is set. If `corrupt` is
+    /// set, that number selects a bit to flip.
     Leave {
         at: u64,
         duplicate: bool,
@@ -59,23 +62,24 @@ pub enum Fate {
     },
 }
 
-/// The counters of a link. Packets of a link that is not exact are bursts of up to 64 KiB.
+/// The counters of a link. Unless the link is [exact](LinkState::is_exact), a whole burst of up to 64 KiB
+/// counts as one packet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Counters {
-    /// Packets that arrived.
+    /// The number of packets that entered the link.
     pub packets: u64,
     pub bytes: u64,
-    /// Lost by the link's configured loss.
+    /// The number of packets dropped by the link's configured loss.
     pub lost: u64,
-    /// Lost because more packets arrived than the link's rate allows.
+    /// The number of packets dropped because more arrived than the link's rate allows.
     pub overflowed: u64,
-    /// Dropped by a cut, held packets included.
+    /// The number of packets dropped by a cut, including those that were already queued.
     pub cut: u64,
     pub duplicated: u64,
     pub reordered: u64,
     pub corrupted: u64,
-    /// Packets that wait in the link now, probes included.
+    /// The number of packets that are queued in the link now, including probes.
     #[serde(rename = "held")]
     pub queued: u64,
 }
@@ -85,13 +89,13 @@ pub struct Link {
     state: LinkState,
     stream: Stream,
     cut: bool,
-    /// Counts the beginnings of cuts: packets held before one must not leave after it.
+    /// The number of cuts that have begun. A packet that was queued before a cut must not leave after it.
     era: u32,
     counters: Counters,
     queued: usize,
-    /// When the last bit of the packets before has left, by the rate.
+    /// The time at which the link has finished transmitting the earlier packets at its rate.
     free_at: u64,
-    /// When the last packet that keeps the order leaves.
+    /// The departure time of the latest packet that was not reordered.
     latest: u64,
     slot: Slot,
 }
@@ -126,7 +130,7 @@ impl Link {
         Counters { queued: self.queued as u64, ..self.counters }
     }
 
-    /// Changes the state for packets from now on. Held packets leave as decided before.
+    /// Changes the state for future packets. Packets that are already queued leave as scheduled.
     pub fn set_state(&mut self, state: LinkState) {
         if self.state.jitter != state.jitter {
             self.slot.ends = 0;
@@ -137,7 +141,7 @@ impl Link {
         self.state = state;
     }
 
-    /// Applies the beginning or end of a cut. A beginning drops all held packets.
+    /// Starts or ends a cut. Starting one drops all queued packets.
     pub fn set_cut(&mut self, cut: bool) {
         if cut && !self.cut {
             self.era += 1;
@@ -145,13 +149,13 @@ impl Link {
         self.cut = cut;
     }
 
-    /// The era in which a packet is held; see [`Self::release`].
+    /// Returns the current era, which the caller stores with a queued packet and passes to [`Self::release`].
     pub fn era(&self) -> u32 {
         self.era
     }
 
-    /// Decides about a packet of `length` bytes that arrives at `now` (nanoseconds of any clock that never
-    /// goes back). One that leaves counts as held until [`Self::release`].
+    /// Decides what happens to a packet of `length` bytes that arrives at `now`, in nanoseconds of any
+    /// monotonic clock. A packet that is not dropped counts as queued until [`Self::release`] is called.
     pub fn admit(&mut self, arrival: Arrival, length: usize, now: u64) -> Fate {
         let number = match arrival {
             Arrival::Traffic => {
@@ -184,7 +188,8 @@ impl Link {
         fate
     }
 
-    /// A packet held since `era` leaves now; `false` if it must be dropped, since a cut has begun in between.
+    /// Releases a packet that was queued in `era`. Returns `false` if the packet must be dropped, because a
+    /// cut has begun since then.
     #[must_use]
     pub fn release(&mut self, era: u32) -> bool {
         self.queued = self.queued.saturating_sub(1);
@@ -205,8 +210,8 @@ impl Link {
         }
     }
 
-    /// Packets of trains pass however long the backlog is, so that a link under load is measured, too. Trains
-    /// are few.
+    /// Admits a packet of a train. It passes however long the backlog is, so that a link under load can be
+    /// measured too. Trains are rare, so they add little load.
     fn train(&mut self, length: usize, now: u64) -> Fate {
         if self.cut {
             return Fate::Drop(Dropped::Cut);
@@ -219,7 +224,7 @@ impl Link {
         Fate::Leave { at: self.delayed(at, 0), duplicate: false, corrupt: None }
     }
 
-    /// When the last bit of a packet has left, by the rate.
+    /// Returns the time at which the link, at its rate, finishes transmitting this packet.
     fn transmitted(&mut self, length: usize, now: u64) -> u64 {
         let Some(rate) = self.state.rate else { return now };
         let takes = u128::from(length as u64) * 8 * 1_000_000_000 / u128::from(rate.max(1));
@@ -265,7 +270,7 @@ impl Link {
 
     fn delayed(&self, at: u64, jitter: i64) -> u64 {
         let latency = self.state.latency.as_nanos() as u64;
-        // With a jitter larger than the latency a packet still does not leave before it arrives.
+        // Even if the jitter is larger than the latency, a packet does not leave before it arrives.
         at.saturating_add(latency.saturating_add_signed(jitter))
     }
 }

@@ -1,8 +1,8 @@
-//! Measures links one way with timed probes, by the clock of one machine.
+//! Measures links in one direction with timed probes, using the clock of a single machine.
 //!
-//! The kernel gives the time of a probe's arrival, so that a busy receiver does not look like a slow link.
-//! The jitter follows from the probe's number and is subtracted: the rest is the latency, except for probes
-//! that a busy machine delayed.
+//! The kernel timestamps each probe's arrival, so a busy receiver does not look like a slow link. A probe's
+//! jitter is derived from its number, and is subtracted. What remains is the latency, unless a busy machine
+//! has delayed the probe.
 
 use std::{
     collections::{BTreeMap, HashSet, VecDeque},
@@ -27,17 +27,17 @@ use super::{
 };
 use crate::{family::Family, readable::Readable};
 
-/// The most remembered probes of one link: those by which its loss is measured, and those in flight, 250 at
-/// the longest latency.
+/// The maximum number of probes that are remembered for one link. This covers the probes that measure its
+/// loss, and the probes in flight, of which there are 250 at the longest latency.
 pub(crate) const FLIGHTS: usize = 500;
-/// Probes sent in a second over all links: they take five percent of a processor.
+/// The number of probes sent per second over all links. They use five percent of a processor.
 const PROBES_PER_SECOND: u32 = 400;
-/// The same while some links have too few measurements: only those are probed, since a fault waits for its
-/// proof.
+/// The probe rate while some links have too few measurements. Only those links are then probed, because a
+/// fault is waiting for its proof.
 const NEW_PROBES_PER_SECOND: u32 = 8_000;
-/// A probe is lost when it is this much later than by its link's latency and jitter.
+/// The time, in addition to its link's latency and jitter, after which a probe counts as lost.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Probes read at a time, so that a flood cannot block the thread.
+/// The maximum number of probes read at a time, so that a flood cannot block the thread.
 const READ_AT_ONCE: usize = 512;
 
 /// The measurements of one link since its state last changed.
@@ -47,22 +47,23 @@ pub struct LinkMeasure {
     pub from: IpAddr,
     pub to: IpAddr,
     pub number: u32,
-    /// The last probes that have arrived by now unless they were lost.
+    /// The number of recent probes that have either arrived or been lost by now.
     pub sent: u64,
     pub received: u64,
-    /// Of the received probes: those that arrived twice, and those that did not wait for the latency.
+    /// The number of received probes that arrived twice.
     pub duplicated: u64,
+    /// The number of received probes that skipped the delay.
     pub reordered: u64,
-    /// One way, in microseconds, without jitter: the lower quartile of the last probes, without reordered
-    /// ones.
+    /// The one-way latency without jitter, in microseconds. It is the lower quartile of the latest probes,
+    /// leaving out reordered ones.
     pub latency_us: Option<i64>,
-    /// The number of probes for `latency_us`.
+    /// The number of probes on which `latency_us` is based.
     pub samples: usize,
-    /// Their median distance from the median latency, with their jitter, in microseconds: half of the link's
-    /// real jitter. `None` with too few.
+    /// The median deviation of those probes from their median latency, jitter included, in microseconds. This
+    /// is half of the link's real jitter. It is `None` if there are too few probes.
     pub spread_us: Option<i64>,
-    /// The measured rate in bits a second; `None` without a rate that can be measured, or with too few
-    /// measurements.
+    /// The measured rate in bits per second. It is `None` if the link has no measurable rate, or if there are
+    /// too few measurements.
     pub rate: Option<u64>,
 }
 
@@ -71,7 +72,7 @@ struct Measured {
     entry: LinkEntry,
     stream: Stream,
     next: u64,
-    /// The last probes, without a gap up to the one before `next`. All were sent in the current state.
+    /// The latest probes, without gaps, up to the one before `next`. All were sent in the current state.
     flights: VecDeque<Flight>,
     samples: Samples,
     trains: Arrivals,
@@ -79,7 +80,7 @@ struct Measured {
 
 #[derive(Debug, Clone, Copy)]
 struct Flight {
-    /// Milliseconds since the measurer's start, which need less memory than an `Instant`.
+    /// The send time in milliseconds since the measurer started, which needs less memory than an `Instant`.
     sent_ms: u32,
     came: bool,
     again: bool,
@@ -108,7 +109,7 @@ pub struct Measurer {
 }
 
 impl Measurer {
-    /// `session` distinguishes its probes from those of others.
+    /// Creates a measurer. `session` distinguishes its probes from those of other measurers.
     pub fn new(port: u16, session: u32) -> io::Result<Self> {
         Ok(Self {
             port,
@@ -139,7 +140,7 @@ impl Measurer {
         Ok(())
     }
 
-    /// Applies changes of links. A changed link loses its measurements.
+    /// Applies changes to the links. A link that has changed loses its measurements.
     pub fn follow(&mut self, seed: u64, changes: &[LinkChange]) {
         let before = changes.iter().filter_map(|change| change.before);
         let mut gone: HashSet<u32> = before.map(|link| link.number).collect();
@@ -161,7 +162,7 @@ impl Measurer {
                 Err(_) => self.links.push(Measured::new(entry, stream, 1)),
             }
         }
-        // By number, which a probe carries.
+        // Keep the links sorted by their number, which is how a probe names its link.
         self.links.sort_by_key(|link| link.entry.number);
         self.find_new();
     }
@@ -175,7 +176,7 @@ impl Measurer {
         self.pace.restart();
     }
 
-    /// Drops the measurements of some links.
+    /// Discards the measurements of the links that `which` selects.
     pub fn forget(&mut self, which: impl Fn(IpAddr, IpAddr) -> bool) {
         for link in self.links.iter_mut().filter(|link| which(link.entry.from, link.entry.to)) {
             let Measured { entry, stream, next, .. } = *link;
@@ -184,12 +185,12 @@ impl Measurer {
         self.find_new();
     }
 
-    /// When [`Self::send_due`] has to be called again; `None` when nothing is measured.
+    /// Returns the time until [`Self::send_due`] has to be called again, or `None` if nothing is measured.
     pub fn wake_after(&self) -> Option<Duration> {
         (!self.links.is_empty()).then_some(BURST)
     }
 
-    /// Sends what is due.
+    /// Sends the probes and trains that are due.
     pub fn send_due(&mut self) {
         let now = Instant::now();
         self.new.retain(|place| self.links[*place].is_new());
@@ -213,7 +214,7 @@ impl Measurer {
         for place in 0..train.packets {
             let packet =
                 TimedProbe::of_train(family, self.session, entry.number, (number, place), train.length);
-            // Without this packet the receiver ignores the train.
+            // A packet that cannot be sent is like a lost one: at worst, the receiver ignores the train.
             socket.send_to(&packet, (entry.to, self.port)).ok();
         }
     }
@@ -223,7 +224,7 @@ impl Measurer {
         let Some(socket) = self.nodes.get(&link.entry.from) else { return };
         let Ok(sent) = arrival::clock() else { return };
         let probe = TimedProbe { session: self.session, link: link.entry.number, number: link.next, sent };
-        // One that cannot be sent counts as lost.
+        // A probe that cannot be sent counts as lost.
         socket.send_to(&probe.encode(), (link.entry.to, self.port)).ok();
         link.flights.push_back(Flight::sent(self.started.elapsed().as_millis() as u32));
         if link.flights.len() > FLIGHTS {
@@ -253,26 +254,26 @@ impl Measurer {
         Ok(())
     }
 
-    /// Every link with its measurements.
+    /// Returns every link with its measurements.
     pub fn measures(&self) -> impl Iterator<Item = (LinkEntry, LinkMeasure)> {
         let now_ms = self.started.elapsed().as_millis() as u32;
         self.links.iter().map(move |link| (link.entry, link.measure(now_ms)))
     }
 }
 
-/// A probe that has not arrived this long after it was sent is lost.
+/// Returns the time after which a probe that has not arrived counts as lost.
 pub fn patience(state: &LinkState) -> Duration {
     state.latency + state.jitter + PATIENCE
 }
 
 impl Measured {
-    /// `next`: the number of its next probe, since numbers are never used again.
+    /// Starts measuring a link. `next` is the number of its next probe, since numbers are never reused.
     fn new(entry: LinkEntry, stream: Stream, next: u64) -> Self {
         let (flights, samples) = (VecDeque::new(), Samples::default());
         Self { entry, stream, next, flights, samples, trains: Arrivals::default() }
     }
 
-    /// Whether it has too few measurements.
+    /// Returns whether the link has too few measurements.
     fn is_new(&self) -> bool {
         self.flights.len() < self.entry.state.probes_wanted()
     }
@@ -293,7 +294,7 @@ impl Measured {
         }
     }
 
-    /// The probe of that number, unless it was sent in another state or too long ago.
+    /// Returns the probe with this number, unless it was sent in another state or too long ago.
     fn flight(&mut self, number: u64) -> Option<&mut Flight> {
         let ago = self.next.checked_sub(number)? as usize;
         let place = self.flights.len().checked_sub(ago)?;

@@ -1,12 +1,14 @@
 //! Shaping of directed links: latency, loss, rate and so on.
 //!
-//! [`Link`] is the pure model: it decides for each packet whether it is lost and when it leaves. [`Shaper`]
-//! applies it to real packets: rules (`rules`) send those of shaped links to NFQUEUE (`queue`) at PREROUTING,
-//! after the cuts, and one thread gives the model's verdicts in time. Packets are not held on the sender's
-//! side: they would stay charged to its socket, and TCP would stop sending.
+//! [`Link`] is the pure model, which decides for each packet whether it is lost and when it leaves.
+//! [`Shaper`] applies the model to real packets. At PREROUTING, after the cuts, the rules in `rules` send the
+//! packets of shaped links to NFQUEUE (`queue`), and one thread issues each packet's verdict when it is due.
+//! Packets are not queued on the sender's side, because they would stay charged to its socket and TCP would
+//! stop sending.
 //!
-//! The table of the rules is removed with the thread's socket, and its rules apply only while the thread
-//! renews a gate: if the agent dies or hangs, packets pass.
+//! The table with the rules is removed together with the thread's socket. The rules also apply only while the
+//! thread keeps renewing a *gate*, which is a set element with a timeout. If the agent dies or hangs, packets
+//! therefore pass unshaped.
 
 pub(crate) mod arrival;
 mod copies;

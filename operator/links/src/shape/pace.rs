@@ -1,10 +1,11 @@
-//! Chooses the links to probe: each once a round, as far as the rate for all of them allows.
+//! Chooses the links to probe. Each link is probed once per round, as far as the total rate allows.
 
 use std::time::{Duration, Instant};
 
 /// The shortest time between two probes of one link.
 pub(crate) const ROUND: Duration = Duration::from_millis(40);
-/// Probes are sent in small bursts, so that the thread need not wake for each.
+/// The interval between two bursts. Probes are sent in small bursts, so that the thread need not wake for
+/// each one.
 pub(crate) const BURST: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -24,7 +25,8 @@ impl Pace {
         self.turn = 0;
     }
 
-    /// Which of `turns` links are due now, at `rate` probes a second over all of them.
+    /// Returns the indices of the links that are due now, given `turns` links and a total `rate` of probes
+    /// per second.
     pub(crate) fn due(&mut self, turns: usize, rate: u32, now: Instant) -> Vec<usize> {
         let mut due = Vec::new();
         let earned = now.duration_since(self.credit_since).min(ROUND).as_secs_f64();

@@ -1,4 +1,4 @@
-//! NFQUEUE by raw netlink: reads packets and sends verdicts in batches.
+//! A raw netlink client for NFQUEUE, which reads packets and sends verdicts in batches.
 
 use std::{
     fs,
@@ -21,7 +21,7 @@ use nix::{
 use super::system;
 use crate::netlink::{Attributes, attributes};
 
-/// `linux/netfilter/nfnetlink_queue.h`
+/// The constants of `linux/netfilter/nfnetlink_queue.h`.
 const PACKET: u16 = 0x300;
 const VERDICT: u16 = 0x301;
 const CONFIG: u16 = 0x302;
@@ -46,27 +46,27 @@ const GSO: u32 = 4;
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
 
-/// The length of a message's headers, one of netlink and one of netfilter.
+/// The combined length of a message's netlink header and netfilter header.
 const HEADER: usize = 20;
-/// How many bytes are copied of a packet whose payload is not needed: its headers, and a probe.
+/// The number of bytes copied from a packet whose payload is not needed. They cover its headers and a probe.
 const HEADERS_ONLY: u32 = 128;
 const WHOLE: u32 = 0xffff;
-/// The most packets in a queue, of any number of links: the kernel's limit.
+/// The maximum number of packets in a queue, over all of its links. The kernel enforces this limit.
 const QUEUE_LENGTH: u32 = 65_536;
-/// The most packets of one queue that wait for their verdict. The rest is for packets that were not read yet:
-/// only root can read how many an overflowing queue has lost.
+/// The maximum number of packets in one queue that may wait for their verdict. The remaining room is for
+/// packets that have not been read yet, because only root can read how many an overflowing queue has lost.
 const MAX_WAITING: u32 = QUEUE_LENGTH - 8_192;
-/// Packets read at a time.
+/// The number of packets read at a time.
 const BATCH: usize = 64;
-/// Room for one packet: the largest one of an exact queue, with its attributes.
+/// The buffer size for one message, which fits the largest packet of an exact queue with its attributes.
 const MESSAGE: usize = 16 * 1024;
-/// Requested receive buffer; a rootless process gets what `net.core.rmem_max` allows.
+/// The requested size of the receive buffer. A rootless process gets what `net.core.rmem_max` allows.
 const BUFFER: usize = 64 << 20;
-/// Verdicts are sent when this many bytes wait.
+/// The number of buffered bytes at which the verdicts are sent.
 const VERDICTS: usize = 32 * 1024;
 const ANSWER_SECONDS: i64 = 5;
 
-/// Why there is no packet queue.
+/// The error returned if the packet queues cannot be set up.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {what}; the kernel needs CONFIG_NETFILTER_NETLINK_QUEUE")]
 pub struct QueueError {
@@ -87,22 +87,23 @@ pub(super) struct Packet<'a> {
     pub(super) ticket: Ticket,
     /// The length of the whole packet, or burst of segments.
     pub(super) length: usize,
-    /// Its beginning; all of it on an exact queue.
+    /// The start of the packet, or the whole packet on an exact queue.
     pub(super) payload: &'a [u8],
-    /// When it entered this network namespace, in nanoseconds of [`super::arrival::clock`]. TCP packets have
-    /// no such time, and others only while a socket requests timestamps.
+    /// The time at which the packet entered this network namespace, in nanoseconds of
+    /// [`super::arrival::clock`]. TCP packets have no timestamp, and other packets have one only while some
+    /// socket requests timestamps.
     pub(super) came: Option<u64>,
-    /// Whether it may wait for its verdict. Otherwise the queue would overflow, and lose packets that are not
-    /// counted.
+    /// Whether the queue has room for the packet to wait for its verdict. A queue that overflows would lose
+    /// packets without their being counted.
     pub(super) may_wait: bool,
 }
 
-/// Packets that were lost before they were read.
+/// The numbers of packets that were lost before they were read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Losses {
-    /// A queue was full.
+    /// The packets lost because a queue was full.
     pub(super) queue: u64,
-    /// The socket's receive buffer was full.
+    /// The packets lost because the socket's receive buffer was full.
     pub(super) buffer: u64,
 }
 
@@ -113,11 +114,11 @@ pub(super) struct Queues {
     headers: MultiHeaders<()>,
     lengths: Vec<usize>,
     verdicts: Vec<u8>,
-    /// Verdicts that the kernel refused.
+    /// The number of verdicts that the kernel refused.
     refused: u64,
     /// The queues, in the order of `numbers`.
     each: Vec<Queue>,
-    /// Missing packet numbers: the socket had no room for these packets.
+    /// The number of packet ids that were skipped, because the socket had no room for those packets.
     missing: u64,
 }
 
@@ -125,7 +126,7 @@ pub(super) struct Queues {
 struct Queue {
     /// The number of the last packet that was read.
     last: u32,
-    /// Packets without a verdict.
+    /// The number of packets that have no verdict yet.
     waiting: u32,
 }
 
@@ -147,8 +148,8 @@ impl std::fmt::Debug for Queues {
 }
 
 impl Queues {
-    /// Binds the queues of this network namespace. Bursts stay whole in `gso`, and are split in `exact`,
-    /// whose numbers follow.
+    /// Binds the queues of this network namespace. The `gso` queues keep bursts whole, and the `exact` queues
+    /// split them into packets. The `exact` range must directly follow the `gso` range.
     pub(super) fn open(gso: Range<u16>, exact: Range<u16>) -> Result<Self, QueueError> {
         let fd = open_socket()
             .map_err(|errno| QueueError { what: "open a packet queue", source: errno.into() })?;
@@ -192,8 +193,8 @@ impl Queues {
         parameters.push(COPY_PACKET);
         self.request(number, |a| {
             a.bytes(PARAMETERS, &parameters).u32(MAX_LENGTH, QUEUE_LENGTH);
-            // No `FAIL_OPEN`: a packet without its delay would overtake others, uncounted. A lost one is
-            // counted.
+            // `FAIL_OPEN` stays off. A packet that bypassed a full queue would overtake others unnoticed,
+            // whereas a lost packet is counted.
             a.u32(FLAGS_MASK, FAIL_OPEN | GSO).u32(FLAGS, flags);
         })
     }
@@ -227,12 +228,13 @@ impl Queues {
         Ok(self.lengths.len() == BATCH)
     }
 
-    /// How many messages the last [`Self::receive`] has read.
+    /// Returns how many messages the last call of [`Self::receive`] has read.
     pub(super) fn received(&self) -> usize {
         self.lengths.len()
     }
 
-    /// The packet of one of these messages; `None` if it has none. Call it once for each.
+    /// Returns the packet in the received message with this index, if it contains one. Call this once for
+    /// each message.
     pub(super) fn packet(&mut self, index: usize) -> Option<Packet<'_>> {
         let message = &self.buffer[index * MESSAGE..][..self.lengths[index].min(MESSAGE)];
         if error_of(message).is_some_and(|code| code != 0) {
@@ -248,7 +250,7 @@ impl Queues {
         Some(packet)
     }
 
-    /// Accepts a packet, with other content and a mark if given.
+    /// Accepts a packet, and optionally replaces its content or sets its mark.
     pub(super) fn accept(&mut self, ticket: Ticket, content: Option<&[u8]>, mark: Option<u32>) {
         self.verdict(ticket, ACCEPT, content, mark);
     }
@@ -279,7 +281,7 @@ impl Queues {
         }
     }
 
-    /// Sends the verdicts that wait.
+    /// Sends the buffered verdicts.
     pub(super) fn flush(&mut self) {
         if self.verdicts.is_empty() {
             return;
@@ -294,9 +296,11 @@ impl Queues {
         self.verdicts.clear();
     }
 
-    /// Packets that were lost before they were read, since the queues were bound. Only the host's root can
-    /// read the kernel's counters. For other users the missing packet numbers show what the receive buffer
-    /// lost, which is full before a queue is unless `net.core.rmem_max` was raised a lot.
+    /// Returns how many packets were lost before they were read, since the queues were bound.
+    ///
+    /// Only the host's root can read the kernel's counters. For other users, the skipped packet ids show what
+    /// the receive buffer has lost. That buffer fills up before a queue does, unless `net.core.rmem_max` was
+    /// raised a lot.
     pub(super) fn losses(&self) -> io::Result<Losses> {
         // /proc/net would show the namespace of the process, which may differ from this thread's.
         match fs::read_to_string("/proc/thread-self/net/netfilter/nfnetlink_queue") {
@@ -327,7 +331,7 @@ fn header(out: &mut Vec<u8>, kind: u16, flags: u16, queue: u16, attributes: usiz
     out.extend(((HEADER + attributes) as u32).to_ne_bytes());
     out.extend(kind.to_ne_bytes());
     out.extend((flags | NLM_F_REQUEST).to_ne_bytes());
-    // Sequence and port: not needed, since answers to verdicts are only counted.
+    // The sequence number and the port are not needed, since answers to verdicts are only counted.
     out.extend([0; 8]);
     out.extend([0, 0]);
     out.extend(queue.to_be_bytes());
@@ -367,14 +371,15 @@ fn parse(message: &[u8]) -> Option<Packet<'_>> {
     Some(Packet { ticket: Ticket { queue, id: id? }, length, payload, came, may_wait: true })
 }
 
-/// Seconds and microseconds, eight bytes each.
+/// Converts a timestamp to nanoseconds. It consists of seconds and microseconds, eight bytes each.
 fn time(value: &[u8]) -> Option<u64> {
     let (seconds, rest) = value.split_first_chunk()?;
     let microseconds = u64::from_be_bytes(*rest.first_chunk()?);
     Some(u64::from_be_bytes(*seconds) * 1_000_000_000 + microseconds * 1_000)
 }
 
-/// Columns: queue, reader, waiting, copy mode, copy range, dropped by the queue, dropped by the socket, ...
+/// Sums the losses of these queues in the kernel's statistics. The first columns are: queue, reader, waiting,
+/// copy mode, copy range, dropped by the queue, and dropped by the socket.
 fn losses(text: &str, numbers: &Range<u16>) -> Losses {
     let mut total = Losses::default();
     for line in text.lines() {

@@ -1,12 +1,12 @@
-//! Random decisions as a function of (seed, link, purpose, number): the same in every run, whatever the order
-//! of packets, so that a receiver can compute them.
+//! Random decisions as a function of the seed, the link, the purpose and a number. They are the same in every
+//! run, whatever the order of the packets, so a receiver can compute them too.
 
 use std::time::Duration;
 
 use super::state::Share;
 
-/// The decision that a number is for. Probes have purposes of their own, so that they do not change the fate
-/// of traffic.
+/// The decision for which a random number is drawn. Probes have their own purposes, so that they do not
+/// change what happens to the nodes' traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     Loss = 1,
@@ -34,14 +34,14 @@ impl Stream {
         mix(mix(self.0 ^ (purpose as u64) << 56) ^ number)
     }
 
-    /// Whether the packet with this number is among the share.
+    /// Returns whether the packet with this number belongs to the affected share.
     pub fn hits(self, purpose: Purpose, number: u64, share: Share) -> bool {
-        // The upper half, scaled to 0..1,000,000: the bias is negligible.
+        // Scale the upper half to 0..1,000,000. The bias is negligible.
         let scaled = ((self.draw(purpose, number) >> 32) * u64::from(Share::ALL.as_millionths())) >> 32;
         scaled < u64::from(share.as_millionths())
     }
 
-    /// Nanoseconds between minus and plus `range`.
+    /// Returns a jitter between minus and plus `range`, in nanoseconds.
     pub fn jitter(self, purpose: Purpose, number: u64, range: Duration) -> i64 {
         let range = range.as_nanos() as u64;
         let width = u128::from(range) * 2 + 1;
@@ -50,7 +50,7 @@ impl Stream {
     }
 }
 
-/// The finaliser of SplitMix64: every bit of the input moves every bit of the output.
+/// Applies the finaliser of SplitMix64, in which every bit of the input affects every bit of the output.
 fn mix(value: u64) -> u64 {
     let mut z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -69,7 +69,7 @@ mod tests {
             let stream = Stream::new(7, 3);
             let hits = (0..100_000).filter(|n| stream.hits(Purpose::Loss, *n, share)).count() as f64;
             let expected = 100_000.0 * share.as_fraction();
-            // Six standard deviations.
+            // The margin is six standard deviations.
             let margin = 6.0 * (expected * (1.0 - share.as_fraction())).sqrt();
             assert!((hits - expected).abs() <= margin, "{hits} of 100000 at {share}");
         }

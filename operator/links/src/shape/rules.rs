@@ -18,7 +18,8 @@ use crate::{
 
 const TABLE: &str = "netsplit-links";
 const HOOK_CHAIN: &str = "prerouting";
-/// After the cuts, before connection tracking: held packets of new connections clash there.
+/// The hook's priority, which is after the cuts and before connection tracking. Delayed packets of new
+/// connections would clash in connection tracking.
 pub(super) const HOOK_PRIORITY: i32 = -250;
 const LINKS_CHAIN: &str = "links";
 const GATE: &str = "gate";
@@ -26,13 +27,13 @@ const NEW_CHAIN: u16 = 3;
 const NEW_SET: u16 = 9;
 const NEW_ELEMENTS: u16 = 12;
 const DELETE_ELEMENTS: u16 = 14;
-/// The type by which `nft list` shows the gate's key: a protocol family.
+/// The type that `nft list` uses to display the gate's key, which is a protocol family.
 const KEY_FAMILY: u32 = 2;
 const WITH_TIMEOUT: u32 = 0x10;
-/// The most links in one transaction, so that it fits a rootless send buffer.
+/// The maximum number of links in one transaction, so that it fits a rootless send buffer.
 pub(super) const LINKS_AT_ONCE: usize = 3_000;
 const ELEMENTS_PER_MESSAGE: usize = 1_000;
-/// Packets pass when no agent has bound the queue.
+/// The flag that lets packets pass if no agent has bound the queue.
 const BYPASS: u16 = 1;
 
 /// The kind of queue for the packets of a link.
@@ -45,12 +46,12 @@ pub(super) enum Way {
 }
 
 impl Way {
-    /// For a link in both sets the first one decides.
+    /// Both kinds, in the order in which they are checked. If a link is in both sets, the first one applies.
     pub(super) const ALL: [Self; 2] = [Self::Exact, Self::Gso];
 
-    /// Whether a link of this state is in the set of each kind. An exact link is in both: the sets are
-    /// checked one after the other, and a link that moved from the second to the first meanwhile would be in
-    /// neither.
+    /// Returns, for each kind, whether a link in this state belongs in its set. An exact link is in both
+    /// sets. The sets are checked one after the other, so a packet would miss a link that moved from the
+    /// second set to the first between the two checks.
     pub(super) fn of(state: &LinkState) -> [bool; 2] {
         Self::ALL.map(|way| !state.is_clear() && (way == Self::Gso || state.is_exact()))
     }
@@ -63,7 +64,8 @@ impl Way {
     }
 }
 
-/// Selects the packets for the queues: all of one family, but for the spared ports and the probes of cuts.
+/// The packets that are sent to the queues: all packets of one family, except those on the spared ports and
+/// the probes of cuts.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Matched {
     pub(super) family: Family,
@@ -77,7 +79,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// Makes the table in this network namespace. Without the gate's element no packet is queued yet.
+    /// Creates the table in this network namespace. No packet is queued until the gate has its element.
     pub(super) fn open(
         matched: Matched,
         gso: &Range<u16>,
@@ -85,7 +87,8 @@ impl Rules {
         tables: Tables,
     ) -> Result<Self, NetlinkError> {
         let mut table = OwnTable::open(TABLE, NFPROTO_INET, tables)?;
-        // A kernel may lack one of the two expressions. Fewer lack the target, and a refusal takes 10 ms.
+        // A kernel may be missing either of the two expressions. The target is tried first, because it is
+        // more widely available and a refusal takes 10 ms.
         let first = table.make(|batch| fill(batch, matched, gso, exact, queue_target));
         match first {
             Err(NetlinkError::Refused(_)) => table.make(|batch| fill(batch, matched, gso, exact, queue))?,
@@ -94,7 +97,7 @@ impl Rules {
         Ok(Self { table, family: matched.family })
     }
 
-    /// Adds links to a set, or removes them; at most [`LINKS_AT_ONCE`].
+    /// Adds at most [`LINKS_AT_ONCE`] links to a set, or removes them from it.
     pub(super) fn change(&mut self, way: Way, is_added: bool, links: &[Pair]) -> Result<(), NetlinkError> {
         let (kind, flags) = if is_added { (NEW_ELEMENTS, NLM_F_CREATE) } else { (DELETE_ELEMENTS, 0) };
         let mut batch = self.table.batch();
@@ -114,7 +117,8 @@ impl Rules {
         self.table.commit(batch)
     }
 
-    /// Renews the gate for `lease` from now on. One transaction replaces its element, so there is always one.
+    /// Renews the gate for `lease`, counted from now. Its element is replaced in a single transaction, so it
+    /// is never missing.
     pub(super) fn renew(&mut self, lease: Duration) -> Result<(), NetlinkError> {
         let lease = lease.as_millis() as u64;
         let protocol = self.family.protocol();
@@ -135,7 +139,7 @@ impl Rules {
         self.table.commit(batch)
     }
 
-    /// Whether all rules are in the kernel.
+    /// Returns whether all rules are in the kernel.
     pub(super) fn are_intact(&mut self) -> Result<bool, NetlinkError> {
         Ok(self.table.rules()? == RULES)
     }
@@ -144,7 +148,8 @@ impl Rules {
 /// Adds an expression that sends packets to the queues with these numbers.
 type QueueExpression = fn(&mut Attributes, &Range<u16>);
 
-/// One more rule lets the probes of cuts pass, one jumps, and two queue.
+/// The number of rules. Besides the sparing rules, one lets the probes of cuts pass, one jumps to the chain
+/// of the links, and two queue packets.
 const RULES: usize = nft::SPARING_RULES + 4;
 
 fn fill(
@@ -155,7 +160,7 @@ fn fill(
     expression: QueueExpression,
 ) {
     let Matched { family, ports } = matched;
-    // A key of two addresses. The type of each part has six bits.
+    // The key consists of two addresses. The type of each part takes six bits.
     let (key, length) = (family.key_type() << 6 | family.key_type(), 2 * family.address_length());
     new_set(batch, GATE, KEY_FAMILY, 1, 1, WITH_TIMEOUT);
     new_set(batch, Way::Gso.set(), key, length, 2, 0);
@@ -207,7 +212,7 @@ fn queue(list: &mut Attributes, numbers: &Range<u16>) {
     });
 }
 
-/// As [`queue`], by the iptables target, revision 3, whose structure has the machine's byte order.
+/// Works like [`queue`], but uses revision 3 of the iptables target, whose structure is in native byte order.
 fn queue_target(list: &mut Attributes, numbers: &Range<u16>) {
     nft::expression(list, "target", |data| {
         let words = [numbers.start, numbers.len() as u16, BYPASS, 0];

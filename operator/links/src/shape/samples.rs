@@ -1,17 +1,17 @@
-//! Computes the latency and the jitter of a link from its last probes.
+//! Computes the latency and the jitter of a link from its latest probes.
 //!
-//! For the latency, each probe's jitter is subtracted, which follows from its number, so that few probes are
-//! enough. That uses the configured jitter, and does not measure the real one: the spread of the probes does,
-//! without the subtraction.
+//! To get the latency from only a few probes, each probe's jitter is derived from its number and subtracted.
+//! This relies on the configured jitter. The real jitter is measured separately, as the spread of the probes
+//! without that subtraction.
 
 use std::collections::VecDeque;
 
-/// How many of a link's last probes are used.
+/// The number of a link's latest probes that are used.
 pub(crate) const WINDOW: usize = 33;
-/// Fewer give no spread.
+/// The minimum number of probes from which a spread is computed.
 const ENOUGH_TO_SPREAD: usize = 25;
 
-/// Times are in nanoseconds.
+/// The measurement of one probe. Times are in nanoseconds.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     number: u64,
@@ -19,7 +19,7 @@ struct Sample {
     jitter: i64,
 }
 
-/// The last probes of one link, without reordered ones.
+/// The latest probes of one link, without reordered ones.
 #[derive(Debug, Default)]
 pub(crate) struct Samples(VecDeque<Sample>);
 
@@ -29,7 +29,7 @@ impl Samples {
         keep(&mut self.0, Sample { number, took, jitter });
     }
 
-    /// Records that a copy of a probe took this long: the longer time of the two counts.
+    /// Records that a copy of a probe took this long. The longer of the two times counts.
     pub(crate) fn take_copy(&mut self, number: u64, took: i64) {
         if let Some(sample) = self.0.iter_mut().rev().find(|sample| sample.number == number) {
             sample.took = sample.took.max(took);
@@ -40,12 +40,14 @@ impl Samples {
         self.0.len()
     }
 
-    /// Without jitter, in microseconds: the lower quartile, since a busy machine only makes packets later.
+    /// Returns the latency without jitter, in microseconds. It uses the lower quartile, because a busy
+    /// machine can only make packets later.
     pub(crate) fn latency_us(&self) -> Option<i64> {
         quartile(1, self.0.iter().map(|sample| sample.took - sample.jitter)).map(|time| time / 1_000)
     }
 
-    /// The median distance of the probes from their median, in microseconds: half of a uniform jitter.
+    /// Returns the median deviation of the probes from their median, in microseconds. For a uniform jitter,
+    /// this is half of the jitter.
     pub(crate) fn spread_us(&self) -> Option<i64> {
         if self.0.len() < ENOUGH_TO_SPREAD {
             return None;
@@ -64,7 +66,7 @@ pub(super) fn keep<T>(window: &mut VecDeque<T>, of_probe: T) {
     window.push_back(of_probe);
 }
 
-/// The quartile with this number; the second one is the median.
+/// Returns the quartile with this number. The second quartile is the median.
 pub(super) fn quartile(number: usize, times: impl Iterator<Item = i64>) -> Option<i64> {
     let mut times: Vec<i64> = times.collect();
     times.sort_unstable();
@@ -80,7 +82,7 @@ mod tests {
 
     const LATENCY: i64 = 20_000_000;
 
-    /// Probes of a link whose real jitter differs from the configured one.
+    /// Returns the samples of a link whose real jitter may differ from the configured one.
     fn samples(jitter_ms: u64, configured_ms: u64) -> Samples {
         let mut samples = Samples::default();
         let jitter =

@@ -1,4 +1,4 @@
-//! Packets by their time to leave: a heap that keeps the order of equal times.
+//! A heap that orders packets by their departure time. Packets with equal times keep their order.
 
 use std::{cmp::Ordering, collections::BinaryHeap};
 
@@ -24,7 +24,7 @@ impl<T> PartialOrd for Entry<T> {
 }
 
 impl<T> Ord for Entry<T> {
-    /// Reversed: the heap returns its largest entry first, and the soonest is needed.
+    /// Compares in reverse, because the heap returns its largest entry first and the earliest one is needed.
     fn cmp(&self, other: &Self) -> Ordering {
         (other.at, other.sequence).cmp(&(self.at, self.sequence))
     }

@@ -18,7 +18,7 @@ pub(super) struct Shaped {
     pair: Pair,
     number: u32,
     pub(super) link: Link,
-    /// Which of the kernel's sets it is in, in the order of [`Way::ALL`].
+    /// Whether the link is in each of the kernel's sets, in the order of [`Way::ALL`].
     queued: [bool; 2],
     pub(super) lateness: Lateness,
 }
@@ -36,7 +36,7 @@ impl Shaped {
         }
     }
 
-    /// Which of these sets it should be in.
+    /// Returns whether the link should be in each of the kernel's sets.
     fn desired_sets(&self) -> [bool; 2] {
         Way::of(&self.link.state())
     }
@@ -58,20 +58,20 @@ impl Shaped {
             number: self.number,
             state: self.link.state(),
             counters: self.link.counters(),
-            // Packets of a link that is not shaped do not wait for the thread; the recorded ones are of a
-            // healed fault.
+            // Packets of a link that is not shaped do not wait for the thread. Any recorded lateness then
+            // belongs to a fault that has been healed.
             late_us: if self.desired_sets() == [false; 2] { 0 } else { self.lateness.late_us() },
         }
     }
 }
 
-/// Every link that was ever shaped. Its index never changes, since held packets refer to it.
+/// Every link that was ever shaped. A link's index never changes, since queued packets refer to it.
 #[derive(Debug)]
 pub(super) struct ShapedLinks {
     links: Vec<Shaped>,
     places: HashMap<Pair, usize>,
     table: LinkTable,
-    /// Whether the table is in force: the last change was completed.
+    /// Whether the table is in force, which means that the last change was completed.
     is_in_force: bool,
     cuts: Vec<LinkSet>,
 }
@@ -118,7 +118,8 @@ impl ShapedLinks {
         }
     }
 
-    /// The changes from the links' state to a table. After an incomplete change that is every link.
+    /// Returns the changes that bring the links to the state of this table. If the previous change was not
+    /// completed, they include every link.
     fn changes_to(&self, table: &LinkTable) -> Vec<LinkChange> {
         if self.is_in_force {
             return table.changes_since(&self.table);
@@ -128,8 +129,8 @@ impl ShapedLinks {
         known.chain(wanted).collect()
     }
 
-    /// Applies a table, unless it is invalid. Links come before their rules, since a queued packet needs its
-    /// link.
+    /// Applies a table, unless it is invalid. The links are updated before the kernel's sets, because a
+    /// packet can only be handled once its link exists.
     pub(super) fn apply(
         &mut self,
         table: LinkTable,
@@ -157,12 +158,12 @@ impl ShapedLinks {
         Ok(())
     }
 
-    /// Applies a change; returns the index of the link.
+    /// Applies a change, and returns the index of the link.
     fn change(&mut self, change: &LinkChange, seed: u64, same_seed: bool) -> Option<usize> {
         let LinkChange { before, after } = change;
         let pair = after.or(*before)?.pair();
         match (self.place(pair), after) {
-            // Packets that another link of this pair still holds leave as if they were this one's.
+            // Packets that the previous link of this pair has queued leave as if they belonged to this one.
             (Some(place), Some(link)) if self.links[place].number != link.number || !same_seed => {
                 let queued = self.links[place].queued;
                 self.links[place] = Shaped { queued, ..Shaped::new(link, seed) };
@@ -184,8 +185,8 @@ impl ShapedLinks {
         }
     }
 
-    /// Updates the kernel's sets for these links. Adds come before removals, so that a link that is queued
-    /// before and after is always queued.
+    /// Updates the kernel's sets for these links. Additions come before removals, so a link that is shaped
+    /// both before and after the change is never unshaped in between.
     fn update_sets(&mut self, places: &[usize], rules: &mut Rules) -> Result<(), NetlinkError> {
         for is_added in [true, false] {
             for way in Way::ALL {

@@ -25,9 +25,9 @@ use crate::{
     netlink::NetlinkError,
 };
 
-/// How long packets are still queued after the thread's last renewal.
+/// The default time for which packets are still queued after the thread has last renewed the gate.
 pub const DEFAULT_GATE: Duration = Duration::from_secs(2);
-/// A thread that does not answer for this long hangs.
+/// The time after which a thread that has not answered is considered to hang.
 const ANSWER: Duration = Duration::from_secs(5);
 const COMMANDS: usize = 16;
 
@@ -54,11 +54,12 @@ pub struct ShapeOptions {
     pub ports: PeerPorts,
     /// The family of all links.
     pub family: Family,
-    /// How long packets are queued after the thread's last renewal. At least 100 ms.
+    /// The time for which packets are still queued after the thread has last renewed the gate. Values below
+    /// 100 ms are raised to that.
     pub gate: Duration,
-    /// The first of the 64 queues of this network namespace that are used.
+    /// The number of the first of the 64 queues that the shaper uses in this network namespace.
     pub first_queue: u16,
-    /// Overrides the detected features of the kernel.
+    /// The kernel features to assume instead of the detected ones.
     pub kernel: Option<Answers>,
 }
 
@@ -82,7 +83,7 @@ pub struct LinkReport {
     pub number: u32,
     pub state: LinkState,
     pub counters: Counters,
-    /// How late the last probes were released, in microseconds: the delay that a busy machine adds.
+    /// How late the latest probes were released, in microseconds. This is the delay that a busy machine adds.
     pub late_us: i64,
 }
 
@@ -92,37 +93,38 @@ pub struct LinkReport {
 #[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub struct ShapeReport {
     pub links: Vec<LinkReport>,
-    /// Packets held now.
+    /// The number of packets that are queued now.
     #[serde(rename = "held")]
     pub queued: usize,
-    /// Packets that a full queue lost.
+    /// The number of packets lost because a queue was full.
     pub queue_losses: u64,
-    /// Packets that a full receive buffer lost.
+    /// The number of packets lost because the receive buffer was full.
     pub buffer_losses: u64,
-    /// Packets that were lost to the limit of held ones, of a link without a rate or of all links.
+    /// The number of packets dropped at the limit for queued packets, either of a link without a rate or of a
+    /// kernel queue that several links share.
     pub excess: u64,
-    /// Verdicts that the kernel refused, and copies that could not be sent.
+    /// The number of verdicts that the kernel refused.
     pub failures: u64,
-    /// How often the thread renewed the gate too late: packets then passed unshaped.
+    /// How often the thread renewed the gate too late, so that packets passed unshaped.
     pub lapses: u64,
-    /// Probes that arrived and were not counted.
+    /// The number of probes that arrived but were not counted.
     pub missed: u64,
-    /// For how long at most, in milliseconds.
+    /// The longest time for which the gate had expired, in milliseconds.
     pub longest_lapse_ms: u64,
-    /// Whether the faults' lease has expired: the links are at their base.
+    /// Whether the faults' lease has expired, so that the links are back in their base state.
     pub lease_ended: bool,
     /// Whether all rules are in the kernel.
     pub rules_intact: bool,
-    /// Whether the thread has a real-time priority.
+    /// Whether the kernel accepted the thread's request for a real-time priority or a short time slice.
     pub in_time: bool,
     /// Whether the kernel can duplicate packets.
     pub can_duplicate: bool,
-    /// Further sentences.
+    /// Descriptions of any other problems.
     pub problems: Vec<String>,
 }
 
 impl ShapeReport {
-    /// Problems of the emulation itself, as sentences.
+    /// Returns the problems of the emulation itself, one sentence each.
     pub fn faults(&self) -> Vec<String> {
         let mut faults = self.problems.clone();
         let mut count = |count: u64, what: &str| {
@@ -178,7 +180,8 @@ impl Shaper {
         Self::start_with(options, None)
     }
 
-    /// With an inlet, the thread also reads its probes, and reports how long each was held.
+    /// Starts the shaping thread. If there is an inlet, the thread also reads the inlet's probes, and reports
+    /// how long each one was delayed.
     pub fn start_with(options: ShapeOptions, inlet: Option<Inlet>) -> Result<Self, ShapeError> {
         let (wake, woken) = UnixStream::pair().map_err(ShapeError::Thread)?;
         wake.set_nonblocking(true).map_err(ShapeError::Thread)?;
@@ -202,18 +205,19 @@ impl Shaper {
         Ok(Self { orders: Some(orders), wake, thread: Some(thread) })
     }
 
-    /// Makes exactly these links shaped. A link keeps its counters and its place in its random sequence.
+    /// Shapes exactly the links of this table. A link keeps its counters and its place in its random
+    /// sequence.
     pub fn set(&self, table: LinkTable) -> Result<(), ShapeError> {
         self.send(Command::Set(table)).map(drop)
     }
 
-    /// Renews the faults for `lease` from now on; expired ones stay expired.
+    /// Renews the faults for `lease`, counted from now. Faults that have expired stay expired.
     pub fn renew(&self, lease: Duration) -> Result<(), ShapeError> {
         self.send(Command::Renew(lease)).map(drop)
     }
 
-    /// Follows the cuts, so that held packets of a link that is cut are dropped. The kernel makes the cuts:
-    /// change those first.
+    /// Records the current cuts, so that the queued packets of a cut link are dropped. The kernel applies the
+    /// cuts themselves, so change them there first.
     pub fn cut(&self, link_sets: Vec<LinkSet>) -> Result<(), ShapeError> {
         self.send(Command::Cut(link_sets)).map(drop)
     }
@@ -266,7 +270,7 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    /// The next order; an error when the handle is gone.
+    /// Returns the next command if there is one, or an error if the handle is gone.
     pub(super) fn next(&self) -> Result<Option<Order>, mpsc::TryRecvError> {
         match self.queue.try_recv() {
             Ok(order) => Ok(Some(order)),

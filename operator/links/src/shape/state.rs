@@ -4,7 +4,7 @@ use std::{fmt, net::IpAddr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-/// A share of all packets, in millionths: exact, so that equal states compare equal.
+/// A share of all packets, in millionths. It is an integer, so that equal states compare equal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Share(u32);
@@ -13,7 +13,7 @@ impl Share {
     pub const NONE: Self = Self(0);
     pub const ALL: Self = Self(1_000_000);
 
-    /// More than all counts as all.
+    /// Creates a share. A value above one million is capped.
     pub fn millionths(share: u32) -> Self {
         Self(share.min(Self::ALL.0))
     }
@@ -33,47 +33,49 @@ impl fmt::Display for Share {
     }
 }
 
-/// How many probes measure a link's latency, and how many its shares of packets, too.
+/// The number of probes needed to measure a link's latency.
 const ENOUGH: usize = 30;
+/// The number of probes needed to also measure shares of packets, such as the loss.
 const ENOUGH_FOR_SHARES: usize = 70;
 
 /// The shaping of a link that is not cut. The default changes nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LinkState {
-    /// One way.
+    /// The one-way latency.
     pub latency: Duration,
-    /// Largest deviation from `latency`, both ways, uniform.
+    /// The largest deviation from `latency` in either direction. The deviations are uniformly distributed.
     pub jitter: Duration,
     pub loss: Share,
-    /// Bits a second, IP headers included; `None`: no limit.
+    /// The rate limit in bits per second, including IP headers, or `None` for no limit.
     pub rate: Option<u64>,
     pub duplicate: Share,
-    /// Packets that skip the latency and so overtake others.
+    /// The share of packets that skip the latency, and so overtake others.
     pub reorder: Share,
-    /// Packets in which one bit is flipped.
+    /// The share of packets in which one bit is flipped.
     pub corrupt: Share,
 }
 
 impl LinkState {
-    /// Whether packets need not be queued.
+    /// Returns whether the link leaves packets unchanged, so that they need not be queued.
     pub fn is_clear(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether bursts must be split into packets: one decision for a whole burst of TCP segments would lose,
-    /// repeat or reorder 64 KiB at once.
+    /// Returns whether bursts must be split into packets. A single decision for a whole burst of TCP segments
+    /// would lose, duplicate or reorder 64 KiB at once.
     pub fn is_exact(&self) -> bool {
         [self.loss, self.duplicate, self.reorder, self.corrupt].iter().any(|share| *share != Share::NONE)
     }
 
-    /// How many probes show whether a link has this state.
+    /// Returns how many probes are needed to verify that a link has this state.
     pub fn probes_wanted(&self) -> usize {
         if self.is_exact() { ENOUGH_FOR_SHARES } else { ENOUGH }
     }
 
-    /// Whether a probe that took this long has not waited for the latency and its jitter; in nanoseconds. It
-    /// only works when these are longer than the packet's own way.
+    /// Returns whether a probe that took this long has skipped the latency and its jitter. Both arguments are
+    /// in nanoseconds. The result is reliable only if the delay is longer than the packet's normal transit
+    /// time.
     pub(crate) fn is_overtaking(&self, took: i64, jitter: i64) -> bool {
         took < i64::midpoint(self.latency.as_nanos() as i64, jitter)
     }
@@ -84,7 +86,8 @@ impl LinkState {
 pub struct LinkEntry {
     pub from: IpAddr,
     pub to: IpAddr,
-    /// Identifies the link in its testnet, whatever its addresses; its random decisions follow from it.
+    /// The link's number in its testnet, which does not depend on its addresses. Its random decisions are
+    /// derived from this number.
     pub number: u32,
     pub state: LinkState,
 }

@@ -8,15 +8,15 @@ use std::{
 
 const SOL_NETLINK: i32 = 270;
 const NETLINK_NO_ENOBUFS: i32 = 5;
-/// The lowest real-time priority: above every ordinary thread, and below the machine's own real-time threads.
+/// The lowest real-time priority, which is above all ordinary threads and below the host's real-time threads.
 const PRIORITY: i32 = 1;
-/// The share of some thirty ordinary threads.
+/// The nice value that gives a thread the CPU share of about thirty ordinary threads.
 const NICE: i32 = -15;
-/// The shortest slice that the kernel allows.
+/// The shortest time slice that the kernel allows.
 const SLICE: Duration = Duration::from_micros(100);
 
-/// Makes a full receive buffer lose one packet, which the kernel counts, instead of all until the buffer is
-/// empty.
+/// Makes a full receive buffer drop single packets, which the kernel counts, instead of dropping every packet
+/// until the buffer is empty.
 #[allow(unsafe_code, reason = "an option that nix does not know")]
 pub(super) fn lose_single_packets(socket: BorrowedFd<'_>) -> io::Result<()> {
     let on: i32 = 1;
@@ -49,7 +49,7 @@ pub(super) fn run_in_time() -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Gives the calling thread a larger share of a busy processor. Needs the same privilege.
+/// Gives the calling thread a larger share of a busy processor. Needs the same privilege as [`run_in_time`].
 #[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
 pub(crate) fn raise_share() -> io::Result<()> {
     // SAFETY: the call takes three numbers; 0 is the calling thread.
@@ -57,11 +57,11 @@ pub(crate) fn raise_share() -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Without the privilege for [`run_in_time`]: requests a short slice, so that the thread runs soon after it
-/// wakes, before threads that only compute. Kernels before 6.12 accept and ignore it.
+/// Requests a short time slice, so that the thread runs soon after it wakes, ahead of CPU-bound threads.
+/// Unlike [`run_in_time`], this needs no privilege. Kernels before 6.12 accept the request and ignore it.
 #[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
 pub(crate) fn run_soon() -> io::Result<()> {
-    /// `struct sched_attr`, as of its first version.
+    /// The first version of `struct sched_attr`.
     #[repr(C)]
     struct Attributes {
         size: u32,

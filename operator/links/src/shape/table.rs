@@ -1,7 +1,7 @@
 //! The table of all shaped links, and the changes between two tables.
 //!
-//! A hundred nodes have 9,900 links, of which a fault changes a few, so only changes are sent and applied.
-//! Tables share their base: comparing its pointers shows that it has not changed.
+//! A hundred nodes have 9,900 links, of which a fault changes only a few, so only the changes are sent and
+//! applied. Successive tables share their base, and a pointer comparison shows that it has not changed.
 
 use std::{cmp::Ordering, iter::Peekable, net::IpAddr, sync::Arc, time::Duration};
 
@@ -11,11 +11,11 @@ use super::state::LinkEntry;
 
 pub type Pair = (IpAddr, IpAddr);
 
-/// The whole desired state.
+/// The whole desired state of the shaped links.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkTable {
     seed: u64,
-    /// By pair of addresses, each once; so is `faulted`.
+    /// The base state of the links. Like `faulted`, it is sorted by pair of addresses and has each pair once.
     base: Arc<[LinkEntry]>,
     faulted: Vec<LinkEntry>,
     lease: Duration,
@@ -25,18 +25,19 @@ pub struct LinkTable {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinkChange {
     pub before: Option<LinkEntry>,
-    /// None: the link is no longer shaped.
+    /// The link's new state, or `None` if the link is no longer shaped.
     pub after: Option<LinkEntry>,
 }
 
 impl LinkTable {
-    /// `base` is in force for as long as the agent runs. `faulted` replaces the `base` of the same link,
-    /// until `lease` after the table was set or renewed. Of two entries of one link the later one counts.
+    /// Creates a table. `base` is in force for as long as the agent runs. An entry of `faulted` replaces the
+    /// `base` entry of the same link, until `lease` has passed since the table was set or renewed. If a list
+    /// has two entries for one link, the later one counts.
     pub fn new(seed: u64, base: Vec<LinkEntry>, faulted: Vec<LinkEntry>, lease: Duration) -> Self {
         Self::over(seed, in_order(base).into(), faulted, lease)
     }
 
-    /// As [`new`](Self::new), over the base of an earlier table.
+    /// Works like [`new`](Self::new), but reuses the base of an earlier table.
     pub fn over(seed: u64, base: Arc<[LinkEntry]>, faulted: Vec<LinkEntry>, lease: Duration) -> Self {
         Self { seed, base, faulted: in_order(faulted), lease }
     }
@@ -62,7 +63,7 @@ impl LinkTable {
         Self { lease, ..self }
     }
 
-    /// With every link at its base.
+    /// Returns this table with every link in its base state.
     #[must_use]
     pub fn without_faults(&self) -> Self {
         Self { faulted: Vec::new(), ..self.clone() }
@@ -72,7 +73,8 @@ impl LinkTable {
         self.base.is_empty() && self.faulted.is_empty()
     }
 
-    /// Every link once, by pair: a fault's state is the whole state.
+    /// Returns the state in force for every link, sorted by pair. A faulted entry replaces the whole base
+    /// entry.
     pub fn effective(&self) -> impl Iterator<Item = LinkEntry> {
         let links = joined(self.base.iter().copied(), self.faulted.iter().copied());
         links.filter_map(|(base, faulted)| faulted.or(base))
@@ -84,7 +86,8 @@ impl LinkTable {
         among(&self.faulted).or_else(|| among(&self.base))
     }
 
-    /// The links whose state differs from `before`, by pair; with another seed all links.
+    /// Returns the links whose state differs from `before`, sorted by pair. If the seed differs, it returns
+    /// all links.
     pub fn changes_since(&self, before: &Self) -> Vec<LinkChange> {
         let same_seed = self.seed == before.seed;
         let change = |before: Option<LinkEntry>, after: Option<LinkEntry>| {
@@ -105,14 +108,14 @@ impl LinkTable {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkUpdate {
     seed: u64,
-    /// Unchanged if absent; in order.
+    /// The sorted base, or `None` if the base is unchanged.
     base: Option<Arc<[LinkEntry]>>,
     faulted: Vec<LinkEntry>,
     lease: Duration,
 }
 
 impl LinkUpdate {
-    /// The update for a table, with its base only for an agent that does not have it.
+    /// Creates the update for a table. The base is included only if the agent does not have it yet.
     pub fn of(table: LinkTable, knows_base: bool) -> Self {
         let LinkTable { seed, base, faulted, lease } = table;
         Self { seed, base: (!knows_base).then_some(base), faulted, lease }
@@ -138,7 +141,7 @@ fn in_order(mut links: Vec<LinkEntry>) -> Vec<LinkEntry> {
     links
 }
 
-/// Joins two sorted lists: for each pair the link of either side.
+/// Merges two sorted lists. For each pair of addresses, it yields the entry of each list that has one.
 fn joined(
     left: impl Iterator<Item = LinkEntry>,
     right: impl Iterator<Item = LinkEntry>,
@@ -182,7 +185,7 @@ mod tests {
         prop::collection::vec(link, 0..12)
     }
 
-    /// The expected state of each link, computed in the simplest way.
+    /// Returns the expected state of each link, computed in the simplest way.
     fn plainly(base: &[LinkEntry], faulted: &[LinkEntry]) -> BTreeMap<Pair, LinkEntry> {
         base.iter().chain(faulted).map(|link| (link.pair(), *link)).collect()
     }

@@ -1,26 +1,26 @@
-//! The probe of a link: a UDP packet that says which link it measures, its number, and when it was sent.
+//! The timed probe: a UDP packet that carries the link that it measures, its own number, and its send time.
 //!
-//! The shaper recognises it and decides its fate by its number, so that the receiver can compute the same.
-//! Packets of a train ([`super::train`]) are longer, and their numbers have the train and the place in it;
-//! they wait for the link's rate.
+//! The shaper recognises a probe and decides its fate by its number, so the receiver can compute the same
+//! decision. The packets of a train ([`super::train`]) are longer, and are subject to the link's rate. Their
+//! numbers encode the train and their position in it.
 
 use crate::family::Family;
 
 const MAGIC: u32 = 0x6e73_6c6b;
-/// Bytes of a probe, and the least of a packet of a train.
+/// The length of a probe in bytes, which is also the minimum length of a train's packet.
 pub const LENGTH: usize = 32;
-/// Set in the number of a train's packet.
+/// The bit that is set in the number of a train's packet.
 const OF_TRAIN: u64 = 1 << 63;
 pub(super) const UDP_HEADER: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimedProbe {
-    /// Distinguishes the probes of this agent from those of an earlier one.
+    /// The number that distinguishes this agent's probes from those of an earlier agent.
     pub session: u32,
     pub link: u32,
-    /// Below 2^63.
+    /// The probe's number. It is below 2^63, unless the packet belongs to a train.
     pub number: u64,
-    /// Nanoseconds of the receiver's clock.
+    /// The send time, in nanoseconds of the receiver's clock.
     pub sent: u64,
 }
 
@@ -35,7 +35,7 @@ impl TimedProbe {
         packet
     }
 
-    /// A packet of a train, with `length` bytes including headers.
+    /// Builds a packet of a train, which is `length` bytes long including its headers.
     pub(crate) fn of_train(
         family: Family,
         session: u32,
@@ -50,12 +50,12 @@ impl TimedProbe {
         packet
     }
 
-    /// Its train, and its place in it.
+    /// Returns the number of this packet's train and its position there, if it belongs to a train.
     pub(crate) fn train(&self) -> Option<(u32, u8)> {
         (self.number & OF_TRAIN != 0).then_some(((self.number >> 8) as u32, self.number as u8))
     }
 
-    /// Only packets of trains are longer than a probe.
+    /// Parses a probe. Only the packet of a train may be longer than [`LENGTH`].
     pub fn decode(packet: &[u8]) -> Option<Self> {
         let is_exact = packet.len() == LENGTH;
         let packet: &[u8; LENGTH] = packet.get(..LENGTH)?.try_into().ok()?;

@@ -1,33 +1,35 @@
-//! Trains of probes measure a link's rate.
+//! Measures a link's rate with *trains*, which are groups of probes that are sent back to back.
 //!
-//! Packets that are sent at once leave a link with a rate one after the other. The time from the first to the
-//! last is the time that the rate needs for all but the first. They wait in the same queue as the nodes'
-//! packets. Few of those come in between, and they only make the link look slower, never faster.
+//! On a link with a rate, these packets leave one after the other. The time from the first to the last is the
+//! time that the link needs to transmit all but the first. They wait in the same queue as the nodes' packets.
+//! Few of the nodes' packets get in between, and those can only make the link look slower, never faster.
 
 use std::{
     collections::VecDeque,
     time::{Duration, Instant},
 };
 
-/// The fastest link that is measured, in bits a second: above, a train passes in less time than a thread
-/// needs to wake.
+/// The highest rate that is measured, in bits per second. On a faster link, a train passes in less time than
+/// a thread needs to wake.
 pub const FASTEST: u64 = 200_000_000;
-/// How long a train takes on its link, within its other limits.
+/// The time that a train should take on its link, as far as the limits on its size allow.
 const LASTS: Duration = Duration::from_millis(20);
-/// The most packets of a train: they fit into a socket's receive buffer.
+/// The maximum number of packets in a train, so that they fit into a socket's receive buffer.
 const LONGEST: u64 = 64;
-/// The most bytes of a probe, IP header included. It fits the MTU of pods behind a tunnel, such as 1,280:
-/// some networks drop fragments.
+/// The maximum size of a probe in bytes, including the IP header. It fits the MTU of pods behind a tunnel,
+/// such as 1,280, because some networks drop fragments.
 pub const LARGEST_PROBE: u64 = 1_200;
-/// The fewest and the most bytes of a packet.
+/// The minimum and maximum size of a packet, in bytes.
 const LENGTHS: (u64, u64) = (60, LARGEST_PROBE);
-/// The rate is the median of the last trains: how many are kept, and how many are needed.
+/// The number of latest trains whose median is the measured rate.
 const KEPT: usize = 5;
+/// The minimum number of trains needed for a rate.
 const ENOUGH: usize = 3;
-/// Packets of trains in a second over all links; and the interval between two trains of a link, first while
-/// it has too few measurements, then afterwards.
+/// The maximum number of train packets per second over all links.
 const PACKETS_PER_SECOND: u32 = 4_000;
+/// The interval between two trains of a link that has too few measurements.
 const NEW_EVERY: Duration = Duration::from_millis(300);
+/// The interval between two trains of any other link.
 const EVERY: Duration = Duration::from_secs(10);
 
 /// The size of a train, which depends on the link's rate.
@@ -39,7 +41,7 @@ pub(crate) struct Train {
 }
 
 impl Train {
-    /// `None`: the link is too fast to be measured.
+    /// Returns the train for a link with this rate, or `None` if the link is too fast to be measured.
     pub(crate) fn of(rate: u64) -> Option<Self> {
         if rate > FASTEST {
             return None;
@@ -57,7 +59,7 @@ pub(crate) struct Arrivals {
     train: u32,
     first: Option<(u8, u64)>,
     last: (u8, u64),
-    /// Bits a second.
+    /// The rates that the latest trains have measured, in bits per second.
     rates: VecDeque<u64>,
 }
 
@@ -81,12 +83,12 @@ impl Arrivals {
         }
     }
 
-    /// Whether there are too few trains for a rate.
+    /// Returns whether there are too few trains to compute a rate.
     pub(crate) fn are_few(&self) -> bool {
         self.rates.len() < ENOUGH
     }
 
-    /// Bits a second.
+    /// Returns the median rate in bits per second, if there are enough trains.
     pub(crate) fn rate(&self) -> Option<u64> {
         let mut rates: Vec<u64> = self.rates.iter().copied().collect();
         rates.sort_unstable();
@@ -97,8 +99,8 @@ impl Arrivals {
 /// Chooses when each link with a rate sends its next train.
 #[derive(Debug, Default)]
 pub(crate) struct Timetable {
-    /// The caller's index of a link, the size of its trains, the number of the last one, and when that was
-    /// sent.
+    /// For each link: the caller's index, the size of its trains, and the number and send time of its last
+    /// train.
     links: Vec<(usize, Train, u32, Option<Instant>)>,
     turn: usize,
     free_at: Option<Instant>,
@@ -113,19 +115,19 @@ pub(crate) struct Departure {
 }
 
 impl Timetable {
-    /// For exactly these links, with their rates. Trains get numbers above `last`.
+    /// Creates the timetable for these links, each given with its rate. Its trains get numbers above `last`.
     pub(crate) fn of(links: impl Iterator<Item = (usize, u64)>, last: u32) -> Self {
         let links = links.filter_map(|(link, rate)| Some((link, Train::of(rate)?, last, None)));
         Self { links: links.collect(), turn: 0, free_at: None }
     }
 
-    /// The highest number of a train.
+    /// Returns the highest train number used so far.
     pub(crate) fn last(&self) -> u32 {
         self.links.iter().map(|(_, _, number, _)| *number).max().unwrap_or_default()
     }
 
-    /// The next train, if the limit for all links allows one. `is_new`: whether a link has too few
-    /// measurements.
+    /// Returns the next train to send, if one is due and the limit for all links allows it. `is_new` reports
+    /// whether a link has too few measurements.
     pub(crate) fn next(&mut self, now: Instant, is_new: impl Fn(usize) -> bool) -> Option<Departure> {
         let free_at = self.free_at.map_or(now, |at| at.max(now.checked_sub(LASTS).unwrap_or(now)));
         if now < free_at {
@@ -170,7 +172,7 @@ mod tests {
         let mut arrivals = Arrivals::default();
         for train in 1..=3 {
             assert_eq!(arrivals.rate(), None);
-            // A packet every 2 ms; one of the second train is lost.
+            // A packet arrives every 2 ms, and one packet of the second train is lost.
             for place in (0..5u8).filter(|place| train != 2 || *place != 1) {
                 arrivals.take(of, train, place, (u64::from(train) << 40) + u64::from(place) * 2_000_000);
             }

@@ -27,18 +27,18 @@ use super::{
 };
 use crate::kernel::{Answers, Means};
 
-/// Queues of each kind. Links are spread over them, so that a full queue affects few other links.
+/// The number of queues of each kind. Links are spread over them, so that a full queue affects few links.
 const QUEUES_PER_KIND: u16 = 32;
 /// How early a packet may leave, in nanoseconds, to save another wake-up.
 const EARLY: u64 = 20_000;
-/// Batches that are read before other work is done.
+/// The number of batches that are read before the thread does other work.
 const BATCHES: usize = 4;
 /// How often the gate is renewed within its lease.
 const RENEWALS: u32 = 8;
-/// A shorter gate would be below the kernel's granularity.
+/// The shortest lease of the gate. A shorter one would be below the granularity of the kernel's timeouts.
 const SHORTEST_GATE: Duration = Duration::from_millis(100);
 
-/// A packet that waits for its time.
+/// A packet that waits for its departure time.
 #[derive(Debug)]
 struct DelayedPacket {
     link: usize,
@@ -46,9 +46,9 @@ struct DelayedPacket {
     ticket: Ticket,
     /// The new content of a corrupted packet.
     altered: Option<Box<[u8]>>,
-    /// Whether it is duplicated.
+    /// Whether the packet is duplicated.
     twice: bool,
-    /// For a probe: when it should leave.
+    /// The time at which the packet should leave. It is set only for probes.
     due: Option<u64>,
 }
 
@@ -57,12 +57,12 @@ pub(super) struct Worker {
     options: ShapeOptions,
     queues: Queues,
     rules: Rules,
-    /// Reads the probes, if they are read by this thread.
+    /// The reader of the probes, if this thread is the one that reads them.
     inlet: Option<Inlet>,
-    /// Duplicates packets; none if the kernel cannot.
+    /// The rule that duplicates packets, or `None` if the kernel does not support it.
     copies: Option<Copies>,
     links: ShapedLinks,
-    /// When the faults' lease ends; `None`: there are none.
+    /// The end of the faults' lease, or `None` if there are no faults.
     faults_until: Option<Instant>,
     schedule: Schedule<DelayedPacket>,
     started: Instant,
@@ -92,7 +92,7 @@ impl Worker {
             queues,
             rules,
             inlet,
-            // Only links that duplicate need it: `problems` reports when it is missing.
+            // Only links that duplicate packets need this rule, and `problems` reports if it is missing.
             copies: Copies::open(options.family, tables).ok(),
             links: ShapedLinks::new(),
             faults_until: None,
@@ -113,8 +113,8 @@ impl Worker {
         prctl::set_timerslack(1).ok();
         loop {
             let now = Instant::now();
-            // Before any command: after this process was stopped, a waiting one must not renew faults that
-            // have expired.
+            // Expire faults before handling a command. If this process was stopped for a while, a pending
+            // command must not renew faults that have expired meanwhile.
             self.end_faults(now)?;
             while let Some((command, reply)) = match inbox.next() {
                 Ok(order) => order,
@@ -146,7 +146,7 @@ impl Worker {
         at.saturating_duration_since(self.started).as_nanos() as u64
     }
 
-    /// Waits for packets, orders or the time; `true` when there are packets.
+    /// Waits for packets, commands or the next deadline, and returns whether there are packets.
     fn wait(&self, inbox: &Inbox) -> bool {
         let now = self.nanoseconds();
         let mut next = self.since_start(self.gate_renewed + self.options.gate / RENEWALS);
@@ -204,7 +204,7 @@ impl Worker {
                 let whole = packet.payload.len() == packet.length;
                 let altered =
                     corrupt.filter(|_| whole).and_then(|draw| flipped(packet.payload, header.length, draw));
-                // Only measured for probes: this thread is as late with other packets.
+                // Lateness is measured only for probes, since this thread is just as late with other packets.
                 let due = matches!(header.arrival, Arrival::Probe(_))
                     .then(|| at.saturating_sub(waited(packet.came)));
                 let delayed =
@@ -316,12 +316,12 @@ impl Worker {
     }
 }
 
-/// How long a packet has waited to be read, in nanoseconds; 0 if its time of arrival is not known.
+/// Returns how long a packet has waited to be read, in nanoseconds, or 0 if its arrival time is unknown.
 fn waited(came: Option<u64>) -> u64 {
     came.zip(arrival::clock().ok()).map_or(0, |(came, now)| now.saturating_sub(came))
 }
 
-/// The packet with one bit of its payload flipped; `None` when it has none.
+/// Returns the packet with one bit of its payload flipped, or `None` if it has no payload.
 fn flipped(packet: &[u8], header: usize, draw: u64) -> Option<Box<[u8]>> {
     let bits = packet.len().checked_sub(header)? as u64 * 8;
     let bit = draw.checked_rem(bits)?;

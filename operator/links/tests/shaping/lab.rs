@@ -1,4 +1,5 @@
-//! A namespace whose loopback device carries the links, and packets with their time of sending.
+//! The test fixture: a namespace whose loopback device carries the links, and packets that carry their send
+//! time.
 
 use std::{
     fs,
@@ -30,7 +31,7 @@ use nix::{
     unistd::{Gid, Uid, getegid, geteuid, setresgid, setresuid},
 };
 
-/// The limit of a single step on a loaded machine.
+/// The time limit for a single step on a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 pub(crate) const A: Host = Host(2);
 pub(crate) const B: Host = Host(3);
@@ -59,7 +60,7 @@ pub(crate) fn family() -> Family {
     *FAMILY.get().unwrap()
 }
 
-/// The payload of a UDP packet with this length, IP header included.
+/// Returns the payload size of a UDP packet whose total length, including the IP header, is `packet`.
 pub(crate) fn payload(packet: usize) -> usize {
     packet - if family() == Family::V4 { 28 } else { 48 }
 }
@@ -73,7 +74,7 @@ fn options() -> ShapeOptions {
     ShapeOptions { family: family(), ..ShapeOptions::default() }
 }
 
-/// As on a kernel without any of the detected features.
+/// Returns options that simulate a kernel without any of the optional features.
 pub(crate) fn on_the_oldest_kernel() -> ShapeOptions {
     let nothing = Answers { owned_tables: false, long_bursts_v4: false, long_bursts_v6: false };
     ShapeOptions { kernel: Some(nothing), ..options() }
@@ -101,13 +102,13 @@ pub(crate) fn enter(mode: &str) {
         fs::write("/proc/self/uid_map", format!("0 {user} 1")).unwrap();
         fs::write("/proc/self/gid_map", format!("0 {group} 1")).unwrap();
     }
-    // `RTM_NEWLINK`: interface 1, up.
+    // `RTM_NEWLINK` brings interface 1 up.
     let up = [1u32, 1, 1].map(u32::to_ne_bytes).concat();
     set_up_loopback(16, &[&[0, 0, 0, 0][..], &up].concat());
     for host in [A, B, C] {
         // IPv4 needs no addresses: loopback has 127.0.0.0/8.
         if let IpAddr::V6(address) = host.address() {
-            // `RTM_NEWADDR`: of family 10, with 128 bits, to interface 1, as its local address.
+            // `RTM_NEWADDR` adds a local address of family 10 with a 128-bit prefix to interface 1.
             let local = [&[20, 0, 2, 0][..], &address.octets()].concat();
             set_up_loopback(20, &[&[10, 128, 0, 0, 1, 0, 0, 0][..], &local].concat());
             until("the address works", || reaches_itself(host.address()));
@@ -115,7 +116,7 @@ pub(crate) fn enter(mode: &str) {
     }
 }
 
-/// A new IPv6 address can only be bound, and has its route, after a short time.
+/// Returns whether an address works. A new IPv6 address can be bound and routed only after a short time.
 fn reaches_itself(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok_and(|socket| {
         socket.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
@@ -217,7 +218,7 @@ impl Meter {
         self.sender.send_to(&packet, (self.to.address(), PEER)).unwrap();
     }
 
-    /// Sends `count` packets, one each `gap`.
+    /// Sends `count` packets at intervals of `gap`.
     pub(crate) fn pace(&mut self, count: u32, gap: Duration, length: usize) {
         let start = Instant::now();
         for number in 0..count {
@@ -249,9 +250,9 @@ impl Drop for Meter {
     }
 }
 
-/// Sends an ICMP message of this type over a link; how long it took.
+/// Sends an ICMP message of this type over a link, and returns how long it took.
 pub(crate) fn icmp(from: Host, to: Host, kind: u8) -> Duration {
-    // The kernel answers a request by itself, and that answer must not be taken for a later message.
+    // The kernel answers a request by itself, and that answer must not be mistaken for a later message.
     static NEXT_ID: AtomicU8 = AtomicU8::new(1);
     let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
     let open = |host: Host| {
@@ -291,16 +292,16 @@ pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// The median of all times.
+/// Returns the median of the packets' transit times.
 pub(crate) fn median(came: &[Came]) -> Duration {
     let mut times: Vec<Duration> = came.iter().map(|came| came.took).collect();
     times.sort();
     times[times.len() / 2]
 }
 
-/// Runs a shaper in a process of its own, with 100 ms from A to B, until its input is closed. For each line
-/// of input it prints how many packets reached that link, how many its queue and its buffer lost, and its
-/// problems.
+/// Runs a shaper with a latency of 100 ms from A to B, until standard input is closed. It is meant for a
+/// separate process. For each line of input, it prints how many packets reached that link, how many its queue
+/// and its buffer lost, and its problems.
 pub(crate) fn agent(gate_ms: &str, kernel: &str) {
     let gate = Duration::from_millis(gate_ms.parse().unwrap());
     let options = if kernel == OLDEST { on_the_oldest_kernel() } else { options() };
@@ -319,7 +320,8 @@ pub(crate) fn spawn_agent(gate: Duration) -> Child {
     spawn_agent_on(gate, "")
 }
 
-/// On this kernel, or as on the [`OLDEST`].
+/// Starts an agent that uses this kernel's features, or simulates the oldest kernel if `kernel` is
+/// [`OLDEST`].
 pub(crate) fn spawn_agent_on(gate: Duration, kernel: &str) -> Child {
     let mut child = Command::new("/proc/self/exe")
         .args(["agent", &family().to_string(), &gate.as_millis().to_string(), kernel])

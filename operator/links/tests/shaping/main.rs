@@ -1,9 +1,11 @@
-//! Shaping of real packets, each scenario in a network namespace of its own: as root, and rootless.
+//! Tests the shaping of real packets, both as root and rootless. Each scenario gets its own network
+//! namespace.
 //!
-//! `make test` leaves those with IPv6, and those that time packets, to `make test-all`: their names begin with `extended`.
+//! The tests that use IPv6 or that time packets have names that begin with `extended`. `make test` skips
+//! them, and `make test-all` runs them.
 //!
-//! On a machine without namespaces it fails; `NETSPLIT_SKIP_NAMESPACES=1` skips it and reports what was not
-//! run.
+//! The tests fail on a machine without namespaces. `NETSPLIT_SKIP_NAMESPACES=1` skips them, and reports what
+//! was not run.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking; clippy knows only libtest's")]
 
@@ -14,7 +16,7 @@ use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
 
-/// How a scenario's namespace is made, and of which family its addresses are.
+/// The modes in which each scenario runs: how its namespace is created, and which address family it uses.
 const MODES: [(&str, &str); 3] = [("root", "IPv4"), ("rootless", "IPv4"), ("rootless", "IPv6")];
 
 fn main() -> ExitCode {
@@ -36,7 +38,7 @@ fn main() -> ExitCode {
         _ => {}
     }
     let mut arguments = Arguments::from_args();
-    // They measure time.
+    // The scenarios measure time, so they run one by one.
     arguments.test_threads = Some(1);
     let skipped = std::env::var_os("NETSPLIT_SKIP_NAMESPACES").is_some_and(|value| value == "1");
     let modes = if nix::unistd::geteuid().is_root() { &MODES[..] } else { &MODES[1..] };

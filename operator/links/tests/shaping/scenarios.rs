@@ -53,7 +53,8 @@ fn share(percent: u32) -> Share {
     Share::millionths(percent * 10_000)
 }
 
-/// No packet is early, and the soonest one is not late: others may be late because the machine is busy.
+/// Asserts that no packet is early, and that the fastest one is not late. The others may be late because the
+/// machine is busy.
 fn assert_delay(came: &[Came], configured: Duration) {
     let soonest = came.iter().map(|came| came.took).min().unwrap();
     let middle = median(came);
@@ -80,7 +81,7 @@ fn ping() {
         assert!(icmp(A, B, kind) >= 400 * MS);
         assert!(icmp(B, A, kind) < 400 * MS);
     }
-    // Neighbour discovery is not shaped: 200 is an ICMPv6 type for experiments, and no ping either.
+    // Neighbour discovery is not shaped. The experimental ICMPv6 type 200 stands in for it here.
     if family() == Family::V6 {
         assert!(icmp(A, B, 200) < 400 * MS);
     }
@@ -122,7 +123,7 @@ fn rate() {
     let took = thread::scope(|scope| {
         scope.spawn(|| other.pace(600, MS * 8 / 3, payload(1_000)));
         let started = Instant::now();
-        // Three times the link's rate: a packet has 8,000 bits.
+        // This is three times the link's rate, since a packet has 8,000 bits.
         slow.pace(600, MS * 8 / 3, payload(1_000));
         started.elapsed()
     });
@@ -195,7 +196,7 @@ fn cut() {
     other.pace(20, MS, 64);
     shaper.cut(vec![LinkSet { from: vec![A.address()], to: vec![B.address()] }]).unwrap();
     shaper.cut(vec![]).unwrap();
-    // Held packets are dropped, and those sent after the heal arrive.
+    // The queued packets are dropped, and a packet sent after the heal arrives.
     doomed.send(64);
     let last = doomed.wait_for(1);
     assert_eq!(last.iter().map(|came| came.number).collect::<Vec<_>>(), [20]);
@@ -223,9 +224,9 @@ fn lease() {
     assert!(shaper.report().unwrap().lease_ended, "an ended fault was renewed");
 }
 
-/// The agent is stopped for less than its gate, so no packet passes unshaped.
+/// The agent is stopped for less than its gate's lease, so no packet passes unshaped.
 fn losses() {
-    // More than a packet queue holds; an unprivileged receive buffer holds even fewer.
+    // This is more than a packet queue holds, and an unprivileged receive buffer holds even fewer.
     const PACKETS: u64 = 70_000;
     let mut agent = spawn_agent(DEADLINE);
     let pid = Pid::from_raw(agent.id() as i32);
@@ -274,7 +275,7 @@ fn hang() {
     flows_after(Signal::SIGSTOP);
 }
 
-/// Whether packets flow within the gate's time of the signal.
+/// Checks that packets flow unshaped within the gate's lease after the agent has received this signal.
 fn flows_after(signal: Signal) {
     let gate = 500 * MS;
     for _ in 0..3 {
@@ -292,15 +293,15 @@ fn flows_after(signal: Signal) {
         until("packets flow", is_free);
         let took = began.elapsed();
         println!("    {signal}: free after {took:?}");
-        // A loaded machine may add to the gate.
+        // A loaded machine may take longer than the gate's lease.
         assert!(took < gate + 300 * MS, "{took:?}");
         agent.kill().unwrap();
         agent.wait().unwrap();
     }
 }
 
-/// Rules that the kernel does not remove with their process are replaced by the next one, which removes them
-/// when it ends in order.
+/// If the kernel does not remove a process's rules, the next process replaces them, and removes them when it
+/// shuts down gracefully.
 fn oldest_kernel() {
     let mut killed = spawn_agent_on(DEADLINE, OLDEST);
     killed.kill().unwrap();
@@ -311,6 +312,6 @@ fn oldest_kernel() {
     assert_delay(&meter.wait_for(50), 20 * MS);
     assert_eq!(next.report().unwrap().faults(), Vec::<String>::new());
     drop(next);
-    // An owned table can only be made if there is no other.
+    // An owned table can only be created if no table of that name is left.
     shaper(table(vec![entry(A, B, latency(5))]));
 }

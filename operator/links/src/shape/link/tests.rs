@@ -1,3 +1,5 @@
+//! Tests of the link model, most of them with generated states and traffic.
+
 use proptest::prelude::*;
 
 use super::*;
@@ -25,7 +27,7 @@ fn states() -> impl Strategy<Value = LinkState> {
     )
 }
 
-/// Gaps before packets, and their lengths.
+/// Generates packets, each as the gap before it and its length.
 fn traffic() -> impl Strategy<Value = Vec<(u64, usize)>> {
     prop::collection::vec((0..20 * MS, 40..65_000usize), 1..200)
 }
@@ -90,7 +92,7 @@ proptest! {
         let mut latest = 0;
         let longest = (state.latency + state.jitter).as_nanos() as u64;
         for (now, at) in left {
-            // It may wait for a packet before it, which was in time.
+            // A packet may have to wait for an earlier one, which was itself on time.
             latest = latest.max(now + longest);
             prop_assert!(at <= latest);
         }
