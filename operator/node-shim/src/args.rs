@@ -1,4 +1,4 @@
-//! The command line: `--socket PATH -- PROGRAM [ARGUMENT...]`.
+//! Parses the command line, which is `--socket PATH -- PROGRAM [ARGUMENT...]`.
 
 use std::{ffi::OsString, path::PathBuf};
 

@@ -1,13 +1,14 @@
-//! How long a node's processes wait for a processor, by the scheduler's statistics of each thread.
+//! Measures how long a node's processes wait for a processor, using the scheduler's statistics for each
+//! thread.
 //!
-//! The waits of the threads that were kept from their work are added up, and capped at the time that has passed. That
-//! overestimates the wait of a node whose threads wait at the same time, so an error is towards a node that counts as
-//! starved. Idle threads are left out: each waits a moment whenever a timer wakes it, and dozens of them would add up to
-//! a starved node.
+//! The waits of all threads that were kept from their work are added up, and capped at the elapsed time. This
+//! overestimates the wait of a node whose threads wait at the same time, so it errs on the side of reporting
+//! a node as starved. Idle threads are left out. Each of them waits for a moment whenever a timer wakes it,
+//! and dozens of them would add up to a starved node.
 //!
-//! The kernel forgets the waits of a thread that has ended. So if a sample finds a new thread that is ready to run, the
-//! whole time since the last sample counts. Over many samples, that is the share of time in which short-lived threads
-//! and processes had work to do.
+//! The kernel forgets the waits of a thread that has exited. If a sample finds a new thread that is ready to
+//! run, the whole time since the previous sample therefore counts as waiting. Over many samples, this gives
+//! the share of time in which short-lived threads and processes had work to do.
 
 use std::{
     collections::BTreeMap,
@@ -20,17 +21,20 @@ use nix::unistd::Pid;
 
 use crate::{kernel, processes};
 
-/// Where a shim leaves its totals for the agent, which cannot see the processes of the node's container.
+/// The file in which a shim publishes its totals for the agent, which cannot see the processes in the node's
+/// container.
 const FILE: &str = "cpu-wait";
-/// The least time between two samples of a shim.
+/// The minimum time between two samples of a shim.
 const PUBLISH_EVERY: Duration = Duration::from_secs(2);
 
-/// A thread was kept from its work if it waited for at least one part in so many of the time between two samples.
+/// A thread counts as kept from its work if it waited for at least the time between two samples divided by
+/// this number.
 const BUSY_PARTS: u32 = 10;
-/// So was one whose waits were this long on average. That finds work which passes through many threads in turn.
+/// A thread also counts as kept from its work if its waits were this long on average. This detects work that
+/// passes through many threads in turn.
 const LONG_WAIT: Duration = Duration::from_millis(20);
 
-/// Running totals. They start from zero again with a new [`Meter`].
+/// The running totals of a node. They start from zero again with a new [`Meter`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CpuWait {
     pub measured_ms: u64,
@@ -42,14 +46,15 @@ pub struct CpuWait {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Thread {
     waited: Duration,
-    /// How often it got a processor.
+    /// How often the thread was scheduled on a processor.
     turns: u64,
-    /// It runs, or waits for a processor.
+    /// Whether the thread is running or waiting for a processor.
     is_ready: bool,
 }
 
 impl Thread {
-    /// How long it was kept from its work in the time that has `passed` since an earlier sample.
+    /// Returns how long the thread was kept from its work in the time that has `passed` since an earlier
+    /// sample.
     fn hindered_since(self, before: Option<&Self>, passed: Duration) -> Duration {
         if before.is_none() && self.is_ready {
             return passed;
@@ -62,13 +67,13 @@ impl Thread {
     }
 }
 
-/// By thread id.
+/// The statistics of each thread, by thread id.
 type Threads = BTreeMap<u32, Thread>;
 
 /// Measures one node.
 #[derive(Debug, Default)]
 pub struct Meter {
-    /// When the last sample was taken, and its threads. They are empty if none could be read.
+    /// The time and the threads of the last sample. The map is empty if no thread could be read.
     last: Option<(Instant, Threads)>,
     totals: CpuWait,
 }
@@ -98,7 +103,8 @@ impl Meter {
         self.totals
     }
 
-    /// For a shim: measures all processes below this one, and writes the totals into the folder, unless it has just done so.
+    /// Measures all descendants of this process, and writes the totals into the folder. It does nothing if
+    /// the last sample is recent. Only the shim calls this.
     pub fn publish(&mut self, folder: &Path, now: Instant) -> io::Result<()> {
         if self.last.as_ref().is_some_and(|(then, _)| now < *then + PUBLISH_EVERY) {
             return Ok(());
@@ -109,7 +115,7 @@ impl Meter {
     }
 }
 
-/// The totals that a shim has published. A shim of an earlier release publishes none.
+/// Reads the totals that a shim has published. A shim of an earlier release publishes none.
 pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
     let text = processes::read(folder, FILE)?;
     let parse = |(measured, waited): (&str, &str)| {
@@ -118,7 +124,7 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
     Ok(text.split_once(' ').and_then(parse))
 }
 
-/// Leaves out the threads that end meanwhile.
+/// Reads the threads of a process, and skips those that exit in the meantime.
 fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|entry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
@@ -127,7 +133,7 @@ fn threads(pid: Pid) -> impl Iterator<Item = (u32, Thread)> {
     })
 }
 
-/// `schedstat` has `RUN_NS WAIT_NS TIMESLICES`.
+/// Parses a thread's `stat` and `schedstat` files. The latter has the form `RUN_NS WAIT_NS TIMESLICES`.
 fn parse(stat: &str, schedstat: &str) -> Option<Thread> {
     let [_, waited, turns] = schedstat.split_whitespace().collect::<Vec<_>>()[..] else { return None };
     Some(Thread {

@@ -1,5 +1,5 @@
-//! Describes the exit of a node that runs without a launcher. Such a node is a single program that writes directly into
-//! its log, so the end of the log has its last lines.
+//! Describes the exit of a node that runs without a launcher. Such a node is a single program that writes
+//! directly into its log, so the end of the log has its last lines.
 
 use std::{
     fs::File,
@@ -24,32 +24,33 @@ use crate::{
 pub struct DirectOutput {
     log: PathBuf,
     offsets: LogOffsets,
-    /// The log since the shutdown began. It may be rotated meanwhile.
+    /// The log, watched since the shutdown began, because it may be rotated during the shutdown.
     watched: Option<WatchedLog>,
-    /// Whether the process, or a child whose exit code it may pass on, had redirected its standard output or its standard
-    /// error when the shutdown began. A panic hook may write the message to either.
+    /// Whether the process, or a child whose exit code it may pass on, had redirected its standard output or
+    /// its standard error when the shutdown began. A panic hook may write the message to either.
     is_redirected: bool,
 }
 
 impl DirectOutput {
-    /// To be called just before the process starts.
+    /// Records where the process's output begins. Call this just before the process starts.
     pub fn begin(log: &Path) -> Self {
         let offsets = LogOffsets { start: length_of(log), shutdown: None };
         Self { log: log.to_owned(), offsets, ..Self::default() }
     }
 
-    /// To be called just before the process gets SIGTERM.
+    /// Records where the shutdown's output begins, and whether the output is redirected. Call this just
+    /// before the process gets SIGTERM.
     pub fn begin_shutdown(&mut self, pid: Pid) {
         self.offsets.shutdown = Some(length_of(&self.log));
         self.watched = WatchedLog::open(&self.log);
         let log = Channel::of(&self.log);
-        // Descriptors that the kernel hides, for example after a change of user, seem to lead nowhere.
+        // Descriptors that the kernel hides, for example after a change of user, appear to lead nowhere.
         let is_redirected = |descriptor: PathBuf| {
             Channel::of(&descriptor) != log && !descriptor.try_exists().is_ok_and(|exists| !exists)
         };
         self.is_redirected |= kernel::family_of(pid).into_iter().any(|process| {
             let [output, errors] = output_descriptors(process).map(is_redirected);
-            // Small tools whose output is captured have no shutdown to panic in.
+            // Small tools whose output is captured have no shutdown handler in which they could panic.
             let may_log_panic = process == pid || kernel::catches(process, Signal::SIGTERM);
             // A process that is already exiting has no descriptors left.
             (errors || (output && may_log_panic)) && kernel::name_of_running(process).is_some()
@@ -68,7 +69,7 @@ impl DirectOutput {
     }
 }
 
-/// A log that cannot be read counts as empty.
+/// Returns the size of a log, or 0 if it cannot be read.
 fn length_of(log: &Path) -> u64 {
     log.metadata().map_or(0, |metadata| metadata.len())
 }
@@ -89,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// A process that ends when its input is closed. The tests write into its log for it.
+    /// A process that exits when its input is closed. The tests write into its log on its behalf.
     struct Process {
         log: PathBuf,
         child: Child,
@@ -98,7 +99,8 @@ mod tests {
     }
 
     impl Process {
-        /// Its standard output and standard error are the files of these names. The node's log is `log`.
+        /// Starts a process whose standard output and standard error go to these files. The node's log is
+        /// `log`.
         fn start(output: &str, errors: &str) -> Self {
             Self::run("exec cat", output, errors)
         }

@@ -1,7 +1,7 @@
 //! How the processes of a node have exited, and which of these exits are crashes.
 //!
-//! The parent of the processes records the exits in a file, from which either backend reads them. The file outlasts
-//! that parent, and is replaced at the first exit after the node's next start.
+//! The parent of the processes records the exits in a file, from which either backend reads them. The file
+//! outlasts that parent, and is replaced at the first exit after the node's next start.
 
 use std::{
     io,
@@ -21,9 +21,9 @@ use crate::{
 };
 
 const FILE: &str = "exits";
-/// This file is not empty while a launcher shuts its node down, and has exits left to record.
+/// The file that is not empty while a launcher is shutting its node down and still has exits to record.
 const UNFINISHED_FILE: &str = "shutting-down";
-/// The most exits in the file. Crashes are kept in preference to others.
+/// The maximum number of exits in the file. Crashes are kept in preference to other exits.
 const MAX_EXITS: usize = 32;
 /// The exit codes of a Go and of a Rust program that has panicked.
 const PANIC_CODES: [i32; 2] = [2, 101];
@@ -33,15 +33,15 @@ const STOP_CODES: [i32; 2] = [130, 143];
 /// Why a process has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// It got no signal from netsplit. This ends the node.
+    /// The process got no signal from netsplit. Such an exit ends the node.
     ByItself,
     /// The node was shutting down.
     Shutdown,
-    /// It got SIGKILL, because it still ran at the end of its grace period.
+    /// The process got SIGKILL, because it was still running at the end of its grace period.
     GraceExpired,
-    /// A fault or a user killed it.
+    /// A fault or a user killed the process.
     Killed,
-    /// It exited while a fault kept another process of the node killed, and starts again with that one.
+    /// The process exited while a fault kept another process of the node down, and restarts with that one.
     Dependency,
 }
 
@@ -63,19 +63,21 @@ impl Cause {
 /// The exit of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// Grows with each exit of a node, unless the clock of its machine is set back.
+    /// An id that increases with each exit of a node, unless the machine's clock is set back.
     pub id: u64,
-    /// `node`, the name of a sidecar, or the kernel's name for a child of one of these.
+    /// The name of the process: `node`, the name of a sidecar, or the kernel's name for a child of one of
+    /// these.
     pub process: String,
-    /// For a child, the node's process or the sidecar that started it.
+    /// The node process or sidecar that started this process, if this is a child.
     pub child_of: Option<String>,
     pub status: ExitStatus,
     pub cause: Cause,
-    /// A child shares its output, and so these lines, with its parent.
+    /// The last lines of the output. A child shares its output, and therefore these lines, with its parent.
     pub lines: Vec<String>,
     /// The first Rust or Go panic message in that output since the shutdown began.
     pub panic: Option<String>,
-    /// The evidence of a crash may be missing: a panic message was changed or lost on its way, or an exit status was.
+    /// Whether evidence of a crash may be missing, because a panic message was altered or lost on its way, or
+    /// an exit status was lost.
     pub may_hide_panic: bool,
 }
 
@@ -88,12 +90,14 @@ impl Exit {
         Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
     }
 
-    /// A code alone is no crash, since sound programs answer SIGTERM with 0, 1, 2 or 143.
+    /// Returns whether the process crashed. An exit code such as 1 or 2 is not enough for that, because
+    /// correct programs respond to SIGTERM with code 0, 1, 2 or 143.
     pub fn is_crash(&self) -> bool {
         is_crash(self.status.code(), self.status.signal()) || (self.has_failed() && self.panic.is_some())
     }
 
-    /// Whether it is unknown if the process, or a child of it, has crashed.
+    /// Returns whether the process, or one of its children, may have crashed although there is no proof of
+    /// it.
     pub fn may_be_crash(&self) -> bool {
         // An early SIGKILL hides whether the process would have survived its panic.
         let is_cut_short = self.panic.is_some() && self.is_unclean();
@@ -104,18 +108,20 @@ impl Exit {
         is_panic_code(self.status)
     }
 
-    /// Any other failure may follow a panic. A panic hook can choose any code, and a process may hang after a thread of
-    /// it has panicked.
+    /// Returns whether the exit code stands for SIGINT or SIGTERM. Any other failure may follow a panic,
+    /// because a panic hook can choose any code, and a process may hang after one of its threads has
+    /// panicked.
     pub(crate) fn has_stop_code(&self) -> bool {
         self.status.code().is_some_and(|code| STOP_CODES.contains(&code))
     }
 
-    /// Whether a panic message would matter: the process has failed, or a fault or its script has killed it.
+    /// Returns whether a panic message would matter, because the process has failed or was killed by a fault
+    /// or by its script.
     pub(crate) fn is_unclean(&self) -> bool {
         self.has_failed() || self.status.signal() == Some(SIGKILL)
     }
 
-    /// Whether a panic message would make it a crash.
+    /// Returns whether the process has failed in a way that a panic message would turn into a crash.
     fn has_failed(&self) -> bool {
         self.status.code().is_some_and(|code| code != 0) || self.cause == Cause::GraceExpired
     }
@@ -125,10 +131,10 @@ fn is_panic_code(status: ExitStatus) -> bool {
     status.code().is_some_and(|code| PANIC_CODES.contains(&code))
 }
 
-/// The exits since one start of a node.
+/// The record of the exits since one start of a node.
 #[derive(Debug)]
 pub struct Journal {
-    /// Without a folder, no backend reads the exits.
+    /// The folder for the file, or `None` if no backend reads the exits.
     folder: Option<PathBuf>,
     exits: Vec<Exit>,
 }
@@ -138,7 +144,7 @@ impl Journal {
         Self { folder: folder.map(Path::to_owned), exits: Vec::new() }
     }
 
-    /// After an error, the next call writes this exit too.
+    /// Records an exit and rewrites the file. If the write fails, the next call writes this exit too.
     pub fn add(&mut self, mut exit: Exit) -> io::Result<()> {
         exit.id = exit.id.max(self.exits.last().map_or(0, |last| last.id + 1));
         if self.exits.len() == MAX_EXITS {
@@ -153,21 +159,24 @@ impl Journal {
         processes::replace(folder, FILE, &encode(&self.exits))
     }
 
-    /// Tells the launcher's parent whether a shutdown is under way. See [`account_for_launcher`].
+    /// Records for the launcher's parent whether a shutdown is in progress. See [`account_for_launcher`].
     pub(crate) fn set_unfinished(&self, is_unfinished: bool) -> io::Result<()> {
         let text = if is_unfinished { "yes\n" } else { "" };
         self.folder.as_deref().map_or(Ok(()), |folder| processes::replace(folder, UNFINISHED_FILE, text))
     }
 
-    /// The exit that explains the end of the node best: the one that caused it, or else the first crash.
+    /// Returns the exit that best explains why the node ended: the exit that caused it, or else the first
+    /// crash.
     pub(crate) fn culprit(&self) -> Option<&Exit> {
         let cause = self.exits.iter().find(|exit| exit.cause == Cause::ByItself);
         cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash()))
     }
 }
 
-/// To be called by a launcher's parent when the launcher has exited. If it was killed in the middle of a shutdown, for example by
-/// a start script's `kill -9 0`, the exits of its processes are lost. An exit that may be a crash then stands for them.
+/// Records the exits that a launcher may have lost. Its parent calls this once the launcher has exited.
+///
+/// If the launcher was killed in the middle of a shutdown, for example by a start script's `kill -9 0`, the
+/// exits of its processes are lost. This function then records one possible crash in their place.
 pub fn account_for_launcher(folder: &Path) -> io::Result<()> {
     if processes::read(folder, UNFINISHED_FILE)?.is_empty() {
         return Ok(());
@@ -205,8 +214,8 @@ pub fn read(folder: &Path) -> io::Result<String> {
     processes::read(folder, FILE)
 }
 
-/// Returns the exits in the order of time, or `None` if the text is malformed. The node can write to the file, so the
-/// numbers of exits and lines are checked.
+/// Returns the exits in chronological order, or `None` if the text is malformed. The node can write to the
+/// file, so the numbers of exits and lines are checked.
 pub fn decode(text: &str) -> Option<Vec<Exit>> {
     let mut exits: Vec<Exit> = Vec::new();
     for (word, bytes) in records::split(text.as_bytes())? {

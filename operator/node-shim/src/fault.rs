@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 pub enum ProcessFault {
     /// The process is stopped by SIGSTOP.
     Paused,
-    /// The process exits by itself, because of a setting that the fault has made in the node. A launched node has
-    /// no such settings, so it is shut down and loses its data instead.
+    /// The process exits by itself, because of a setting that the fault has made in the node. A launched node
+    /// has no such settings, so it is shut down and loses its data instead.
     Failed,
     /// The process is shut down by SIGTERM, or by SIGKILL after the grace period.
     Ended,
@@ -20,7 +20,7 @@ pub enum ProcessFault {
 
 /// What the parent of a running node does to apply a [`ProcessFault`] to the whole node.
 ///
-/// After every action but `Pause`, the parent starts the node again once no fault keeps it down.
+/// After every action except `Pause`, the parent starts the node again once no fault keeps it down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultAction {
     /// Send SIGSTOP.
@@ -43,7 +43,8 @@ impl ProcessFault {
         self != Self::Paused
     }
 
-    /// Returns how this fault is applied to a running node. A node `is_launched` if its launcher owns its folder.
+    /// Returns how this fault is applied to a running node. A node `is_launched` if its launcher owns its
+    /// folder.
     pub fn action(self, is_launched: bool) -> FaultAction {
         match self {
             Self::Paused => FaultAction::Pause,

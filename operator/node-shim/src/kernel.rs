@@ -15,7 +15,8 @@ use nix::{
 
 use crate::output::printable;
 
-/// The fields of a `stat` file after the name, which may have any character, also `)`. The first one is the state.
+/// Returns the fields of a `stat` file that follow the name, starting with the state. The name may contain
+/// any character, including `)`.
 pub(crate) fn after_name(stat: &str) -> Option<&str> {
     Some(stat.rsplit_once(") ")?.1)
 }
@@ -31,7 +32,7 @@ fn stat(pid: Pid) -> Option<String> {
     after_name(&read_lossy(format!("/proc/{pid}/stat"))?).map(str::to_owned)
 }
 
-/// Whether the kernel has stopped a process.
+/// Returns whether the kernel reports a process as stopped.
 pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|fields| fields.starts_with('T'))
 }
@@ -41,8 +42,8 @@ pub fn parent_of(pid: Pid) -> Option<Pid> {
     stat(pid)?.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
 }
 
-/// Waits until a descriptor is ready, a signal interrupts the wait, or the deadline has passed. Returns whether a
-/// descriptor is ready.
+/// Waits until a descriptor is ready, a signal interrupts the wait, or the deadline has passed. Returns
+/// whether a descriptor is ready.
 pub fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Instant>) -> nix::Result<bool> {
     // The timeout is rounded up to milliseconds, so that the caller does not wake before the deadline.
     let timeout = deadline.map_or(PollTimeout::NONE, |deadline| {
@@ -56,7 +57,7 @@ pub fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Instant>) -> nix::Res
     }
 }
 
-/// Whether a process has a handler for this signal.
+/// Returns whether a process has a handler for this signal.
 pub(crate) fn catches(pid: Pid, signal: Signal) -> bool {
     let status = read_lossy(format!("/proc/{pid}/status")).unwrap_or_default();
     let mask =
@@ -67,12 +68,12 @@ pub(crate) fn catches(pid: Pid, signal: Signal) -> bool {
 /// Returns the name of a process, or `None` if it has exited.
 pub(crate) fn name_of_running(pid: Pid) -> Option<String> {
     stat(pid).filter(|fields| !fields.starts_with('Z'))?;
-    // A colon would be taken for the end of the name in a verdict.
+    // In a verdict, a colon would be mistaken for the end of the name.
     Some(printable(&fs::read(format!("/proc/{pid}/comm")).ok()?).replace(':', ""))
 }
 
-/// Returns a process and its descendants. Most nodes have no child, and a scan of all processes for each of them would slow
-/// down the end of a large testnet.
+/// Returns a process and its descendants. It avoids scanning all processes if there is no child. Most nodes
+/// have none, and a scan for each node would slow down the shutdown of a large testnet.
 pub(crate) fn family_of(pid: Pid) -> Vec<Pid> {
     let mut threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     // Some kernels do not list children.
@@ -81,13 +82,14 @@ pub(crate) fn family_of(pid: Pid) -> Vec<Pid> {
     if has_no_child { vec![pid] } else { ProcessTable::read().families([pid]) }
 }
 
-/// Every process with its parent, at one time.
+/// A snapshot of all processes, each with its parent.
 #[derive(Debug)]
 pub struct ProcessTable(Vec<(Pid, Pid)>);
 
 impl ProcessTable {
     pub fn read() -> Self {
-        // In a process namespace without a `/proc` of its own, the ids there are not ours to signal.
+        // If this PID namespace has no `/proc` of its own, the ids there belong to another namespace, and
+        // must not be signalled.
         let own = std::process::id().to_string();
         if !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str()) {
             return Self(Vec::new());
@@ -113,12 +115,13 @@ impl ProcessTable {
     }
 }
 
-/// Whether some socket of this network listens on a TCP port, at any address. A connection would disturb it.
+/// Returns whether any socket in this network namespace listens on this TCP port, at any address. It does not
+/// connect, since that would disturb the server.
 pub(crate) fn listens(port: u16) -> bool {
     listeners().iter().any(|listener| listener.port == port)
 }
 
-/// Returns the inodes of the listening TCP sockets of this network.
+/// Returns the inodes of the listening TCP sockets in this network namespace.
 pub(crate) fn listening_sockets() -> Vec<u64> {
     listeners().iter().map(|listener| listener.inode).collect()
 }

@@ -1,5 +1,5 @@
-//! The launcher: prepares a node's folder, and then stays as the parent of the node's processes. It is the same on
-//! one machine and in a pod, where it needs no shell.
+//! The entry point of the launcher, which prepares a node's folder and then remains the parent of the node's
+//! processes. It works the same way on one machine and in a pod, where it needs no shell.
 
 use std::{
     fs,
@@ -25,54 +25,55 @@ use crate::{
     upgrade::{self, Upgrade},
 };
 
-/// The name of the node's own process, beside those of its sidecars.
+/// The name of the node's own process, as opposed to those of its sidecars.
 pub const MAIN_PROCESS: &str = "node";
-/// The time that each process has from SIGTERM to SIGKILL by default.
+/// The default time that each process has between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
-/// What a shutdown may take in addition to the grace periods.
+/// The time that a shutdown may take in addition to the grace periods.
 const SHUTDOWN_SLACK: Duration = Duration::from_secs(2);
-/// The launcher's own folder, in the node's.
+/// The launcher's own folder inside the node's folder.
 pub const RECORDS: &str = ".netsplit";
-/// Exists once `init` has ended well.
+/// The marker file that exists once `init` has succeeded.
 const READY: &str = ".netsplit/ready";
-/// The node's folder is to be emptied: a fault asks for it, or `init` did not end.
+/// The marker file that asks for the node's folder to be emptied, because of a fault or because `init` did
+/// not finish.
 const FORGET: &str = ".netsplit/forget";
-/// A copy of each file as it was given last.
+/// The folder with a copy of each file as the launch file last specified it.
 const GIVEN: &str = ".netsplit/given";
 
-/// All that a node is started with.
+/// Everything that is needed to start a node.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Launch {
     pub files: Vec<File>,
     pub environment: Vec<(String, String)>,
-    /// Commands for a new folder.
+    /// The commands that initialize a new folder.
     pub init: Vec<Vec<String>>,
     pub sidecars: Vec<Sidecar>,
     pub command: Vec<String>,
-    /// The backend has laid out the node's folder, which may be read-only.
+    /// Whether the backend has already prepared the node's folder, which may then be read-only.
     pub is_laid_out: bool,
-    /// The time that each process has from SIGTERM to SIGKILL, unless that is the default.
+    /// The time that each process has between SIGTERM and SIGKILL, or `None` for the default.
     pub grace: Option<Duration>,
 }
 
-/// A process that starts before the node's own.
+/// A process that starts before the node's own process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sidecar {
     pub name: String,
     pub command: Vec<String>,
-    /// The TCP port on which it listens once it is ready.
+    /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct File {
-    /// Below the node's folder.
+    /// The path relative to the node's folder.
     pub path: String,
     pub mode: u32,
     pub contents: Vec<u8>,
 }
 
-// Its files may be keys.
+// The files are left out, because they may contain keys.
 impl std::fmt::Debug for Launch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Launch").field("command", &self.command).finish_non_exhaustive()
@@ -85,7 +86,7 @@ impl Launch {
         Self::decode(&bytes).ok_or_else(|| format!("{} is malformed", file.display()))
     }
 
-    /// The time after which a launcher that was asked to shut down can be taken to hang.
+    /// Returns the time after which a launcher that was asked to shut down is considered to hang.
     pub fn shutdown_limit(&self) -> Duration {
         (self.grace.unwrap_or(GRACE) + crate::relays::OVERTIME) * (self.sidecars.len() as u32 + 1)
             + SHUTDOWN_SLACK
@@ -121,7 +122,7 @@ impl Launch {
         all
     }
 
-    /// `None` if it is malformed.
+    /// Parses a launch file, or returns `None` if it is malformed.
     pub fn decode(all: &[u8]) -> Option<Self> {
         let mut launch = Self::default();
         for (word, bytes) in records::split(all)? {
@@ -154,7 +155,8 @@ impl Launch {
         Some(launch)
     }
 
-    /// Another program also replaces the node's in `init` and in sidecars: one version makes and reads the data.
+    /// Applies an upgrade. A new program also replaces the node's program in `init` and in the sidecars, so
+    /// that the same version creates and reads the data.
     fn upgrade(&mut self, upgrade: Upgrade) {
         let usual = self.command.first().cloned();
         self.command = upgrade.command(&self.command);
@@ -167,7 +169,7 @@ impl Launch {
         self.environment.extend(upgrade.environment);
     }
 
-    /// Brings the folder to where the node can start in it.
+    /// Prepares the folder, so that the node can start in it.
     fn prepare(&self, folder: &Path) -> Result<(), String> {
         let cannot = |what: &'static str| {
             move |error: io::Error| format!("cannot {what} in {}: {error}", folder.display())
@@ -211,8 +213,9 @@ impl Launch {
 }
 
 impl File {
-    /// What `init` or the node has made of a file stays, until it is given with other contents. A private one is
-    /// a key, or the record of what the node has signed, and always stays.
+    /// Writes the file into the node's folder. Changes that `init` or the node has made to it are kept until
+    /// the launch file specifies different contents. A private file is never overwritten, because it is a key
+    /// or the record of what the node has signed.
     fn write(&self, folder: &Path) -> io::Result<()> {
         let target = folder.join(&self.path);
         let given = folder.join(GIVEN).join(&self.path);
@@ -222,7 +225,7 @@ impl File {
         }
         for path in [&target].into_iter().chain((!is_private).then_some(&given)) {
             fs::create_dir_all(path.parent().unwrap_or(folder))?;
-            // Whole or not at all, and never with a wider mode.
+            // Write the file atomically, and never with wider permissions than its mode.
             let new = folder.join(RECORDS).join("new");
             remove(&new)?;
             fs::File::options()
@@ -242,7 +245,8 @@ pub fn is_program(file: &Path) -> bool {
     fs::metadata(file).is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o111 != 0)
 }
 
-/// An image with a single program may have it in its root, and no PATH to it.
+/// Searches for a program in `PATH` and then in the root directory. An image with a single program may keep
+/// it there, outside of `PATH`.
 fn find(program: &str) -> PathBuf {
     let search = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&search).chain(["/".into()]);
@@ -265,7 +269,8 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The request goes last, so that a launcher that is killed meanwhile begins again.
+/// Deletes the node's data. The marker that requests this is removed last, so that the next launcher starts
+/// over if this one is killed in the middle.
 fn empty(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -276,14 +281,14 @@ fn empty(folder: &Path) -> io::Result<()> {
     [READY, GIVEN, FORGET].into_iter().try_for_each(|record| remove(&folder.join(record)))
 }
 
-/// Makes the node of this folder start without its data the next time.
+/// Makes the node in this folder start without its data the next time.
 pub fn forget(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder.join(RECORDS))?;
     fs::write(folder.join(FORGET), "")
 }
 
-/// Launches the node of a launch file in the current folder. When the node has ended, this process ends by the same
-/// signal, or its exit code is returned. An error is a sentence.
+/// Launches the node of a launch file in the current folder. If the node is killed by a signal, this process
+/// raises the same signal. Otherwise, the node's exit code is returned. An error is a message for the user.
 pub fn run(file: &Path) -> Result<u8, String> {
     let mut launch = Launch::read(file)?;
     let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
@@ -301,7 +306,7 @@ pub fn run(file: &Path) -> Result<u8, String> {
     supervise(members, launch.grace.unwrap_or(GRACE))
 }
 
-/// As [`run`], for a node that needs nothing but its command. It inherits the environment unchanged.
+/// Works like [`run`] for a node that needs nothing but its command, and that inherits the environment.
 pub fn run_command(words: &[String]) -> Result<u8, String> {
     let (program, arguments) = words.split_first().ok_or("a command has no program")?;
     let mut command = Command::new(find(program));
@@ -314,7 +319,7 @@ fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, String> {
     launcher::run(members, grace, folder.as_deref()).map(exit_like)
 }
 
-/// Lets the launcher's parent see the status that it would have seen of the node itself.
+/// Mirrors the node's exit status, so that the launcher's parent sees what it would have seen of the node.
 fn exit_like(status: ExitStatus) -> u8 {
     if let Some(signal) = status.signal().and_then(|number| Signal::try_from(number).ok()) {
         // The first process of a container survives this, and then exits with a shell's code for the signal.

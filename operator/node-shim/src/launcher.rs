@@ -1,12 +1,14 @@
-//! The launcher as the parent of a node's processes. It starts them, relays their output, shuts them down and records
-//! their exits. They share its process group, so a pause of the node reaches each of them.
+//! The launcher as the parent of a node's processes. It starts them, relays their output, shuts them down and
+//! records their exits. They share its process group, so a pause of the node reaches each of them.
 //!
-//! A process that exits by itself ends the node. While a fault keeps one process killed, others may exit because
-//! they need it: they start again with it, in their order. Nothing excuses a crash.
+//! A process that exits by itself ends the node. There is one exception: while a fault keeps one process
+//! down, others may exit because they depend on it, and they then restart with it in their usual order. A
+//! crash always ends the node.
 //!
-//! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn comes,
-//! each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. A process that relays the
-//! output of another one gets its SIGTERM only after that one has exited, and its SIGKILL a little later than the others.
+//! A shutdown stops the node first, and then the sidecars in the reverse order of their start. When its turn
+//! comes, each of them and each of its children gets one SIGTERM, and SIGKILL after the grace period. A
+//! process that relays the output of another one gets its SIGTERM only after that one has exited, and its
+//! SIGKILL a little later than the others.
 
 use std::{
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
@@ -38,12 +40,14 @@ use crate::{
     relays::{self, Channel, Readers},
 };
 
-/// How often the holds of single processes are read, SIGKILL is repeated, and the outputs of a shutdown are inspected.
+/// The interval at which the launcher reads the suspensions of single processes, repeats SIGKILL, and
+/// inspects the outputs during a shutdown.
 const TICK: Duration = Duration::from_millis(50);
-/// The default capacity of a pipe. With a smaller buffer, the lines of two processes could be mixed.
+/// The size of the relay buffer, which is the default capacity of a pipe. With a smaller buffer, the lines of
+/// two processes could be mixed.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// In ascending order: the launcher never returns to an earlier phase.
+/// The launcher's phases, in ascending order. It never returns to an earlier phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Running,
@@ -57,7 +61,7 @@ struct Child {
     name: String,
     /// The index of that member.
     member: usize,
-    /// If not, its status is seen only if it outlives its parent.
+    /// Whether the launcher traces this child. If not, its status is seen only if it outlives its parent.
     is_traced: bool,
 }
 
@@ -70,19 +74,20 @@ struct Ended {
 }
 
 struct Launcher<'a> {
-    /// In the order of their start. The last one is the node's own process.
+    /// The members in the order of their start. The last one is the node's own process.
     members: Vec<Member>,
     children: Vec<Child>,
-    /// Without a folder, the launcher exchanges nothing with a backend.
+    /// The folder that is shared with the backend. Without one, the launcher exchanges nothing with a
+    /// backend.
     folder: Option<&'a Path>,
     signals: SignalFd,
     journal: Journal,
     phase: Phase,
-    /// The grace period of the member that is being stopped has expired.
+    /// Whether the grace period of the member that is being stopped has expired.
     is_overdue: bool,
-    /// It had no descendant when it last reaped, which saves a scan of all processes.
+    /// Whether the launcher had no descendant when it last reaped. This saves a scan of all processes.
     is_alone: bool,
-    /// Of the member that is being stopped.
+    /// The relays among the processes of the member that is being stopped.
     readers: Readers,
     /// Exits whose last lines may still be in a relay, or that wait for the status of an untraced child.
     postponed: Vec<Ended>,
@@ -91,7 +96,7 @@ struct Launcher<'a> {
     buffer: Vec<u8>,
 }
 
-/// Runs the members until the node has ended, and returns the status that stands for the whole node.
+/// Runs the members until the node has ended, and returns the status that represents the whole node.
 pub(crate) fn run(
     members: Vec<Member>,
     grace: Duration,
@@ -138,7 +143,7 @@ impl Launcher<'_> {
             if next_tick.is_some_and(|at| at <= Instant::now()) {
                 self.suspend_and_start()?;
                 let is_reported = self.report_states();
-                // No fault is about a single process of a node without sidecars.
+                // A fault never targets a single process of a node without sidecars, so that needs no tick.
                 next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
             }
             let next_check =
@@ -155,7 +160,7 @@ impl Launcher<'_> {
         for member in &mut self.members {
             member.obey(suspensions.as_deref().unwrap_or_default());
         }
-        // A process that has exited because it needs a killed one would exit again.
+        // Start nothing while a process is kept down, since those that depend on it would exit again.
         if self
             .members
             .iter()
@@ -170,8 +175,8 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    /// Returns false if that has to be repeated. A full disk must not end the node, and a fault that waits for these
-    /// states is reported as not proven.
+    /// Writes the states of the processes, and returns `false` if that failed and has to be retried. A full
+    /// disk must not end the node. A fault that waits for these states is then reported as not proven.
     fn report_states(&mut self) -> bool {
         let states: Vec<Process> = self.members.iter().map(Member::state).collect();
         let changed = self.folder.filter(|_| states != self.reported);
@@ -242,7 +247,8 @@ impl Launcher<'_> {
             }
             let has_exits = self.wait(Some(next_tick))?;
             send(&self.readers.take_due(Instant::now(), self.members[index].wrote_at), Signal::SIGTERM);
-            // Once the member has exited, what is left descends from orphans, whose exits wake the launcher.
+            // Once the member has exited, all remaining processes descend from orphans, whose exits wake the
+            // launcher.
             if must_kill || (has_exits && self.members[index].pid.is_none()) {
                 left = self.processes_of(index);
             }
@@ -254,12 +260,13 @@ impl Launcher<'_> {
         self.record_postponed(index)
     }
 
-    /// Whether the status of such a child is still missing.
+    /// Returns whether a member has an untraced child whose status is still missing.
     fn has_untraced_child(&self, member: usize) -> bool {
         self.children.iter().any(|child| child.member == member && !child.is_traced)
     }
 
-    /// While relays have more to pass on, only `writers` are killed: the processes that were running, and are no relays.
+    /// Sends SIGKILL to a member's processes. While relays have more output to pass on, it kills only
+    /// `writers`, which are the processes other than relays that were running when the member was stopped.
     fn kill_member(&self, index: usize, writers: &[Pid]) {
         let mut victims = self.processes_of(index);
         if self.phase != Phase::Killing && !self.readers.is_empty() {
@@ -268,14 +275,16 @@ impl Launcher<'_> {
         send(&victims, Signal::SIGKILL);
     }
 
-    /// Relays that are left are killed next, and the last lines of the processes that have exited are lost with them.
+    /// Stops waiting for the remaining relays. They are killed next, so the last lines of the processes that
+    /// have exited are lost.
     fn give_up_relays(&mut self, index: usize) {
         if !std::mem::take(&mut self.readers).is_empty() {
             self.members[index].evidence.note_unfinished_relay();
         }
     }
 
-    /// To be called when this member has stopped. The relays of those that stop later may still be at work.
+    /// Records the postponed exits, once this member has stopped. It skips the members that stop later, whose
+    /// relays may still be running.
     fn record_postponed(&mut self, index: usize) -> Result<(), String> {
         let stopped: Vec<Ended> = self.postponed.extract_if(.., |ended| ended.member >= index).collect();
         for Ended { pid, member, exit } in stopped {
@@ -316,8 +325,8 @@ impl Launcher<'_> {
         }
     }
 
-    /// Waits for a signal, for output or for the time, and handles what has happened. Returns whether a process has
-    /// exited.
+    /// Waits for a signal, output or the deadline, and handles what has happened. Returns whether a process
+    /// has exited.
     fn wait(&mut self, until: Option<Instant>) -> Result<bool, String> {
         self.poll(until)?;
         while let Some(info) =
@@ -331,7 +340,7 @@ impl Launcher<'_> {
         }
         let reaped =
             reaper::reap().map_err(|errno| format!("cannot wait for the node's processes: {errno}"))?;
-        // After the reaping, so that the last lines of these processes are complete.
+        // Relay the output after reaping, so that the last lines of the reaped processes are complete.
         for member in &mut self.members {
             member.relay_output(&mut self.buffer)?;
         }
@@ -361,7 +370,8 @@ impl Launcher<'_> {
         kernel::poll_until(&mut fds, until).map(drop).map_err(|errno| format!("cannot wait: {errno}"))
     }
 
-    /// Forgets a process that was reaped, and describes its exit. Returns `None` for an orphan that is not followed.
+    /// Forgets a process that was reaped, and describes its exit. Returns `None` for an orphan that is not
+    /// followed.
     fn exit_of(&mut self, pid: Pid, status: ExitStatus) -> Option<Ended> {
         if let Some(index) = self.members.iter().position(|member| member.pid == Some(pid)) {
             let cause = self.cause(index, status);
@@ -401,7 +411,7 @@ impl Launcher<'_> {
     fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
         self.members[member].evidence.complete(pid, &mut exit);
         let Exit { process, status, .. } = &exit;
-        // The log of a node without sidecars ends with the node's own last words.
+        // Without sidecars there is no notice, so that the log ends with the node's own last lines.
         match exit.cause {
             Cause::ByItself if self.has_sidecars() => {
                 say(&format!("`{process}` has exited ({status}), which ends the node"));

@@ -1,4 +1,7 @@
-//! The protocol of a node shim: a line for each request and answer, over a Unix socket.
+//! The shim and the launcher, which run a node's processes and apply faults to them.
+//!
+//! This module defines the shim's protocol, which has one line for each request and answer, over a Unix
+//! socket.
 //!
 //! ```text
 //! hold kill 30000    ->  state=killed:9 pid=7 paused=no held=kill left=30000 restarts=0 upgrade=0
@@ -7,7 +10,8 @@
 //! anything else      ->  error WHY
 //! ```
 //!
-//! Repeating a `hold` renews its lease. The shim ends a hold whose lease has expired.
+//! `hold` suspends the node, and repeating it renews the lease. The shim ends a suspension whose lease has
+//! expired.
 //!
 //! # Where to change what
 //!
@@ -44,15 +48,16 @@ pub use self::{
     lease::Lease,
 };
 
-/// Longest line, in either direction.
+/// The maximum length of a line, in either direction.
 pub const MAX_LINE: usize = 256;
-/// Longest lease: a longer hold has to be renewed.
+/// The longest lease. A longer suspension has to be renewed.
 pub const MAX_LEASE: Duration = Duration::from_hours(1);
-/// Added to the number of the signal that ended a process, as a shell does for its exit code.
+/// The offset that a shell adds to a signal's number to get the exit code of a process that the signal
+/// killed.
 pub const BY_SIGNAL: i32 = 128;
 
-/// Whether a process has ended by a signal that only a defect raises, also below a start script. See also
-/// [`exits::Exit::is_crash`], which knows the process's output.
+/// Returns whether a process was killed by a signal that only a defect raises, even if a start script has
+/// turned the signal into an exit code. [`exits::Exit::is_crash`] also considers the process's output.
 pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
     use nix::libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
     let signal = signal.or(code.map(|code| code.saturating_sub(BY_SIGNAL)));
@@ -63,7 +68,7 @@ pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
 pub enum Request {
     Suspend {
         fault: ProcessFault,
-        /// From now on.
+        /// The lease, counted from now.
         lease: Duration,
     },
     Free,
@@ -76,19 +81,19 @@ pub enum State {
     Starting,
     Running,
     Exited(i32),
-    /// By this signal.
+    /// The process was killed by this signal.
     Killed(i32),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Status {
     pub state: State,
-    /// The last process, also after it has ended; the PID is the container's.
+    /// The id of the latest process in the container's PID namespace. It remains set after the process exits.
     pub pid: Option<u32>,
-    /// Whether the kernel reports the process as stopped, by a hold or otherwise.
+    /// Whether the kernel reports the process as stopped, by a fault or otherwise.
     pub paused: bool,
     pub suspension: Option<ProcessFault>,
-    /// The rest of the lease.
+    /// The remaining time of the lease.
     pub left: Duration,
     /// How often the program was restarted after a fault had ended it.
     pub restarts: u32,
@@ -96,7 +101,7 @@ pub struct Status {
     pub upgrade: u64,
 }
 
-/// A line that is not part of this version's protocol.
+/// The error for a line that is not part of this version's protocol.
 #[derive(Debug, PartialEq, Eq)]
 pub struct WordError(String);
 
@@ -202,7 +207,7 @@ impl FromStr for Status {
                 },
                 left: Duration::from_millis(read("left")?.parse().ok()?),
                 restarts: read("restarts")?.parse().ok()?,
-                // A shim of an earlier release has none.
+                // A shim of an earlier release does not report this field.
                 upgrade: read("upgrade").unwrap_or("0").parse().ok()?,
             })
         };

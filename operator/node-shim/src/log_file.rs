@@ -1,4 +1,5 @@
-//! Reads the end of a log file that a process writes to directly, to find its last lines and the panic of its shutdown.
+//! Reads the end of a log file that a process writes to directly, to find its last lines and the panic of its
+//! shutdown.
 
 use std::{
     fs::File,
@@ -8,26 +9,27 @@ use std::{
 
 use crate::output::Tail;
 
-/// How much is read of what the process wrote before its shutdown.
+/// The maximum number of bytes read from what the process wrote before its shutdown.
 const EARLIER_BYTES: u64 = 256 << 10;
-/// How much is read of what it wrote during its shutdown. There is little time left at the end of a grace period.
+/// The maximum number of bytes read from what the process wrote during its shutdown. There is little time
+/// left at the end of a grace period.
 const SHUTDOWN_BYTES: u64 = 16 << 20;
 
 /// The size of a log at two moments.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LogOffsets {
-    /// When the process was started.
+    /// The size when the process was started.
     pub start: u64,
-    /// `None` unless the process was asked to shut down.
+    /// The size when the process was asked to shut down, or `None` if it was not.
     pub shutdown: Option<u64>,
 }
 
 #[derive(Debug)]
 pub(crate) struct LogEnd {
-    /// From before the shutdown, or the end of the log if there was none.
+    /// The text from before the shutdown, or the end of the log if there was no shutdown.
     pub earlier: Vec<u8>,
     pub in_shutdown: Vec<u8>,
-    /// The beginning of what the shutdown wrote is missing, for example because it wrote more than is read.
+    /// Whether the start of the shutdown's output is missing, for example because there was too much of it.
     pub is_cut: bool,
 }
 
@@ -46,8 +48,8 @@ impl LogEnd {
         })
     }
 
-    /// Whether what the shutdown wrote cannot be searched, for example because a relay has compressed it. About half of
-    /// compressed data is not UTF-8, while a log has such bytes only now and then.
+    /// Returns whether the shutdown's output cannot be searched, for example because a relay has compressed
+    /// it. About half of the bytes in compressed data are not valid UTF-8, while a log has few such bytes.
     pub fn is_binary(&self) -> bool {
         let unreadable = |chunk: Utf8Chunk<'_>| chunk.invalid().len() + chunk.valid().matches('\0').count();
         self.in_shutdown.utf8_chunks().map(unreadable).sum::<usize>() > self.in_shutdown.len() / 4

@@ -1,8 +1,9 @@
 //! The parent of a node's process in a pod.
 //!
-//! The kubelet restarts a container when its first process ends, and nothing else in a pod may stop a
-//! container. So the shim is the first process: it starts the node's launcher, and holds the node down or paused on request.
-//! The requests come from the pod's link agent, over a socket in a folder that both containers mount.
+//! The kubelet restarts a container when its first process exits, and nothing else in a pod may stop a
+//! container. The shim is therefore the first process. It starts the node's launcher, and keeps the node down
+//! or paused on request. The requests come from the pod's link agent, over a socket in a folder that both
+//! containers mount.
 
 mod args;
 mod node;
@@ -24,14 +25,14 @@ use nix::{
 
 use self::{args::Args, node::Node, program::Program, socket::Socket};
 
-/// With this flag and a launch file, this program is the launcher of a node instead of its parent.
+/// The flag that runs this program as a node's launcher instead of as the shim. A launch file follows it.
 const LAUNCH: &str = "--launch";
-/// The same for a node whose folder is laid out already, and which forgets its data by itself.
+/// Like [`LAUNCH`], for a node whose folder is already prepared, and which deletes its data by itself.
 const RUN: &str = "--run";
-/// The same for a node without a launch file, whose command follows the flag.
+/// Like [`LAUNCH`], for a node without a launch file. The node's command follows the flag.
 const COMMAND: &str = "--command";
 
-/// Why the shim ends without its node, and its exit code.
+/// An error that ends the shim, with the exit code to use.
 #[derive(Debug)]
 struct Failure {
     code: u8,
@@ -41,8 +42,9 @@ struct Failure {
 impl Failure {
     const USAGE: u8 = 2;
     const SYSTEM: u8 = 1;
-    /// The exit codes of a shell.
+    /// The exit code of a shell for a program that cannot be started.
     const NOT_STARTED: u8 = 126;
+    /// The exit code of a shell for a program that does not exist.
     const NOT_FOUND: u8 = 127;
 
     fn new(code: u8, why: impl Into<String>) -> Self {
@@ -69,7 +71,7 @@ fn say(what: impl fmt::Display) {
     eprintln!("netsplit-node-shim: {what}");
 }
 
-/// Runs the node until it ends by itself; returns its exit code.
+/// Runs the node until it exits by itself, and returns its exit code.
 fn run() -> Result<u8, Failure> {
     let not_started = |why: String| Failure::new(Failure::NOT_STARTED, why);
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
@@ -84,13 +86,13 @@ fn run() -> Result<u8, Failure> {
     }
     let Args { socket, program, arguments } = args::read(std::env::args_os().skip(1))?;
     let program = Program::find(&program, arguments, socket.parent().unwrap_or(&socket))?;
-    // Before the node starts, so that no signal is missed. The kernel drops signals that process 1 does not
-    // handle, but keeps blocked ones.
+    // Block the signals before the node starts, so that none is missed. The kernel drops signals that process
+    // 1 does not handle, but keeps blocked ones.
     let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT]);
     signals.thread_block().map_err(Failure::system("block signals"))?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(Failure::system("receive signals"))?;
-    // The shim reaps the node's orphans, also where it is not process 1.
+    // The shim reaps the node's orphans even if it is not process 1.
     prctl::set_child_subreaper(true).map_err(Failure::system("become the reaper of the node's orphans"))?;
     let folder = socket.parent().unwrap_or(&socket).to_owned();
     let mut meter = Some(Meter::default());
@@ -98,7 +100,7 @@ fn run() -> Result<u8, Failure> {
     let mut node = Node::new(program, Instant::now());
     loop {
         while let Some(info) = signals.read_signal().map_err(Failure::system("receive signals"))? {
-            // `tend` finds the processes that have ended: the kernel merges several SIGCHLD into one.
+            // SIGCHLD only wakes the loop. The kernel merges several into one, so `tend` looks for all exits.
             if let Ok(signal @ (Signal::SIGTERM | Signal::SIGINT)) =
                 Signal::try_from(info.ssi_signo.cast_signed())
             {
@@ -118,7 +120,7 @@ fn run() -> Result<u8, Failure> {
     }
 }
 
-/// Waits for a signal, a request or the time.
+/// Waits for a signal, a request or the deadline.
 fn wait(signals: &SignalFd, socket: &Socket, until: Option<Instant>) -> Result<(), Failure> {
     let mut fds = vec![PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
     fds.extend(socket.fds().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));

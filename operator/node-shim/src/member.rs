@@ -30,20 +30,21 @@ use crate::{
     shutdown_evidence::ShutdownEvidence,
 };
 
-/// From the start of a sidecar until it listens.
+/// The time that a sidecar has from its start until it must listen on its port.
 const READY_WITHIN: Duration = Duration::from_mins(2);
-/// The most that is relayed at a time, so that a process that writes without pause cannot keep the launcher from its
-/// other work. A pipe holds no more than this by default, so an exited process's output is relayed whole.
+/// The maximum number of bytes relayed at a time, so that a process that writes without pause cannot keep the
+/// launcher from its other work. A pipe holds no more than this by default, so the output of a process that
+/// has exited is relayed completely.
 const MAX_RELAYED_BYTES: usize = 1 << 20;
 
 pub(crate) struct Member {
     pub name: String,
     command: Command,
     port: Option<u16>,
-    /// Receives standard output and error of the process and its children.
+    /// The pipe that receives the standard output and standard error of the process and its children.
     output: PipeReader,
     pub tail: Tail,
-    /// Empty until the shutdown.
+    /// The evidence about the shutdown, which is empty until the shutdown begins.
     pub evidence: ShutdownEvidence,
     redirection: Option<RedirectionCheck>,
     /// When output was last received.
@@ -53,12 +54,12 @@ pub(crate) struct Member {
     last_pid: Option<Pid>,
     /// How the last process exited.
     pub status: Option<ExitStatus>,
-    /// When it was started, until it listens on its port.
+    /// The time at which the process was started. It is cleared once the process listens on its port.
     starting_since: Option<Instant>,
     pub starts: u32,
     pub suspension: Option<ProcessFault>,
     has_lapsed: bool,
-    /// A fault of this single process has killed the one that was started last.
+    /// Whether a fault that targets this member has killed its latest process.
     pub is_killed: bool,
 }
 
@@ -99,17 +100,19 @@ impl Member {
         self.output.as_fd()
     }
 
-    /// `pids` are its processes, and `readers` the relays among them.
+    /// Starts to track where the output of the member's processes (`pids`) goes. `readers` are the relays
+    /// among them.
     pub fn follow_outputs(&mut self, pids: &[Pid], readers: &Readers) {
         self.evidence.follow(pids, self.captured(), readers);
     }
 
-    /// The pipe from which the launcher reads the output.
+    /// Returns the pipe from which the launcher reads the output.
     pub fn captured(&self) -> Option<Channel> {
         Channel::of(format!("/proc/self/fd/{}", self.output.as_raw_fd()))
     }
 
-    /// Writes a notice into the node's log if the process's output does not get there. Returns when to call it again.
+    /// Writes a notice into the node's log if the process's output does not get there. Returns when to call
+    /// it again.
     pub fn check_redirection(&mut self, captured: &[Channel]) -> Option<Instant> {
         let check = self.redirection.as_mut()?;
         if let Some(notice) = check.run(Instant::now(), self.pid?, captured) {
@@ -139,7 +142,7 @@ impl Member {
         Ok(())
     }
 
-    /// Applies the hold that a fault of this single process asks for.
+    /// Applies the suspension that a fault requests for this process, or ends the current one.
     pub fn obey(&mut self, suspensions: &[Suspension]) {
         let asked = suspensions.iter().find(|suspension| suspension.process == self.name);
         self.has_lapsed =
@@ -148,7 +151,7 @@ impl Member {
         let before = std::mem::replace(&mut self.suspension, fault);
         let Some(pid) = self.pid else { return };
         let signal = match fault {
-            // Also after a pause of the whole node, whose end resumes all.
+            // This also pauses it again after a pause of the whole node, whose end resumes all processes.
             Some(ProcessFault::Paused) if !kernel::is_stopped(pid) => Signal::SIGSTOP,
             Some(ProcessFault::Killed) if !self.is_killed => Signal::SIGKILL,
             None if before == Some(ProcessFault::Paused) => Signal::SIGCONT,
@@ -158,7 +161,7 @@ impl Member {
         send(&kernel::ProcessTable::read().families([pid]), signal);
     }
 
-    /// Starts it if need be; returns whether the next one may start.
+    /// Starts the process if necessary, and returns whether the next member may start.
     pub fn start(&mut self) -> Result<bool, String> {
         if self.suspension == Some(ProcessFault::Killed) {
             return Ok(false);
@@ -206,7 +209,8 @@ fn write_to_log(bytes: &[u8]) {
     log.write_all(bytes).and_then(|()| log.flush()).ok();
 }
 
-/// Both streams share one pipe, which keeps their order. The command keeps the writing end for each of its starts.
+/// Sends both output streams into one pipe, which preserves their order. The command keeps the writing end,
+/// and reuses it for each start.
 fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
     let (reader, writer) = io::pipe()?;
     fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
@@ -214,7 +218,7 @@ fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
     Ok(reader)
 }
 
-/// A process that cannot be signalled must not keep the signal from the others.
+/// Sends a signal to each process. A failure is logged, and does not keep the signal from the others.
 pub(crate) fn send(pids: &[Pid], signal: Signal) {
     for pid in pids {
         match kill(*pid, signal) {

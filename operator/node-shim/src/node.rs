@@ -1,4 +1,4 @@
-//! Starts, holds, releases and reaps the node's process.
+//! Starts, suspends, resumes and reaps the node's process.
 
 use std::time::{Duration, Instant};
 
@@ -20,8 +20,8 @@ use super::{
     say,
 };
 
-/// The agent starts before the node and sends the node's hold at once. Without a request for this long, the
-/// node starts without it.
+/// The time for which the shim waits for a first request before it starts the node anyway. The agent normally
+/// starts before the node, and reports at once whether the node is suspended.
 const FIRST_REQUEST: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -35,24 +35,25 @@ pub(super) struct Node {
     program: Program,
     /// The running launcher, which exits with the status of the node.
     child: Option<Pid>,
-    /// The last one, and how it ended.
+    /// The latest launcher, even after it has exited.
     pid: Option<Pid>,
+    /// The state of the latest launcher.
     state: State,
     restarts: u32,
-    /// The id of the last one's upgrade.
+    /// The id of the upgrade with which the latest launcher was started.
     upgrade: u64,
-    /// How long the last one may take to shut the node down.
+    /// The time that the latest launcher may take to shut the node down.
     shutdown_limit: Duration,
     suspension: Option<Suspension>,
-    /// It must start once no hold keeps it down: for the first time, or after a hold has ended it.
+    /// Whether the node must start once no fault keeps it down, either for the first time or after a fault.
     needs_start: bool,
-    /// Its next start is without its data.
+    /// Whether the node's data is deleted before its next start.
     forgets: bool,
-    /// No request has come yet; at this time the node starts without one.
+    /// The time at which the node starts without a request. It is cleared by the first request.
     first_request_by: Option<Instant>,
-    /// A hold is ending the running process: later requests take effect when it has ended.
+    /// Whether a fault is ending the running process. Later requests take effect once it has exited.
     is_ending: bool,
-    /// When it gets SIGKILL, unless it ends before.
+    /// The time at which the launcher's process group gets SIGKILL, unless the launcher exits first.
     kill_at: Option<Instant>,
     /// The signal by which the shim itself was asked to end.
     terminated_by: Option<Signal>,
@@ -78,7 +79,7 @@ impl Node {
         }
     }
 
-    /// Handles a request. The process may only reach the requested state in [`Self::tend`].
+    /// Handles a request. The process may not reach the requested state until a later [`Self::tend`].
     pub(super) fn handle(&mut self, request: Request, now: Instant) -> Result<Status, Failure> {
         let wanted = match request {
             Request::Status => return Ok(self.status(now)),
@@ -86,7 +87,7 @@ impl Node {
             Request::Suspend { fault, lease } => Some(Suspension { fault, lease: Lease::new(lease, now) }),
         };
         self.first_request_by = None;
-        // A shim that is ending takes no more holds.
+        // A shim that is shutting down accepts no more suspensions.
         if self.terminated_by.is_none() {
             let is_new = self.fault() != wanted.as_ref().map(|suspension| suspension.fault);
             self.suspension = wanted;
@@ -104,7 +105,7 @@ impl Node {
         self.suspension.as_ref().map(|suspension| suspension.fault)
     }
 
-    /// Signals a running process to reach the state of its hold.
+    /// Sends a running process the signals that bring it into the state that the current fault asks for.
     fn apply_fault(&mut self, now: Instant) {
         if self.child.is_none() {
             return;
@@ -119,7 +120,7 @@ impl Node {
             }
             _ if self.is_ending => {}
             Some(FaultAction::ShutDown | FaultAction::ShutDownAndWipe) => self.end(now),
-            // It has not failed yet, or is about to.
+            // The node was meant to fail and has not exited yet, but may be about to. Restart it now.
             None if self.needs_start => self.end(now),
             Some(FaultAction::AwaitExit) => {
                 self.needs_start = true;
@@ -130,7 +131,7 @@ impl Node {
         }
     }
 
-    /// Ends the process that runs. It is started again once no hold keeps it down.
+    /// Shuts the running process down. It is started again once no fault keeps it down.
     fn end(&mut self, now: Instant) {
         self.needs_start = true;
         self.is_ending = true;
@@ -167,8 +168,8 @@ impl Node {
         Ok(())
     }
 
-    /// Signals the process and the children in its group. The PID was not reused: the process has not been
-    /// reaped.
+    /// Signals the launcher's process group. Its id cannot have been reused, because the launcher has not
+    /// been reaped.
     fn signal(&self, signal: Signal) {
         self.send("signal", |launcher| killpg(launcher, signal));
     }
@@ -180,7 +181,7 @@ impl Node {
         }
     }
 
-    /// The shim was asked to end: ends the node, held or not.
+    /// Shuts the node down, whether or not it is suspended, because the shim itself was asked to exit.
     pub(super) fn terminate(&mut self, signal: Signal) {
         (self.suspension, self.terminated_by) = (None, Some(signal));
         if !self.is_ending {
@@ -188,13 +189,13 @@ impl Node {
         }
     }
 
-    /// When [`Self::tend`] has to be called, if nothing happens before.
+    /// Returns the time at which [`Self::tend`] has to be called, unless something happens earlier.
     pub(super) fn wakes(&self) -> Option<Instant> {
         let expires = self.suspension.as_ref().map(|suspension| suspension.lease.expires_at());
         [expires, self.first_request_by, self.kill_at].into_iter().flatten().min()
     }
 
-    /// Reaps processes and does what is due; returns the exit code once the node has ended by itself.
+    /// Reaps processes and handles expired deadlines. Returns the exit code once the node has ended for good.
     pub(super) fn tend(&mut self, now: Instant) -> Result<Option<u8>, Failure> {
         if self.first_request_by.is_some_and(|until| until <= now) {
             say("no request from the pod's agent: starting the node without it");
@@ -219,7 +220,8 @@ impl Node {
         Ok(None)
     }
 
-    /// Reaps every child that has ended: the node or its orphans. Returns whether the node was among them.
+    /// Reaps every child that has exited, including the node's orphans. Returns whether the node was among
+    /// them.
     fn reap(&mut self) -> bool {
         let mut is_node = false;
         loop {

@@ -2,23 +2,25 @@
 
 use std::collections::VecDeque;
 
-/// How many lines are kept.
+/// The number of lines that are kept.
 pub(crate) const LAST_LINES: usize = 5;
-/// The bytes of a line that are kept.
+/// The number of bytes of a line that are kept.
 const KEPT_BYTES: usize = 200;
-/// The bytes of a line that are searched for a panic message. Structured logs put it after other fields.
+/// The number of bytes of a line that are searched for a panic message. Structured logs put the message after
+/// other fields.
 const SEARCHED_BYTES: usize = 4_096;
-/// Rust's default panic hook prints this before the place in the source, or in old releases before a quoted message.
+/// The text that Rust's default panic hook prints before the source location, or in old releases before a
+/// quoted message.
 const RUST_PANIC: &str = "panicked at ";
-/// The panic hooks of the crates `color-eyre` and `tracing-panic` log these.
+/// The texts that the panic hooks of the crates `color-eyre` and `tracing-panic` log.
 const HOOK_PANICS: [&str; 2] = ["The application panicked", "A panic occurred"];
-/// The Go runtime begins a line with one of these before it exits with code 2.
+/// The texts with which the Go runtime begins a line before it exits with code 2.
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
-/// What is left of a panic message if a relay has quoted it, or has put a prefix before it.
+/// The words that remain of a panic message if a relay has quoted it, or has put a prefix before it.
 const PANIC_WORDS: [&str; 3] = ["panic:", "panicked", "fatal error:"];
 const ESCAPE: char = '\u{1b}';
 
-/// The end of an output. It takes a bounded amount of memory, whatever is written.
+/// The end of a process's output. It takes a bounded amount of memory, however much is written.
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     lines: VecDeque<Vec<u8>>,
@@ -28,7 +30,7 @@ pub struct Tail {
     is_in_shutdown: bool,
     /// The first panic message of the shutdown. A stack trace usually pushes it out of the last lines.
     panic: Option<String>,
-    /// The latest line of the shutdown that may be a panic message, from its first word of one on.
+    /// The latest line of the shutdown that may be a panic message, starting at the word that suggests so.
     suspect: Option<String>,
 }
 
@@ -43,7 +45,7 @@ impl Tail {
         }
     }
 
-    /// From now on, lines are searched for a panic message.
+    /// Starts to search the following lines for a panic message.
     pub fn begin_shutdown(&mut self) {
         self.finish_line();
         self.is_in_shutdown = true;
@@ -63,8 +65,9 @@ impl Tail {
         self.lines.push_back(line);
     }
 
-    /// Go's message does not begin a line if a relay adds a prefix, or if the output before it had no line feed. The stack
-    /// trace then shows that it was one.
+    /// Searches a line for a panic message. Go's message is not at the start of a line if a relay adds a
+    /// prefix, or if the output before it had no line feed. The stack trace that follows then confirms the
+    /// panic.
     fn search(&mut self, line: String) {
         let is_go_trace = line.split_once("goroutine ").is_some_and(|(_, rest)| rest.contains(" [running"));
         if is_panic(&line) {
@@ -80,7 +83,7 @@ impl Tail {
         }
     }
 
-    /// It includes an unfinished line.
+    /// Returns the last lines and the panic message. An unfinished line is included.
     pub(crate) fn summary(&self) -> Summary {
         let mut finished = self.clone();
         finished.finish_line();

@@ -1,5 +1,6 @@
-//! What a backend and the launcher of a node tell each other, by two files in one folder: the
-//! holds of single processes, and the state of all. Each has a line a process, and is replaced as a whole.
+//! The two files through which a backend and a node's launcher communicate. One lists the suspensions of
+//! single processes, and the other the states of all processes. Each file has one line per process, and is
+//! replaced atomically.
 
 use std::{
     fs,
@@ -13,18 +14,18 @@ use nix::fcntl::OFlag;
 
 use crate::ProcessFault;
 
-/// Names the folder for a launcher.
+/// The environment variable that gives a launcher the folder with these files.
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
 const SUSPENSIONS: &str = "holds";
 const STATES: &str = "processes";
-/// The largest file in the folder is that of the [exits](crate::exits).
+/// The maximum number of bytes read from a file. The largest file is that of the [exits](crate::exits).
 const MAX_BYTES: u64 = 64 << 10;
 
-/// A fault's hold of one process. The launcher ends it when its lease has expired.
+/// The suspension of one process by a fault. The launcher ends it when its lease has expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspension {
     pub process: String,
-    /// `Paused` or `Killed`.
+    /// The fault, which is either `Paused` or `Killed`.
     pub fault: ProcessFault,
     pub until: SystemTime,
 }
@@ -34,13 +35,13 @@ pub struct Suspension {
 pub struct Process {
     pub name: String,
     pub runs: bool,
-    /// As the kernel reports it.
+    /// Whether the kernel reports the process as stopped.
     pub is_stopped: bool,
     pub suspension: Option<ProcessFault>,
-    /// Its lease has expired while the hold was still asked for.
+    /// Whether the lease has expired while the suspension was still requested.
     pub has_lapsed: bool,
     pub restarts: u32,
-    /// The last one, also after it has exited.
+    /// The id of the latest process, even after it has exited.
     pub pid: Option<u32>,
 }
 
@@ -62,7 +63,8 @@ pub(crate) fn read_suspensions(folder: &Path) -> io::Result<Vec<Suspension>> {
     Ok(read(folder, SUSPENSIONS)?.lines().filter_map(parse).collect())
 }
 
-/// The first line is the launcher's process id, since the file outlasts it.
+/// Writes the states of the processes. The first line is the launcher's process id, because the file outlives
+/// the launcher.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
     let line = |Process { name, runs, is_stopped, suspension, has_lapsed, restarts, pid }: &Process| {
         let suspension = suspension.map_or("none", ProcessFault::word);
@@ -74,17 +76,17 @@ pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<(
     replace(folder, STATES, &format!("{}\n{lines}", std::process::id()))
 }
 
-/// To be called before a launcher starts where it may get the process id of an earlier one.
+/// Clears the states. Call this before starting a launcher that may get the process id of an earlier one.
 pub fn clear_states(folder: &Path) -> io::Result<()> {
     replace(folder, STATES, "")
 }
 
-/// The text for [`decode_states`]; empty for a node without a launcher.
+/// Returns the text for [`decode_states`]. It is empty for a node without a launcher.
 pub fn read_states(folder: &Path) -> io::Result<String> {
     read(folder, STATES)
 }
 
-/// Empty unless the launcher with this process id has written them.
+/// Parses the states. The result is empty unless the launcher with this process id has written them.
 pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
     let mut lines = text.lines();
     if launcher.is_none() || lines.next().and_then(|pid| pid.parse().ok()) != launcher {
@@ -100,14 +102,15 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
             suspension: ProcessFault::from_word(suspension),
             has_lapsed: has_lapsed.parse().ok()?,
             restarts: restarts.parse().ok()?,
-            // A launcher of an earlier release reports none.
+            // A launcher of an earlier release does not report this field.
             pid: fields.get(6).and_then(|pid| pid.parse::<u32>().ok()).filter(|pid| *pid > 0),
         })
     };
     lines.filter_map(process).collect()
 }
 
-/// Replaces a file that every user may read. The node can write to the folder, so no link is followed.
+/// Replaces a file atomically, and lets every user read it. The node can write to the folder, so symbolic
+/// links are not followed.
 pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     if read(folder, name).is_ok_and(|there| there == text) {
         return Ok(());
@@ -123,7 +126,7 @@ pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     fs::rename(new, folder.join(name))
 }
 
-/// A missing file is an empty one.
+/// Reads a file in the folder. A missing file counts as empty.
 pub(crate) fn read(folder: &Path, name: &str) -> io::Result<String> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let mut text = String::new();

@@ -34,7 +34,8 @@ const LAUNCHER_NAME: &str = "netsplit-launcher";
 pub(super) struct Program {
     name: OsString,
     arguments: Vec<OsString>,
-    /// Where the pod's agent leaves upgrades and the holds of single processes, and the launcher its reports.
+    /// The folder in which the pod's agent leaves upgrades and the suspensions of single processes, and in
+    /// which the launcher leaves its reports.
     pub(super) folder: PathBuf,
 }
 
@@ -46,8 +47,8 @@ pub(super) struct Started {
     pub shutdown_limit: Duration,
 }
 
-/// A name with a slash is a path; any other is looked for in PATH and in the image's root, where images with a
-/// single program have it.
+/// Finds a program. A name with a slash is a path. Any other name is looked up in `PATH` and then in the
+/// image's root directory, where images with a single program keep it.
 fn find(name: &OsStr) -> Result<PathBuf, Failure> {
     let search = env::var_os("PATH").unwrap_or_default();
     let found = if Path::new(name).components().count() > 1 {
@@ -65,7 +66,7 @@ fn find(name: &OsStr) -> Result<PathBuf, Failure> {
 }
 
 impl Program {
-    /// Fails at once for a missing program, unless an upgrade may replace it.
+    /// Finds the node's program. Fails at once if it is missing, unless an upgrade may replace it.
     pub(super) fn find(name: &OsStr, arguments: Vec<OsString>, folder: &Path) -> Result<Self, Failure> {
         let program = Self { name: name.to_owned(), arguments, folder: folder.to_owned() };
         if program.upgrade()?.id == 0 {
@@ -85,7 +86,7 @@ impl Program {
         }
     }
 
-    /// The file, if the pod's own command is that of a launcher.
+    /// Returns the launch file, if the pod's own command is that of a launcher.
     fn launch_file(&self) -> Option<&Path> {
         match self.arguments.as_slice() {
             [flag, file] if flag == super::LAUNCH || flag == super::RUN => Some(Path::new(file)),
@@ -93,7 +94,8 @@ impl Program {
         }
     }
 
-    /// Every node runs below a launcher. If that reads a launch file, it applies the upgrade itself.
+    /// Builds the command that starts the node's launcher. A launcher that reads a launch file applies the
+    /// upgrade itself.
     fn command(&self, upgrade: &Upgrade) -> Result<Command, Failure> {
         let mut command;
         if self.launch_file().is_some() {
@@ -101,7 +103,7 @@ impl Program {
             command.args(&self.arguments).env(upgrade::VARIABLE, upgrade.encode());
         } else {
             let name = upgrade.program.as_ref().map_or(self.name.as_os_str(), OsStr::new);
-            // A missing program has an exit code of its own.
+            // Check this here, because a missing program has its own exit code.
             find(name)?;
             command = Command::new("/proc/self/exe");
             command.arg(super::COMMAND).arg(name).args(&self.arguments).args(&upgrade.args);
@@ -111,12 +113,12 @@ impl Program {
         Ok(command)
     }
 
-    /// Whether its launcher owns the node's folder.
+    /// Returns whether the launcher owns the node's folder.
     pub(super) fn is_launched(&self) -> bool {
         self.arguments.first().is_some_and(|first| first == super::LAUNCH)
     }
 
-    /// Starts it in a process group of its own, so that one signal reaches it and its children.
+    /// Starts the launcher in its own process group, so that one signal reaches it and its children.
     #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
     pub(super) fn start(&self) -> Result<Started, Failure> {
         let upgrade = self.upgrade()?;

@@ -1,8 +1,8 @@
 //! Collects the exit statuses of the launcher's children, and of the descendants that it traces.
 //!
-//! The kernel reports an exit status only to a process's parent and to its tracer. A start script may discard the
-//! status of its child, so during a shutdown the launcher attaches to the children with `ptrace`. It passes every
-//! signal on unchanged, and inspects nothing.
+//! The kernel reports an exit status only to a process's parent and to its tracer. A start script may discard
+//! the status of its child, so during a shutdown the launcher attaches to the children with `ptrace`. It
+//! passes every signal on unchanged, and inspects nothing.
 
 use std::{os::unix::process::ExitStatusExt as _, process::ExitStatus, ptr};
 
@@ -12,7 +12,7 @@ use nix::{errno::Errno, libc, unistd::Pid};
 #[derive(Debug, Default)]
 pub(crate) struct Reaped {
     pub exits: Vec<(Pid, ExitStatus)>,
-    /// No child is left. The launcher adopts orphans, so it then has no descendant either.
+    /// Whether no child is left. The launcher adopts orphans, so it then has no descendant either.
     pub is_alone: bool,
 }
 
@@ -25,8 +25,8 @@ enum Request {
     StayStopped,
 }
 
-/// Asks for the exit status of a descendant. It fails if the system refuses that, or if a debugger is attached. The status
-/// is then seen only if the process outlives its parent.
+/// Attaches to a descendant in order to receive its exit status. This fails if the system forbids tracing, or
+/// if a debugger is attached. The status is then seen only if the process outlives its parent.
 pub(crate) fn trace(pid: Pid) -> Result<(), Errno> {
     ptrace(Request::Attach, pid)
 }
@@ -52,7 +52,7 @@ pub(crate) fn reap() -> Result<Reaped, Errno> {
                 continue;
             }
             Some(signal) if raw >> 16 != libc::PTRACE_EVENT_STOP => Request::Resume(signal),
-            // The process has got SIGCONT.
+            // The process has received SIGCONT.
             Some(libc::SIGTRAP) => Request::Resume(0),
             Some(_) => Request::StayStopped,
         };

@@ -1,11 +1,12 @@
-//! The encoding of launch files and upgrades: records of a word, a space, a length, a line feed, and so many bytes.
+//! The encoding of launch files, upgrades and exits. Each record consists of a word, a space, a length, a
+//! line feed, and that many bytes.
 
 pub(crate) fn push(all: &mut Vec<u8>, word: &str, bytes: &[u8]) {
     all.extend_from_slice(format!("{word} {}\n", bytes.len()).as_bytes());
     all.extend_from_slice(bytes);
 }
 
-/// `None` if they are malformed.
+/// Splits the bytes into records, or returns `None` if they are malformed.
 pub(crate) fn split(mut rest: &[u8]) -> Option<Vec<(&str, &[u8])>> {
     let mut all = Vec::new();
     while !rest.is_empty() {

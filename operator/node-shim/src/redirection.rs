@@ -1,7 +1,8 @@
-//! Finds out whether a start script keeps a server's output from reaching the node's log promptly, and once.
+//! Detects whether a start script loses, delays or repeats a server's output on its way to the node's log.
 //!
-//! A search of that log could then miss a line or find an old one, so the launcher writes a notice into it. Only processes that listen on a TCP
-//! port count. Scripts redirect the output of their setup steps and of small tools, and those are not the node.
+//! A search of that log could then miss a line or find an old one, so the launcher writes a notice into the
+//! log. Only processes that listen on a TCP port are checked. Scripts also redirect the output of their setup
+//! steps and of small tools, but those are not the node.
 
 use std::{
     fs,
@@ -22,21 +23,23 @@ pub const INCOMPLETE_LOG: &str = "netsplit: this log may be incomplete: ";
 pub const REPEATING_LOG: &str = "netsplit: this log may repeat lines: ";
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
-/// A relay may start after the server, and `tail -F` looks for a new file only once a second.
+/// The time to wait for a relay to appear. A relay may start after the server, and `tail -F` looks for a new
+/// file only once a second.
 const RELAY_WITHIN: Duration = Duration::from_millis(1_250);
-/// A script may run other servers before it starts the node, but hardly for longer than this.
+/// The time for which a process is inspected after its start. A script may run other servers before it starts
+/// the node, but hardly for longer than this.
 const INSPECTED_FOR: Duration = Duration::from_mins(10);
 const REPEAT_AFTER_BYTES: usize = 32 << 10;
-/// Relays that feed each other in a circle must not be followed for ever.
+/// The maximum number of relays that are followed, in case relays feed each other in a circle.
 const MAX_RELAYS: usize = 8;
 
-/// Inspects a process and its children from one start on, until it finds a flaw.
+/// Inspects a process and its children repeatedly after it has started, until it finds a flaw.
 pub(crate) struct RedirectionCheck {
     started_at: Instant,
     lost_since: Option<Instant>,
     notice: Option<String>,
     bytes_since_notice: usize,
-    /// `None` once the check is over.
+    /// The time of the next inspection, or `None` once the check is over.
     pub due_at: Option<Instant>,
 }
 
@@ -51,10 +54,11 @@ impl RedirectionCheck {
         }
     }
 
-    /// Returns the notice, at most once. `captured` has the pipes that the launcher reads.
+    /// Runs an inspection if one is due. If it finds a flaw, it returns the notice and ends the check.
+    /// `captured` lists the pipes that the launcher reads.
     pub fn run(&mut self, now: Instant, pid: Pid, captured: &[Channel]) -> Option<&str> {
         self.due_at.take_if(|due_at| *due_at <= now)?;
-        // An inspection may read all of `/proc`, so they become rarer.
+        // An inspection may read all of `/proc`, so the interval grows with the age of the process.
         let age = now.duration_since(self.started_at);
         self.due_at = (age < INSPECTED_FOR).then(|| now + SHORTEST_PAUSE.max(age / 8));
         let Some((flaw, server)) = worst_flaw(pid, captured) else {
@@ -78,8 +82,8 @@ impl RedirectionCheck {
         self.notice.as_deref()
     }
 
-    /// To be called with all output. Returns the notice again from time to time, because a long log is rotated, and a run
-    /// reads only its beginning.
+    /// Returns the notice again from time to time, because a long log is rotated and a run reads only its
+    /// beginning. Call this with all output.
     pub fn repeat_after(&mut self, output: &[u8]) -> Option<&str> {
         let notice = self.notice.as_deref()?;
         self.bytes_since_notice += output.len();
@@ -113,14 +117,14 @@ fn is_among(descriptor: &Path, channels: &[Channel]) -> bool {
     Channel::of(descriptor).is_some_and(|channel| channels.contains(&channel))
 }
 
-/// What is wrong with the path of an output. The worst comes first.
+/// What is wrong with the path that an output takes. The worst flaw comes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Flaw {
-    /// It ends in this file or device.
+    /// The output ends in this file or device.
     EndsIn(PathBuf),
-    /// It passes through this program. Most filters buffer their output if it is no terminal.
+    /// The output passes through this program. Most filters buffer their output unless it is a terminal.
     Filtered(String),
-    /// It passes through `tail`, which begins with the last lines that the file already has.
+    /// The output passes through `tail`, which starts with the last lines that the file already has.
     Tailed,
 }
 

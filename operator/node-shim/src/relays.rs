@@ -1,5 +1,5 @@
-//! The processes that relay the output of others, such as the `tee` of `node | tee log`, or a `tail -F` of the file
-//! that the node writes to. They carry the node's last lines, so they must outlive it in a shutdown.
+//! The processes that relay the output of others, such as the `tee` of `node | tee log`, or a `tail -F` of
+//! the file that the node writes to. They carry the node's last lines, so they must outlive it in a shutdown.
 
 use std::{
     fs,
@@ -19,24 +19,27 @@ use nix::{
 
 use crate::kernel;
 
-/// A reader usually exits at the end of its input. One that does not gets SIGTERM after so long without output.
+/// The time without output after which a reader whose writers are gone gets SIGTERM. Most readers exit by
+/// themselves at the end of their input.
 const DRAIN: Duration = Duration::from_secs(1);
-/// How long readers outlive the grace period. A writer may have been killed only then, and a reader that buffers its
-/// output writes it at the end of its input. It is longer than [`DRAIN`], so a reader that is left then has more to relay.
+/// The time by which readers may outlive the grace period. A writer may be killed only at the end of that
+/// period, and a reader that buffers its output writes it at the end of its input. This time is longer than
+/// [`DRAIN`], so a reader that is still running afterwards has more to relay.
 pub(crate) const OVERTIME: Duration = Duration::from_secs(2);
 
 struct Reader {
     pid: Pid,
-    /// The path of its input below `/proc`.
+    /// The path of the reader's input under `/proc`.
     descriptor: PathBuf,
     input: Channel,
     writers: Vec<Pid>,
-    /// When its last writer was seen to be gone.
+    /// The time at which the reader's last writer was found to be gone.
     drains_since: Option<Instant>,
 }
 
 impl Reader {
-    /// Whether its input is a pipe with unread data. On a busy host, a reader may be silent for long before it reads on.
+    /// Returns whether the reader's input is a pipe with unread data. On a busy host, a reader may be silent
+    /// for a long time before it continues to read.
     fn is_behind(&self) -> bool {
         if self.input.is_file {
             return false;
@@ -50,7 +53,7 @@ impl Reader {
     }
 }
 
-/// The processes that read the standard output or error of another one, and that have not got SIGTERM yet.
+/// The processes that read the standard output or error of another one, and have not received SIGTERM yet.
 #[derive(Default)]
 pub(crate) struct Readers(Vec<Reader>);
 
@@ -63,7 +66,8 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    /// `descriptor` is usually a path below `/proc`. `None` for any other kind of file, or if the process has exited.
+    /// Identifies the file at a path, which is usually a descriptor under `/proc`. Returns `None` if it is
+    /// neither a pipe nor a regular file, or if the process has exited.
     pub fn of(descriptor: impl AsRef<Path>) -> Option<Self> {
         Self::from_metadata(&fs::metadata(descriptor).ok()?)
     }
@@ -78,7 +82,7 @@ impl Channel {
     }
 }
 
-/// The paths below `/proc` of a process's standard output and standard error.
+/// Returns the paths under `/proc` of a process's standard output and standard error.
 pub(crate) fn output_descriptors(pid: Pid) -> [PathBuf; 2] {
     [1, 2].map(|number| PathBuf::from(format!("/proc/{pid}/fd/{number}")))
 }
@@ -87,26 +91,26 @@ fn outputs(pid: Pid) -> Vec<Channel> {
     output_descriptors(pid).into_iter().filter_map(Channel::of).collect()
 }
 
-/// The descriptors of a process, each with whether it was opened for writing.
+/// Returns the descriptors of a process, each with whether it was opened for writing.
 fn descriptors(pid: Pid) -> impl Iterator<Item = (PathBuf, bool)> {
     let entries = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    // The mode of the link tells how the file was opened.
+    // The mode of the symbolic link shows how the file was opened.
     entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.mode() & 0o200 != 0)))
 }
 
-/// The descriptors to which it can write. `tee` has several.
+/// Returns the descriptors to which a process can write. `tee` has several.
 pub(crate) fn writable(pid: Pid) -> impl Iterator<Item = PathBuf> {
     descriptors(pid).filter_map(|(path, is_writable)| is_writable.then_some(path))
 }
 
-/// Whether a process has one of the sockets with these inodes open.
+/// Returns whether a process has one of the sockets with these inodes open.
 pub(crate) fn has_socket(pid: Pid, inodes: &[u64]) -> bool {
     let mut files = descriptors(pid).filter_map(|(path, _)| fs::metadata(path).ok());
     files.any(|file| file.file_type().is_socket() && inodes.contains(&file.ino()))
 }
 
-/// Its standard input, and the named files that it has opened for reading. Its other pipes are left out: a node reads
-/// its own helpers that way, and must not have to wait for them.
+/// Returns a process's standard input, and the named files that it has opened for reading. Its other pipes
+/// are left out, because a node reads from its own helpers that way, and must not have to wait for them.
 fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
     let is_input =
         |path: &PathBuf| path.ends_with("0") || fs::read_link(path).is_ok_and(|name| name.is_absolute());
@@ -114,7 +118,7 @@ fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
     read_only.filter(is_input).filter_map(|path| Some((Channel::of(&path)?, path)))
 }
 
-/// Whether the channel is one of a process's [`inputs`].
+/// Returns whether the channel is one of a process's [`inputs`].
 pub(crate) fn reads(pid: Pid, channel: Channel) -> bool {
     inputs(pid).any(|(input, _)| input == channel)
 }
@@ -137,7 +141,7 @@ impl Readers {
         self.0.is_empty()
     }
 
-    /// Whether one of them has input that it has not read yet.
+    /// Returns whether any reader has input that it has not read yet.
     pub fn are_behind(&self) -> bool {
         self.0.iter().any(Reader::is_behind)
     }
@@ -146,12 +150,12 @@ impl Readers {
         self.0.iter().any(|reader| reader.pid == pid)
     }
 
-    /// The first one that reads this channel.
+    /// Returns the first reader of this channel.
     fn of(&self, channel: Channel) -> Option<Pid> {
         self.0.iter().find(|reader| reader.input == channel).map(|reader| reader.pid)
     }
 
-    /// The relay that reads this pipe, and the further ones that read what it writes.
+    /// Returns the relay that reads this pipe, and all further relays that its output passes through.
     pub fn downstream_of(&self, pipe: Channel) -> Vec<Pid> {
         let mut relays: Vec<Pid> = self.of(pipe).into_iter().collect();
         let mut followed = 0;
@@ -167,8 +171,9 @@ impl Readers {
         relays
     }
 
-    /// Forgets those that have exited, and removes and returns those that are due for SIGTERM. `wrote_at` is the time
-    /// of the last output: a slow relay may need long for what is left in its input.
+    /// Forgets the readers that have exited, and removes and returns those that are due for SIGTERM.
+    /// `wrote_at` is the time of the last output, since a slow relay may need a long time for the rest of its
+    /// input.
     pub fn take_due(&mut self, now: Instant, wrote_at: Instant) -> Vec<Pid> {
         self.0.retain(|reader| kernel::name_of_running(reader.pid).is_some());
         for reader in &mut self.0 {

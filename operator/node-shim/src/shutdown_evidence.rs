@@ -1,8 +1,8 @@
-//! What the launcher learns about a member's processes during a shutdown, besides the output that it receives: where a start
-//! script has redirected their output, and how the script's children have exited.
+//! What the launcher learns about a member's processes during a shutdown, besides the output that it
+//! receives: where a start script has redirected their output, and how the script's children have exited.
 //!
-//! A redirected panic message may be filtered, overwritten or discarded before the launcher sees it. The absence of that
-//! message then proves nothing.
+//! A redirected panic message may be filtered, overwritten or discarded before the launcher sees it. The
+//! absence of that message then proves nothing.
 
 use std::{
     fs,
@@ -32,24 +32,25 @@ const FAITHFUL_RELAYS: [&str; 2] = ["cat", "tee"];
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the process")]
 struct Route {
     pid: Pid,
-    /// Its standard error or its standard output does not lead straight to the launcher.
+    /// Whether the process's standard error or standard output does not lead straight to the launcher.
     is_redirected: bool,
-    /// A panic message of it may have to pass a relay.
+    /// Whether a panic message of the process may have to pass through a relay.
     is_relayed: bool,
-    /// Its standard error is known to arrive unchanged, in a file or at the launcher.
+    /// Whether its standard error is known to arrive unchanged, in a file or at the launcher.
     is_faithful: bool,
-    /// That is not known of its standard output, to which its panic hook may write.
+    /// Whether its standard output, to which a panic hook may write, may be altered or lost.
     may_lose_output: bool,
-    /// It had a handler for SIGTERM. A process without one ends at once, and cannot panic in the shutdown.
+    /// Whether it had a handler for SIGTERM. A process without one dies at once, and cannot panic during the
+    /// shutdown.
     has_handler: bool,
-    /// What its standard output and error were when last seen.
+    /// The targets of its standard output and standard error when they were last checked.
     channels: [Option<Channel>; 2],
 }
 
 #[derive(Default)]
 pub(crate) struct ShutdownEvidence {
     routes: Vec<Route>,
-    /// The files to which they lead, directly or through relays.
+    /// The files to which the routes lead, directly or through relays.
     logs: Vec<WatchedLog>,
     has_unfinished_relay: bool,
     has_lost_status: bool,
@@ -58,7 +59,8 @@ pub(crate) struct ShutdownEvidence {
 }
 
 impl ShutdownEvidence {
-    /// To be called before the processes can exit. `captured` is the pipe from which the launcher reads their output.
+    /// Records where the output of these processes leads. Call this before they can exit. `captured` is the
+    /// pipe from which the launcher reads their output.
     pub fn follow(&mut self, pids: &[Pid], captured: Option<Channel>, readers: &Readers) {
         for &pid in pids {
             if self.route(pid).is_none()
@@ -69,14 +71,15 @@ impl ShutdownEvidence {
         }
     }
 
-    /// `None` if the process has exited.
+    /// Returns the route of a process's output, or `None` if the process has exited.
     fn follow_process(&mut self, pid: Pid, captured: Option<Channel>, readers: &Readers) -> Option<Route> {
         let [output, errors] = output_descriptors(pid);
         let channels = [&output, &errors].map(Channel::of);
         let is_captured = |descriptor: &Path| Channel::of(descriptor) == captured;
         // A panic hook may log the message, and loggers often write to standard output.
         let is_redirected = !is_captured(&errors) || !is_captured(&output);
-        // The kernel may also hide the descriptors, for example after a change of user. They then seem to lead nowhere.
+        // The kernel may also hide the descriptors, for example after a change of user. They then seem to
+        // lead nowhere.
         if errors.try_exists().is_ok_and(|exists| !exists) || kernel::name_of_running(pid).is_none() {
             return None;
         }
@@ -90,14 +93,15 @@ impl ShutdownEvidence {
                 (arrives && relays.iter().copied().all(is_faithful_relay), !relays.is_empty())
             });
         let has_handler = kernel::catches(pid, Signal::SIGTERM);
-        // Scripts discard or capture the standard output of many small tools, which have no shutdown to panic in.
+        // Scripts discard or capture the standard output of many small tools, which have no shutdown handler
+        // in which they could panic.
         let may_lose_output = has_handler && !is_output_faithful;
         let is_relayed = are_errors_relayed || (has_handler && is_output_relayed);
         Some(Route { pid, is_redirected, is_relayed, is_faithful, may_lose_output, has_handler, channels })
     }
 
-    /// To be called at short intervals. A process may redirect its output during the shutdown, and a log may be emptied
-    /// again and again.
+    /// Checks the routes and logs again. Call this at short intervals, because a process may redirect its
+    /// output during the shutdown, and a log may be emptied repeatedly.
     pub fn refresh(&mut self) {
         self.logs.iter_mut().for_each(WatchedLog::check);
         let mut redirected = Vec::new();
@@ -110,7 +114,7 @@ impl ShutdownEvidence {
                     continue;
                 }
                 if known.is_some_and(|old| !is_temporary(route.pid, &descriptor, old)) {
-                    // What it has written there until now is not told apart from older text.
+                    // What the process has already written there cannot be distinguished from older text.
                     route.is_faithful = false;
                     *known = channel;
                 }
@@ -143,12 +147,12 @@ impl ShutdownEvidence {
         self.route(pid).is_some_and(|route| route.is_relayed)
     }
 
-    /// The launcher is about to kill relays that have more to pass on.
+    /// Records that the launcher is about to kill relays that have more output to pass on.
     pub fn note_unfinished_relay(&mut self) {
         self.has_unfinished_relay = true;
     }
 
-    /// A child that the launcher could not trace has exited, and only its parent knows how.
+    /// Records that an untraced child has exited, so that only its parent knows its status.
     pub fn note_lost_status(&mut self) {
         self.has_lost_status = true;
     }
@@ -157,7 +161,7 @@ impl ShutdownEvidence {
         self.child_codes.extend(status.code());
     }
 
-    /// Corrects the exit of a process by what the launcher's own view of its output lacks.
+    /// Adds to the exit of a process the evidence that is missing from the output that the launcher received.
     pub fn complete(&self, pid: Pid, exit: &mut Exit) {
         exit.may_hide_panic |= self.has_lost_status && exit.child_of.is_none();
         // If a process with a handler still dies of a signal, its script may have sent a second one.
@@ -193,14 +197,15 @@ impl ShutdownEvidence {
         }
     }
 
-    /// A script may begin a step in the shutdown, redirect its output, and pass its code on. The launcher does not know that
-    /// step, but it sees a code that none of the script's earlier children had.
+    /// Returns whether a script's exit code may come from a step that it began during the shutdown. Such a
+    /// step may redirect its output, and the launcher does not know about it. The launcher only sees a code
+    /// that none of the script's earlier children had.
     fn is_code_of_later_step(&self, exit: &Exit) -> bool {
         let is_script = exit.child_of.is_none() && self.routes.len() > 1;
         is_script && exit.status.code().is_some_and(|code| !self.child_codes.contains(&code))
     }
 
-    /// `None` if one of them cannot be read.
+    /// Reads the watched logs, or returns `None` if one of them cannot be read.
     fn read_logs(&self) -> Option<Vec<LogEnd>> {
         let read = |log: &WatchedLog| {
             log.read().inspect_err(|error| say(&format!("cannot read a log file: {error}"))).ok()
@@ -210,7 +215,8 @@ impl ShutdownEvidence {
     }
 }
 
-/// A shell that redirects one command, as in `wait 2>/dev/null`, keeps the old output open and restores it afterwards.
+/// Returns whether a redirection is temporary. A shell that redirects one command, as in `wait 2>/dev/null`,
+/// keeps the old output open and restores it afterwards.
 fn is_temporary(pid: Pid, descriptor: &Path, old: Channel) -> bool {
     let is_copy = |path: &PathBuf| !path.ends_with("1") && !path.ends_with("2");
     let mut copies = relays::writable(pid).filter(is_copy);
@@ -229,14 +235,15 @@ fn is_faithful_relay(pid: Pid) -> bool {
     kernel::name_of_running(pid).is_some_and(|name| FAITHFUL_RELAYS.contains(&name.as_str()))
 }
 
-/// A script may print the end of a log when its node has exited, and so repeat a panic from before the shutdown.
+/// Returns whether a panic message only repeats one from before the shutdown. That happens if a script prints
+/// the end of a log after its node has exited.
 fn is_replayed(ends: &[LogEnd], message: &str) -> bool {
     ends.iter().any(|end| lines_from(&end.earlier, message).next().is_some())
         && ends.iter().all(|end| end.tail().summary().panic.is_none())
 }
 
-/// Returns the panic message of the shutdown, and copies the panic into the node's log, from which reports and `compare`
-/// take it.
+/// Returns the panic message of the shutdown, and copies the panic into the node's log, from which reports
+/// and `compare` take it.
 fn copy_panic(end: &LogEnd) -> Option<String> {
     let message = end.tail().summary().panic?;
     let panic = lines_from(&end.in_shutdown, &message).take(COPIED_LINES).collect::<Vec<_>>().join(&b'\n');
@@ -244,7 +251,7 @@ fn copy_panic(end: &LogEnd) -> Option<String> {
     Some(message)
 }
 
-/// The lines from the first one that has this message, which may have been shortened.
+/// Returns the lines from the first one that contains this message. The message may have been shortened.
 fn lines_from<'a>(log: &'a [u8], message: &'a str) -> impl Iterator<Item = &'a [u8]> {
     let start = message.trim_end_matches('.');
     log.split(|byte| *byte == b'\n').skip_while(move |line| !printable(line).contains(start))

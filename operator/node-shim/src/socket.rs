@@ -18,11 +18,11 @@ use netsplit_node_shim::{MAX_LINE, Request, Status};
 
 use super::Failure;
 
-/// There is one agent. When the limit is reached the oldest connection is closed: an agent that hangs must
-/// not keep out its successor.
+/// The maximum number of connections. There is only one agent, and one that hangs must not lock out its
+/// successor, so the oldest connection is closed when the limit is reached.
 const MAX_CLIENTS: usize = 4;
-/// The node's user owns the socket, and the agent is user 0 without capabilities, for which permission bits
-/// hold. Only the pod's containers can reach the folder.
+/// The socket's mode. The node's user owns the socket, and the agent runs as user 0 without capabilities, so
+/// permission bits apply to it. Only the pod's containers can reach the folder.
 const ALL_USERS: u32 = 0o666;
 
 #[derive(Debug)]
@@ -34,12 +34,12 @@ pub(super) struct Socket {
 #[derive(Debug)]
 struct Client {
     stream: UnixStream,
-    /// A line without its end.
+    /// The received part of a line whose line feed has not arrived yet.
     unfinished: Vec<u8>,
 }
 
 impl Socket {
-    /// Replaces the socket file of an earlier shim.
+    /// Listens at this path, and replaces the socket file of an earlier shim.
     pub(super) fn open(path: &Path) -> Result<Self, Failure> {
         let open = || {
             match fs::remove_file(path) {
@@ -56,7 +56,7 @@ impl Socket {
         Ok(Self { listener: open().map_err(failed)?, clients: Vec::new() })
     }
 
-    /// Descriptors to wait on for reading.
+    /// Returns the descriptors to poll for reading.
     pub(super) fn fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         [self.listener.as_fd()].into_iter().chain(self.clients.iter().map(|client| client.stream.as_fd()))
     }
@@ -87,7 +87,7 @@ impl Socket {
 }
 
 impl Client {
-    /// `false` if the connection has to be closed.
+    /// Answers the client's complete requests. Returns `false` if the connection has to be closed.
     fn serve(
         &mut self,
         handle: &mut impl FnMut(Request) -> Result<Status, Failure>,
@@ -108,7 +108,7 @@ impl Client {
                 Ok(request) => format!("{}\n", handle(request)?),
                 Err(why) => format!("error {why}\n"),
             };
-            // The send buffer is full of unread answers: the client does not read.
+            // If the write fails, the client has left so many answers unread that the send buffer is full.
             if self.stream.write_all(answer.as_bytes()).is_err() {
                 return Ok(false);
             }

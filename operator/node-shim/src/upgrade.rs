@@ -1,15 +1,16 @@
-//! What an upgrade changes of a node's command. It touches none of the node's files.
+//! The changes that an upgrade makes to a node's command. An upgrade touches none of the node's files.
 
 use crate::records;
 
-/// The file in a shim's folder with the upgrade of its node's next start.
+/// The file in a shim's folder that contains the upgrade for the node's next start.
 pub const FILE: &str = "upgrade";
-/// Hands the same to a launcher.
+/// The environment variable that passes the upgrade to a launcher.
 pub const VARIABLE: &str = "NETSPLIT_UPGRADE";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Upgrade {
-    /// Tells the process that was started with it from all earlier ones; 0 only without an upgrade.
+    /// The id that distinguishes a process started with this upgrade from all earlier processes. It is 0 only
+    /// if there is no upgrade.
     pub id: u64,
     pub program: Option<String>,
     pub args: Vec<String>,
@@ -28,7 +29,7 @@ impl Upgrade {
         String::from_utf8_lossy(&all).into_owned()
     }
 
-    /// No text is no upgrade. `None` if it is malformed.
+    /// Parses an upgrade, or returns `None` if the text is malformed. An empty text means no upgrade.
     pub fn decode(text: &str) -> Option<Self> {
         let mut upgrade = Self::default();
         for (word, bytes) in records::split(text.as_bytes())? {
@@ -47,7 +48,7 @@ impl Upgrade {
         Some(upgrade)
     }
 
-    /// The node's own command after the upgrade.
+    /// Returns the node's own command after the upgrade.
     pub fn command(&self, usual: &[String]) -> Vec<String> {
         let program = self.program.as_ref().or(usual.first());
         program.into_iter().chain(usual.iter().skip(1)).chain(&self.args).cloned().collect()

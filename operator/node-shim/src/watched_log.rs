@@ -13,7 +13,8 @@ use crate::{
     relays::Channel,
 };
 
-/// How much of the end of the file is remembered, to recognize that it was emptied and has grown again.
+/// The number of bytes remembered from the end of the file, to recognize that it was emptied and has grown
+/// again.
 const REMEMBERED_BYTES: u64 = 256;
 
 #[derive(Debug)]
@@ -21,7 +22,7 @@ pub(crate) struct WatchedLog {
     pub channel: Channel,
     file: File,
     path: PathBuf,
-    /// Where the text of the shutdown begins.
+    /// The offset at which the shutdown's output begins.
     shutdown_offset: u64,
     last_seen: End,
     was_emptied: bool,
@@ -41,14 +42,15 @@ impl End {
         Ok(Self { size, last_bytes: bytes_before(file, size)?, modified: metadata.modified()? })
     }
 
-    /// Whether the file has at most grown since.
+    /// Returns whether the file still has these bytes at the same offset, so that it can only have grown.
     fn is_kept_in(&self, file: &File) -> bool {
         bytes_before(file, self.size).is_ok_and(|bytes| bytes == self.last_bytes)
     }
 }
 
 impl WatchedLog {
-    /// `descriptor` is the path of the file, or that of a descriptor below `/proc`. `None` unless it is a regular file that can be read.
+    /// Starts to watch a file. `descriptor` is the path of the file, or of a descriptor under `/proc`.
+    /// Returns `None` unless it is a regular file that can be read.
     pub fn open(descriptor: &Path) -> Option<Self> {
         let metadata = fs::metadata(descriptor).ok()?;
         let channel = Channel::from_metadata(&metadata).filter(|channel| channel.is_file)?;
@@ -60,18 +62,20 @@ impl WatchedLog {
 
     /// Notes whether the file was emptied since the last call.
     pub fn check(&mut self) {
-        // Read first, so that an emptying in between is noticed by this call or by the next.
+        // Read the new end first, so that this call or the next one notices if the file is emptied in
+        // between.
         let now = self.file.metadata().and_then(|metadata| End::of(&self.file, &metadata));
         self.was_emptied |= !self.last_seen.is_kept_in(&self.file);
         match now {
-            // It keeps the earlier time, by which `read` notices a write that is gone.
+            // Keep the earlier modification time, so that `read` notices output that was written and then
+            // removed.
             Ok(End { size: 0, .. }) => {}
             Ok(now) => self.last_seen = now,
             Err(_) => self.was_emptied = true,
         }
     }
 
-    /// Whether the file still has everything that was written to it since it was opened.
+    /// Returns whether the file still has everything that was written to it since it was opened.
     pub fn is_intact(&self) -> io::Result<bool> {
         let now = self.file.metadata()?;
         let is_empty_again = now.len() == 0 && now.modified()? != self.last_seen.modified;
@@ -84,7 +88,7 @@ impl WatchedLog {
         let since = |size: u64| LogOffsets { start: 0, shutdown: Some(size) };
         let mut ends =
             vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];
-        // What was written between the start of the shutdown and the emptying is lost.
+        // Whatever the shutdown wrote before the file was emptied is lost.
         ends[0].is_cut |= !is_intact;
         if Channel::of(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
             ends.push(LogEnd::read(&File::open(&self.path)?, since(0))?);

@@ -1,4 +1,4 @@
-//! The launcher with real programs: how it shuts them down, and which exits it records.
+//! Tests the launcher with real programs: how it shuts them down, and which exits it records.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -23,10 +23,10 @@ use nix::{
 };
 use tempfile::TempDir;
 
-/// The limit of a single step, far above what it takes on an idle machine.
+/// The time limit for a single step, far above what it takes on an idle machine.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// A shell that logs `NAME runs`, waits without a child process, and runs `on_term` at SIGTERM.
+/// Returns a script that logs `NAME runs`, waits without a child process, and runs `on_term` at SIGTERM.
 fn waiting(name: &str, on_term: &str) -> String {
     format!(
         "ulimit -c 0; trap '{on_term}' TERM; exec 3<>still; echo {name} runs; while :; do read x <&3; done"
@@ -52,7 +52,7 @@ struct Node {
 }
 
 impl Node {
-    /// Returns when each of `names` has logged that it runs.
+    /// Starts a launcher, and waits until each of `names` has logged that it runs.
     fn start(launch: &Launch, names: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         // Reading from it blocks for ever.
@@ -144,7 +144,8 @@ fn a_sidecar_that_exits_is_recorded_with_its_own_last_line() {
 
 #[test]
 fn a_crash_below_a_start_script_is_seen_whichever_process_exits_first() {
-    // The first script dies of the SIGTERM. The second one outlives its child, and discards the child's status.
+    // The first script dies of the SIGTERM. The second one outlives its child, and discards the child's
+    // status.
     for (script, own_signal) in
         [("sh -c \"$CHILD\"; :", Some(SIGTERM)), ("trap : TERM; sh -c \"$CHILD\"; :", None)]
     {
@@ -440,7 +441,7 @@ fn a_script_that_kills_its_child_after_a_panic_does_not_hide_it() {
 
 #[test]
 fn a_script_may_hide_a_crash_if_its_child_cannot_be_traced() {
-    // A process has at most one tracer, and this one takes its parent.
+    // A process has at most one tracer, and this child makes its own parent the tracer.
     let child = "python3 -c 'import ctypes, signal; ctypes.CDLL(None).ptrace(0, 0, 0, 0); \
                  signal.pthread_sigmask(signal.SIG_BLOCK, [15, 18]); print(\"app runs\", flush=True); signal.sigwait([15])'";
     let (_, exits) = Node::start(&launch(&format!("trap : TERM; {child}; exit 0"), &[]), &["app"]).stop();
@@ -501,7 +502,8 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
         "sleep 60 >own & exec SERVER",
     ];
     let complete = complete.map(start);
-    // These start later, so a notice of the others would have been written by the time that they have theirs.
+    // These nodes start later. By the time that they have their notices, any notice for the first group would
+    // have been written too.
     let incomplete = [
         "SERVER & sleep 1; exec SERVER >own",
         "SERVER 2>/dev/null; :",

@@ -1,4 +1,4 @@
-//! The shim with real programs: shells that log their starts and signals.
+//! Tests the shim with real programs, which are shells that log their starts and signals.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -22,17 +22,17 @@ use nix::{
 };
 use tempfile::TempDir;
 
-/// The limit of a single step, far above what it takes on an idle machine.
+/// The time limit for a single step, far above what it takes on an idle machine.
 const LIMIT: Duration = Duration::from_secs(10);
 const LONG: Duration = Duration::from_mins(1);
 
-/// A shell that runs until SIGTERM, and then does this. It waits without a child process: during `vfork`
-/// SIGSTOP would stop the child and leave the shell waiting, not stopped.
+/// Returns a script that waits for SIGTERM, and then runs `on_term`. It waits without a child process,
+/// because during `vfork` SIGSTOP would stop the child and leave the shell waiting rather than stopped.
 fn waiting(on_term: &str) -> String {
     format!("trap '{on_term}' TERM; exec 3<>still; echo start >> log; while :; do read line <&3; done")
 }
 
-/// A shell that logs SIGTERM and exits.
+/// Returns a script that logs SIGTERM and exits.
 fn orderly() -> String {
     waiting("echo term >> log; exit 0")
 }
@@ -43,7 +43,7 @@ struct Kept {
 }
 
 impl Kept {
-    /// Keeps a shell that runs this script.
+    /// Starts a shim whose node is a shell that runs this script.
     fn new(script: &str) -> Self {
         Self::program("sh", &["-c", script])
     }
@@ -58,7 +58,7 @@ impl Kept {
         Self { folder, shim }
     }
 
-    /// As [`Self::new`], with the program running.
+    /// Works like [`Self::new`], and also makes the shim start the script.
     fn started(script: &str) -> Self {
         let kept = Self::new(script);
         assert_eq!(kept.send(Request::Free).state, State::Running);
@@ -98,7 +98,7 @@ impl Kept {
         kill(Pid::from_raw(self.shim.id().cast_signed()), signal).unwrap();
     }
 
-    /// Waits for its end; returns its exit status and its standard error.
+    /// Waits for the shim to exit, and returns its exit status and its standard error.
     fn ended(mut self) -> (ExitStatus, String) {
         let status = until("the shim ends", || self.shim.try_wait().unwrap());
         let mut said = String::new();
@@ -109,7 +109,7 @@ impl Kept {
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        // It may have ended already. Its program ends with it.
+        // The shim may have exited already. Its program exits with it.
         self.shim.kill().ok();
         self.shim.wait().unwrap();
     }
@@ -187,7 +187,7 @@ fn a_restart_ends_the_node_in_order_and_keeps_it_down() {
     kept.until_logged("start\nterm\nstart\n");
 }
 
-/// The agent sets the fault that ends the node; here the test ends it.
+/// Normally the agent sets the fault that makes the node exit. Here, the test ends the node itself.
 #[test]
 fn a_node_that_fails_by_itself_is_kept_down_and_one_that_has_not_yet_failed_is_restarted() {
     let kept = Kept::started(&orderly());
@@ -223,10 +223,10 @@ fn a_node_starts_after_the_first_request_and_not_while_it_is_kept_down() {
     assert_eq!(kept.send(Request::Status).state, State::Starting);
     let suspended = kept.suspend(ProcessFault::Killed, LONG);
     assert_eq!((suspended.state, suspended.pid), (State::Starting, None));
-    // Longer than it waits for a first request.
+    // This is longer than the shim waits for a first request.
     thread::sleep(Duration::from_millis(3_200));
     assert_eq!((kept.send(Request::Status).state, kept.log()), (State::Starting, String::new()));
-    // Another fault pauses it: it has a process, which is stopped.
+    // If another fault pauses the node instead, it gets a process, which is stopped.
     kept.suspend(ProcessFault::Paused, LONG);
     let paused = kept.until("it is stopped", |status| status.paused);
     assert_eq!((paused.state, paused.restarts), (State::Running, 0));
@@ -271,7 +271,7 @@ fn a_missing_program_and_one_that_cannot_start_are_reported() {
     assert_eq!(status.code(), Some(127));
     assert!(said.contains("the image has no program no-such-program: put it at /no-such-program"), "{said}");
 
-    // It is there, but cannot be run.
+    // This program exists, but cannot be run.
     let folder = tempfile::tempdir().unwrap();
     let program: PathBuf = folder.path().join("program");
     fs::write(&program, "#!/no/such/shell\n").unwrap();
