@@ -1,4 +1,5 @@
-//! Writing to disk. Messages about a full one name the disk, the folder and what to do.
+//! Helpers for writing to disk. If the disk is full, the error message names the disk and the folder, and
+//! says what to do.
 
 use std::{
     io::{self, Error, ErrorKind},
@@ -9,7 +10,7 @@ use std::{
 use anyhow::Context as _;
 use nix::{sys::statvfs::statvfs, unistd::geteuid};
 
-/// Replaces a file atomically: a reader finds the old text or the new one.
+/// Replaces a file atomically, so that a reader sees either the old contents or the new ones.
 pub fn replace(file: &Path, text: &[u8]) -> io::Result<()> {
     // The folder may be shared with a user's files, so the temporary file gets a name that none of them has.
     let name = file.file_name().unwrap_or_default().to_string_lossy();
@@ -22,7 +23,8 @@ pub fn replace(file: &Path, text: &[u8]) -> io::Result<()> {
     replaced
 }
 
-/// Makes the folder if need be, and a file in it.
+/// Checks that a folder is writable by creating and removing a file in it. Creates the folder if it is
+/// missing.
 pub fn writable(folder: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(folder)
         .with_context(|| format!("cannot make the folder {}", folder.display()))?;
@@ -31,7 +33,7 @@ pub fn writable(folder: &Path) -> anyhow::Result<()> {
     made.with_context(|| format!("cannot write into {}", folder.display()))
 }
 
-/// Why a file could not be written, as a sentence.
+/// Returns a sentence that explains why a file could not be written.
 pub fn cannot_write(file: &Path, error: &Error) -> String {
     let folder = file.parent().unwrap_or(file).display();
     match error.kind() {
@@ -51,15 +53,16 @@ pub fn cannot_write(file: &Path, error: &Error) -> String {
     }
 }
 
-/// Bytes that this user may still write where this path is or will be; none if unknown.
+/// Returns the number of bytes that this user may still write to the file system of `path`, or `None` if that
+/// is unknown. The path does not have to exist yet.
 pub fn free(path: &Path) -> Option<u64> {
     let found = statvfs(existing(path)?).ok()?;
-    // Some file systems keep a part for root.
+    // Some file systems reserve space for root.
     let blocks = if geteuid().is_root() { found.blocks_free() } else { found.blocks_available() };
     Some(blocks.saturating_mul(found.fragment_size()))
 }
 
-/// The folder that the path's file system is mounted at.
+/// Returns the mount point of the file system that contains `path`.
 pub fn mount_of(path: &Path) -> PathBuf {
     let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
     let Some(start) = existing(path) else { return path.to_owned() };
@@ -67,7 +70,7 @@ pub fn mount_of(path: &Path) -> PathBuf {
     same.last().unwrap_or(start).to_owned()
 }
 
-/// The longest part of a path that exists.
+/// Returns the longest prefix of `path` that exists.
 fn existing(path: &Path) -> Option<&Path> {
     path.ancestors().find(|path| path.exists())
 }
@@ -88,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_reported_with_its_mount_and_folder() {
-        // Any Linux has this file system, and a process may always look at itself.
+        // Every Linux system has `/proc`, and a process may always read its own entry.
         let file = Path::new("/proc/self/net/nothing.json");
         let full = cannot_write(file, &Error::from(ErrorKind::StorageFull));
         assert_eq!(

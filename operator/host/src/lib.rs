@@ -1,16 +1,16 @@
-//! A user's machine, as the command line, the supervisor and the report share it: the folders and locks of its
-//! testnets, and mistakes that the user can mend.
+//! Access to the user's machine, shared by the command line, the supervisor and the report: the folders and
+//! locks of testnets, and errors that the user can fix.
 //!
-//! This crate depends on no other crate of the workspace, so it also has [`error_chain`], which the link agent,
-//! the backends and the chain clients share.
+//! This crate depends on no other crate of the workspace, so it is also the home of [`error_chain`], which
+//! the link agent, the backends and the chain clients share.
 
 pub mod disk;
 pub mod lock;
 pub mod paths;
 pub mod shell;
 
-/// What a person can put right before anything was started: the command line, a file, a folder, a program.
-/// Exit code 2.
+/// An error that the user can fix, and that is found before anything has started: a wrong command line, file,
+/// folder or program. The command exits with code 2.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Usage(pub String);

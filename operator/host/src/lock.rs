@@ -1,4 +1,5 @@
-//! Locks between processes. The kernel frees each when its process ends, however it ends.
+//! File locks between processes. The kernel releases a lock when its process exits, even if the process
+//! crashes.
 
 use std::{
     fs::{File, TryLockError},
@@ -12,13 +13,13 @@ use anyhow::{Context as _, Result, bail};
 use crate::paths;
 
 const POLL: Duration = Duration::from_millis(10);
-/// A process that only tests whether a lock is free holds it for microseconds.
+/// How long [`take`] retries. A process that only tests whether a lock is free holds it for microseconds.
 const TESTED_WITHIN: Duration = Duration::from_secs(1);
-/// Longest wait for another command that starts or removes a testnet.
+/// The longest time to wait for another command that is starting or removing a testnet.
 const DIRECTORY_DEADLINE: Duration = Duration::from_mins(1);
 
-/// Takes the lock that a testnet's supervisor holds while it lives, and writes this process's id into the
-/// file; `None` when another process holds it.
+/// Takes the lock that a testnet's supervisor holds while it runs, and writes this process's ID into the
+/// file. Returns `None` if another process holds the lock.
 pub fn take(path: &Path) -> Result<Option<File>> {
     let until = Instant::now() + TESTED_WITHIN;
     let mut file = open(path)?;
@@ -37,7 +38,7 @@ pub fn take(path: &Path) -> Result<Option<File>> {
     Ok(Some(file))
 }
 
-/// The process that took the lock last, whether it still holds it or not.
+/// Returns the ID of the process that last took the lock, whether or not it still holds the lock.
 pub fn holder(path: &Path) -> Result<Option<u32>> {
     match std::fs::read_to_string(path) {
         Ok(text) => Ok(text.trim().parse().ok()),
@@ -46,7 +47,7 @@ pub fn holder(path: &Path) -> Result<Option<u32>> {
     }
 }
 
-/// Writes a file of one word, and locks it until the result is dropped.
+/// Writes one word to a file, and locks the file until the returned handle is dropped.
 pub fn mark(path: &Path, word: &str) -> Result<File> {
     let mut file = open(path)?;
     let marked = write(&mut file, word).and_then(|()| file.lock());
@@ -60,7 +61,7 @@ fn write(file: &mut File, word: &str) -> io::Result<()> {
     writeln!(file, "{word}")
 }
 
-/// Whether no process holds the lock. A missing file is free.
+/// Returns whether no process holds the lock. A missing file counts as free.
 pub fn is_free(path: &Path) -> Result<bool> {
     let file = match File::options().read(true).write(true).open(path) {
         Ok(file) => file,
@@ -76,13 +77,15 @@ pub fn is_free(path: &Path) -> Result<bool> {
     }
 }
 
-/// The right to start or remove a testnet in a directory. The directory itself is locked, so no file is left.
+/// The exclusive right to start or remove a testnet in a directory. The directory itself is locked, so no
+/// lock file is left behind.
 #[derive(Debug)]
 pub struct DirectoryLock {
     _locked: Option<File>,
 }
 
-/// Waits for the lock. File systems that cannot lock directories, as some NFS, grant it to every process.
+/// Waits until it can lock the directory. If the file system cannot lock directories, as with some NFS
+/// mounts, every process succeeds without a lock.
 pub async fn lock_directory(directory: &Path) -> Result<DirectoryLock> {
     let file = File::open(directory).map_err(|error| paths::not_ours(directory, error))?;
     let until = Instant::now() + DIRECTORY_DEADLINE;

@@ -1,4 +1,4 @@
-//! Where a testnet keeps its files: one directory per testnet and user.
+//! The paths of a testnet's files. Each user has one directory for each testnet.
 
 use std::{
     fs::DirBuilder,
@@ -12,7 +12,7 @@ use nix::unistd::{Uid, User, geteuid};
 
 use crate::{Usage, shell::quoted};
 
-/// Longest path of a Unix socket, with its terminating zero (unix(7)).
+/// The maximum length of a Unix socket's path, including its terminating zero (see unix(7)).
 const SOCKET_PATH_MAX: usize = 108;
 
 /// The directory of one testnet.
@@ -23,7 +23,8 @@ pub struct TestnetDir {
 }
 
 impl TestnetDir {
-    /// `$NETSPLIT_STATE_DIR/NAME`, by default under the user's state directory.
+    /// Returns the directory `$NETSPLIT_STATE_DIR/NAME`, which by default is under the user's state
+    /// directory.
     pub fn of(name: &str) -> Result<Self> {
         let dir = Self { name: name.to_owned(), root: state_root()?.join(name) };
         let longest = dir.exec_socket();
@@ -44,8 +45,9 @@ impl TestnetDir {
         Ok(Self { name: name.to_owned(), root: root.to_owned() })
     }
 
-    /// Whether it holds files of something else, which netsplit must neither list nor delete. A testnet has its
-    /// lock or its spec in JSON; one that was being made or removed has only some of its other files.
+    /// Returns whether the directory contains files that do not belong to a testnet, in which case netsplit
+    /// must neither list nor delete it. A testnet's directory has a lock file or a spec in JSON. If its
+    /// creation or removal was interrupted, it may have only some of the other known files.
     pub fn is_unrelated(&self) -> bool {
         let has_spec = std::fs::read(self.spec_file()).is_ok_and(|spec| spec.starts_with(b"{"));
         if has_spec || self.lock_file().is_file() {
@@ -73,7 +75,7 @@ impl TestnetDir {
             .is_ok_and(|entries| entries.flatten().map(|entry| entry.path()).any(is_other))
     }
 
-    /// What to do about an [unrelated](Self::is_unrelated) directory.
+    /// Returns a message that says what to do about an [unrelated](Self::is_unrelated) directory.
     pub fn unrelated_text(&self) -> String {
         format!(
             "{} holds files that are no testnet's: move them, or set NETSPLIT_STATE_DIR to another directory",
@@ -81,17 +83,17 @@ impl TestnetDir {
         )
     }
 
-    /// The gRPC control socket.
+    /// Returns the path of the gRPC control socket.
     pub fn control_socket(&self) -> PathBuf {
         self.root.join("control.sock")
     }
 
-    /// The socket over which `exec` hands its standard streams.
+    /// Returns the path of the socket over which `exec` passes its standard streams.
     pub fn exec_socket(&self) -> PathBuf {
         self.root.join("exec.sock")
     }
 
-    /// Locked by the supervisor while it runs.
+    /// Returns the path of the file that the supervisor keeps locked while it runs.
     pub fn lock_file(&self) -> PathBuf {
         self.root.join("lock")
     }
@@ -100,43 +102,44 @@ impl TestnetDir {
         self.root.join("testnet.yaml")
     }
 
-    /// The supervisor's log.
+    /// Returns the path of the supervisor's log.
     pub fn log_file(&self) -> PathBuf {
         self.root.join("netsplit.log")
     }
 
-    /// The nodes' working directories, by name: configuration and data.
+    /// Returns the directory that contains each node's working directory, with its configuration and data.
     pub fn nodes(&self) -> PathBuf {
         self.root.join("nodes")
     }
 
-    /// Whether nodes were placed here once.
+    /// Returns whether any node has a working directory here.
     pub fn has_nodes(&self) -> bool {
         std::fs::read_dir(self.nodes()).is_ok_and(|mut entries| entries.next().is_some())
     }
 
-    /// Exists while this directory is to be removed with its testnet. It names the command that the testnet
-    /// ends with, which keeps it locked.
+    /// Returns the path of the marker file that exists if this directory is to be removed when its testnet
+    /// stops. The file names the command whose exit stops the testnet, and that command keeps the file
+    /// locked.
     pub fn ephemeral_file(&self) -> PathBuf {
         self.root.join("passing")
     }
 
-    /// The addresses at which this machine last reached the nodes.
+    /// Returns the path of the file with the addresses at which this machine last reached the nodes.
     pub fn addresses_file(&self) -> PathBuf {
         self.root.join("addresses.json")
     }
 
-    /// The options of `up` that say how the testnet is observed.
+    /// Returns the path of the file with the options of `up` that say how the testnet is observed.
     pub fn observe_file(&self) -> PathBuf {
         self.root.join("observe.json")
     }
 
-    /// What Prometheus is to scrape, while the testnet runs.
+    /// Returns the path of the file that lists Prometheus' scrape targets while the testnet runs.
     pub fn targets_file(&self) -> PathBuf {
         self.root.join("targets.json")
     }
 
-    /// Configuration, data and log of the testnet's own Prometheus.
+    /// Returns the directory with the configuration, data and log of the testnet's own Prometheus.
     pub fn prometheus(&self) -> PathBuf {
         self.root.join("prometheus")
     }
@@ -153,25 +156,28 @@ impl TestnetDir {
         self.root.join("logs")
     }
 
-    /// What one node has written to its standard output and error.
+    /// Returns the path of the log that collects a node's standard output and standard error.
     pub fn node_log(&self, name: &str) -> PathBuf {
         self.logs().join(format!("{name}.log"))
     }
 
-    /// The rotated part of that log; missing until the log has grown too large.
+    /// Returns the path of the rotated part of a node's log, which exists only once the log has grown too
+    /// large.
     pub fn node_log_before(&self, name: &str) -> PathBuf {
         self.logs().join(format!("{name}.log.1"))
     }
 
-    /// State of the running experiment, written before it acts.
+    /// Returns the path of the file with the running experiment's state, which is written before the
+    /// experiment acts.
     pub fn experiment_file(&self) -> PathBuf {
         self.root.join("experiment.json")
     }
 }
 
-/// Makes the directory of all testnets, and what is missing above it, for this user alone. Root makes it for
-/// the owner of the directory around it: with `sudo` that is often a user's home, and the user's own next run
-/// must not be refused.
+/// Creates the directory that contains all testnets, and any missing parents, with access for the owner only.
+///
+/// When run as root, it gives each new directory to the owner of its parent. Under `sudo` the parent is often
+/// a user's home, and that user's next run must still have access.
 pub fn make_root() -> Result<PathBuf> {
     let root = state_root()?;
     make_below_owner(&root).map_err(|error| not_ours(&root, error))?;
@@ -183,7 +189,7 @@ fn make_below_owner(directory: &Path) -> io::Result<()> {
     for one in missing.into_iter().rev() {
         match DirBuilder::new().mode(0o700).create(one) {
             Ok(()) => {}
-            // Another command was faster.
+            // Another command has just created it.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => continue,
             Err(error) => return Err(error),
         }
@@ -197,7 +203,8 @@ fn make_below_owner(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Why a path cannot be used, and what to do where it is another user's.
+/// Explains why a path cannot be used. If the cause is that it belongs to another user, the result is a
+/// [`Usage`] error that says what to do.
 pub fn not_ours(path: &Path, error: io::Error) -> anyhow::Error {
     let there = path.ancestors().find_map(|one| Some((one, one.metadata().ok()?.uid())));
     match there {
@@ -221,8 +228,8 @@ fn belongs_to(path: &Path, owner: u32) -> String {
     )
 }
 
-/// Whether another user's file below a directory, such as root's after `sudo`, keeps this user out; as a
-/// sentence. Root is never kept out.
+/// Returns an error message if a file in `directory` belongs to another user, such as root after `sudo`.
+/// Always returns `None` for root.
 pub fn obstacle(directory: &Path) -> Result<Option<String>> {
     if geteuid().is_root() {
         return Ok(None);
@@ -232,7 +239,7 @@ pub fn obstacle(directory: &Path) -> Result<Option<String>> {
     Ok(found.map(|owner| belongs_to(directory, owner)))
 }
 
-/// The owner of the first file that is not of `user`.
+/// Returns the owner of the first file at or below `path` that does not belong to `user`.
 fn foreign(path: &Path, user: u32) -> io::Result<Option<u32>> {
     let found = match path.symlink_metadata() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -251,7 +258,7 @@ fn foreign(path: &Path, user: u32) -> io::Result<Option<u32>> {
     Ok(None)
 }
 
-/// All testnets that left a directory, running or not, by name.
+/// Returns the directories of all testnets, whether running or not, sorted by name.
 pub fn all() -> Result<Vec<TestnetDir>> {
     let root = state_root()?;
     let entries = match std::fs::read_dir(&root) {

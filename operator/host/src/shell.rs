@@ -1,6 +1,6 @@
-//! Commands in messages, as a user can paste them.
+//! Quoting for commands in messages, so that a user can paste them into a shell.
 
-/// A word as a shell takes it.
+/// Quotes a word for a shell, unless it needs no quotes.
 pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
